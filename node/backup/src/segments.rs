@@ -130,7 +130,8 @@ impl<'a> Reader<'a> {
     }
 
     async fn load(&mut self) -> Result<(), Report> {
-        (self.plain, self.offset) = (Vec::new(), 0);
+        self.plain = Vec::new();
+        self.offset = 0;
         let (cipher, index) = (self.cipher.clone(), self.stream.sequence.count);
         let bytes = self
             .stream

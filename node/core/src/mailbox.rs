@@ -393,7 +393,8 @@ impl Mailbox {
         let floors = other.position(|log| log.floor);
         for Stamp { seq, origin } in floors.stamps() {
             let log = self.logs.entry(origin).or_default();
-            (log.head, log.floor) = (log.head.max(seq), log.floor.max(seq));
+            log.head = log.head.max(seq);
+            log.floor = log.floor.max(seq);
         }
         self.drop_through(|origin| floors.get(origin), effects);
         let heads = self.heads();

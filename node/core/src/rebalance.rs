@@ -151,7 +151,8 @@ impl Rebalancer {
     pub fn request(&mut self, now: Moment) {
         self.requested_until = Some(now.plus_ms(REQUEST_MS));
         if self.run.is_none() {
-            (self.state, self.moved) = (State::Checking, 0);
+            self.state = State::Checking;
+            self.moved = 0;
         }
     }
 
@@ -183,7 +184,8 @@ impl Rebalancer {
             return Vec::new();
         }
         if let Some(waiting) = loads.iter().find_map(|load| wait_for(load, band)) {
-            (self.state, self.uneven_surveys) = (waiting, 0);
+            self.state = waiting;
+            self.uneven_surveys = 0;
             return Vec::new();
         }
         self.uneven_surveys = self.uneven_surveys.saturating_add(1);
@@ -212,8 +214,10 @@ impl Rebalancer {
     }
 
     fn reset(&mut self, state: State) {
-        (self.state, self.run) = (state, None);
-        (self.uneven_surveys, self.stalls) = (0, 0);
+        self.state = state;
+        self.run = None;
+        self.uneven_surveys = 0;
+        self.stalls = 0;
     }
 
     fn round(&mut self, now: Moment, counts: &[u64]) -> Vec<u64> {
@@ -225,7 +229,8 @@ impl Rebalancer {
             let until = now.plus_ms(STALL_BACKOFF.delay_ms(self.stalls));
             self.state = State::Stalled { cause, until };
             self.stalls = self.stalls.saturating_add(1);
-            (self.run, self.requested_until) = (None, None);
+            self.run = None;
+            self.requested_until = None;
             return Vec::new();
         }
         self.state = State::Moving;

@@ -128,7 +128,8 @@ impl<W> Scheduler<W> {
         if let Some(account) = account {
             let (latest, tickets) = class.accounts.entry(account).or_default();
             round = round.max(*latest + 1);
-            (*latest, *tickets) = (round, *tickets + 1);
+            *latest = round;
+            *tickets += 1;
         }
         self.arrivals += 1;
         let position = (round, self.arrivals);
@@ -167,7 +168,8 @@ impl<W> Scheduler<W> {
         }
         let class = &mut self.classes[next];
         let ((round, _), (units, waiter)) = class.waiting.pop_first()?;
-        (class.round, class.overtaken) = (round, 0);
+        class.round = round;
+        class.overtaken = 0;
         class.used += units;
         class.started += 1;
         Some(waiter)

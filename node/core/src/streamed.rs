@@ -237,7 +237,9 @@ impl<R: Clone> Stream<R> {
         if !is_stored {
             self.discard(recipients.into_values().collect(), effects);
         }
-        (self.text, self.approved, self.sent) = (String::new(), None, 0);
+        self.text = String::new();
+        self.approved = None;
+        self.sent = 0;
     }
 
     fn shown(&self) -> &str {
@@ -266,7 +268,8 @@ impl<R: Clone> Stream<R> {
                 return;
             }
             self.split(None, self.sent..length, effects);
-            (self.sent, self.last_sent) = (length, now);
+            self.sent = length;
+            self.last_sent = now;
         } else if now >= self.last_sent.plus_ms(KEEPALIVE_MS) {
             effects.push(Effect::Piece {
                 to: None,

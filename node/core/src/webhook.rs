@@ -199,7 +199,8 @@ impl<P: Copy + Ord> Schedule<P> {
     }
 
     fn plan(&mut self, kind: Kind, due: Moment) {
-        (self.kind, self.due) = (kind, due);
+        self.kind = kind;
+        self.due = due;
     }
 
     fn head_finished(&mut self, now: Moment, outcome: Outcome<P>) {
@@ -247,9 +248,11 @@ impl<P: Copy + Ord> Schedule<P> {
     /// Records that the head has moved past `last`. A successful probe shows that the endpoint works, until the head
     /// reaches that probe.
     fn head_advanced(&mut self, last: Option<P>) {
-        (self.failures, self.rounds) = (0, 0);
+        self.failures = 0;
+        self.rounds = 0;
         if !self.endpoint_works || last.is_none() || last >= self.probed {
-            (self.probed, self.endpoint_works) = (None, false);
+            self.probed = None;
+            self.endpoint_works = false;
         }
     }
 
@@ -285,7 +288,8 @@ impl<P: Copy + Ord> Schedule<P> {
     fn probe_finished(&mut self, now: Moment, outcome: Outcome<P>) {
         match outcome {
             Outcome::Accepted { last, .. } => {
-                (self.probed, self.endpoint_works) = (Some(last), true);
+                self.probed = Some(last);
+                self.endpoint_works = true;
                 self.plan(Kind::Head, now);
             }
             Outcome::Unreadable { last } => {

@@ -84,7 +84,8 @@ impl Quotas {
             let wait_ms = u64::try_from(wait_ns.div_ceil(1_000_000)).unwrap_or(u64::MAX);
             return Err(OverQuota::Rate { wait_ms });
         }
-        (usage.events_full_ns, usage.bytes_full_ns) = (events_full_ns, bytes_full_ns);
+        usage.events_full_ns = events_full_ns;
+        usage.bytes_full_ns = bytes_full_ns;
         Ok(())
     }
 

@@ -224,7 +224,8 @@ impl Ledger {
 
     /// Starts a measurement. Call it before the databases are read.
     pub fn begin_measurement(&mut self, limits: StorageLimits, nodes: usize) {
-        (self.limits, self.nodes) = (limits, nodes as u64);
+        self.limits = limits;
+        self.nodes = nodes as u64;
         let recent = std::mem::take(&mut self.recent);
         self.earlier.merge(recent, u64::saturating_add);
     }
@@ -232,7 +233,8 @@ impl Ledger {
     /// Records a measurement. One that lacks a database frees nothing.
     pub fn finish_measurement(&mut self, usage: StorageUsage, is_complete: bool) {
         if is_complete {
-            (self.measured, self.earlier) = (usage, StorageUsage::default());
+            self.measured = usage;
+            self.earlier = StorageUsage::default();
         } else {
             self.measured.merge(usage, u64::max);
         }

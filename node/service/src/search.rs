@@ -252,7 +252,8 @@ impl Scanner<'_> {
                 timestamp_ns: entry.timestamp_ns,
                 mid: entry.mid(),
             };
-            (last, done) = (Some(position), done + 1);
+            last = Some(position);
+            done += 1;
             let has_text = |item: &TimHistoryItem| self.needle.is_in(&item.message);
             let item = item(entry, annotated, self.viewer);
             matches.extend(item.filter(has_text).map(|item| (position, in_chat(item, chat))));

@@ -255,7 +255,8 @@ mod tests {
         let throttled = copying(|held, _| held.settings.rows_per_second = 100);
         assert_eq!(shown(throttled), (4_000, 100, Some(70)));
         let last_wait = copying(|held, measured| {
-            (held.settings.rows_per_second, measured.rows_copied) = (40, 10_000);
+            held.settings.rows_per_second = 40;
+            measured.rows_copied = 10_000;
         });
         assert_eq!(shown(last_wait), (10_000, 40, Some(25)));
         let underestimated = copying(|_, measured| measured.rows_estimated = 10);

@@ -130,7 +130,8 @@ mod tests {
         let shown = |summary: &Summary| serde_json::to_value(Rewind::new(summary, 1, None)).unwrap();
         let mut summary = Summary::default();
         assert!(shown(&summary).is_null());
-        (summary.repair.epoch, summary.repair.scanned) = (7, Slot(SLOT_COUNT));
+        summary.repair.epoch = 7;
+        summary.repair.scanned = Slot(SLOT_COUNT);
         let failover = rewind::Rewind {
             epoch: 7,
             cause: Cause::Failover,

@@ -248,7 +248,8 @@ impl Transaction {
             position.head = head;
             let windows = self.windows(&wanted[place].keys, member)?;
             if let Some(relations) = relations.direct {
-                (position.relations, position.hidden_until) = (relations, windows.floor());
+                position.relations = relations;
+                position.hidden_until = windows.floor();
             } else {
                 position.room_head = position.head;
                 position.head = windows.last_shown(position.head);

@@ -167,7 +167,8 @@ impl Database {
                 Change::Confirm(epoch) => after.ledger.confirm(epoch),
                 // A standby that has missed a withdrawal then lacks the mark.
                 Change::Switchover(until_ms) => {
-                    (after.switchover_until_ms, after.mark.0) = (until_ms, after.mark.0 + 1)
+                    after.switchover_until_ms = until_ms;
+                    after.mark.0 += 1;
                 }
             }
             transaction.replace_timeline(&before, &after).await?;

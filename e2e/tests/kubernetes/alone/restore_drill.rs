@@ -50,8 +50,9 @@ impl Device {
         Box::pin(tim_client::ensure_account(server, &credentials, Encoding::Thrift)).await?;
         let mut options = Options::new(server.clone(), credentials);
         let limits = &mut options.limits;
-        (limits.login_timeout, limits.send_timeout, limits.request_timeout) =
-            (STALL_LIMIT, STALL_LIMIT, STALL_LIMIT);
+        limits.login_timeout = STALL_LIMIT;
+        limits.send_timeout = STALL_LIMIT;
+        limits.request_timeout = STALL_LIMIT;
         let connecting = Encryption::connect(options, MessengerOptions::default(), DeviceStore::in_memory());
         let (encryption, events) = Box::pin(connecting).await?;
         Box::pin(encryption.device().await.create(key, name)).await?;

@@ -149,11 +149,13 @@ async fn send<N>(
     let concerned = Concerned::from(&principal.account);
     let concerned = match &chat {
         Chat::Peer(peer) => {
-            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())));
+            message.ms_type = message_kind::DIRECT;
+            message.to_tid = Some(Tid::of(peer.as_str()));
             concerned.account(peer.as_str())
         }
         Chat::Room(room) => {
-            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())));
+            message.ms_type = message_kind::ROOM;
+            message.room_tid = Some(Tid::of(room.as_str()));
             concerned.room(room.as_str())
         }
     };

@@ -251,10 +251,12 @@ pub(super) async fn send(
     };
     match chat {
         Chat::Peer(peer) => {
-            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())))
+            message.ms_type = message_kind::DIRECT;
+            message.to_tid = Some(Tid::of(peer.as_str()));
         }
         Chat::Room(room) => {
-            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())))
+            message.ms_type = message_kind::ROOM;
+            message.room_tid = Some(Tid::of(room.as_str()));
         }
     }
     let work = async move {

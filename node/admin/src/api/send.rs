@@ -137,12 +137,14 @@ pub(super) async fn send(
     let concerned = match recipient {
         (Some(peer), None) => {
             let peer = operations::account("peer", &peer)?;
-            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(peer.as_str())));
+            message.ms_type = message_kind::DIRECT;
+            message.to_tid = Some(Tid::of(peer.as_str()));
             concerned.account(peer.as_str())
         }
         (None, Some(room)) => {
             let room = rooms::room_id(&service, "room", &room)?;
-            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(room.as_str())));
+            message.ms_type = message_kind::ROOM;
+            message.room_tid = Some(Tid::of(room.as_str()));
             concerned.room(room.as_str())
         }
         _ => return Err(Problem::field("peer", "set either peer or room")),

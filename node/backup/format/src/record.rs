@@ -80,7 +80,10 @@ impl Tally {
             }
             _ if self.remaining > 0 => return Err(INCOMPLETE_FILE),
             Record::Rows { rows, .. } => self.rows += rows.len() as u64,
-            Record::File { size, .. } => (self.files, self.remaining) = (self.files + 1, *size),
+            Record::File { size, .. } => {
+                self.files += 1;
+                self.remaining = *size;
+            }
         }
         Ok(())
     }

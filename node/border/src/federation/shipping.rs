@@ -246,7 +246,8 @@ impl Gateway {
                 tokio::time::sleep(RETRY_PAUSE).await;
                 let current = layout();
                 if !Arc::ptr_eq(&known.0, &current.0) || known.1 != current.1 {
-                    (known, rounds) = (current, 0);
+                    known = current;
+                    rounds = 0;
                     break;
                 }
             }

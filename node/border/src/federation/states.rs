@@ -39,7 +39,8 @@ pub(super) async fn send(gateway: &Gateway, cluster: ClusterId) -> Result<(), Re
         let (mut after, mut has_more) = (None, true);
         while has_more {
             let rows = queue.list(kind, OwedOrder::Oldest(after), ITEMS_MAX).await?;
-            (after, has_more) = (rows.last().map(Owed::position), rows.len() >= ITEMS_MAX);
+            after = rows.last().map(Owed::position);
+            has_more = rows.len() >= ITEMS_MAX;
             let merged = match Box::pin(send_rows(gateway, cluster, &rows)).await {
                 Ok(merged) => merged,
                 Err(status) => {

@@ -119,7 +119,8 @@ pub(crate) fn history_item(entry: TimHistoryItem) -> Option<Message> {
         text: reaction.text,
         timestamp: reaction.timestamp,
     });
-    (message.item.edited_at, message.item.reactions) = (entry.edited_at, reactions.collect());
+    message.item.edited_at = entry.edited_at;
+    message.item.reactions = reactions.collect();
     message
         .item
         .reactions

@@ -52,7 +52,8 @@ pub(crate) fn encode(item: &mut Item, voice_millis: Option<u32>, thumbnail: Opti
 
 /// Sets the fields that are valid, in an item on its way to the app.
 pub(crate) fn decode(mut item: Item) -> Item {
-    (item.voice_millis, item.thumbnail) = (voice_of(&item), thumbnail_of(&item));
+    item.voice_millis = voice_of(&item);
+    item.thumbnail = thumbnail_of(&item);
     item
 }
 

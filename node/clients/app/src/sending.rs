@@ -47,7 +47,9 @@ pub(crate) async fn send_plain(
     // A send hook may have replaced the content.
     if echo.data_string.is_some() || echo.data_binary.is_some() {
         let new = convert::item(&echo);
-        (item.text, item.data, item.extend) = (new.text, new.data, new.extend);
+        item.text = new.text;
+        item.data = new.data;
+        item.extend = new.extend;
     }
     Ok(item)
 }

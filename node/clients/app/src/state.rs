@@ -319,7 +319,10 @@ impl State {
                     conversation.preview = Some(convert::preview(item))
                 }
                 None if mid > *floor => {}
-                _ => (conversation.preview, self.is_list_stale) = (None, true),
+                _ => {
+                    conversation.preview = None;
+                    self.is_list_stale = true;
+                }
             }
         }
         Ok(())
@@ -344,16 +347,19 @@ impl State {
         let is_unlisted = local.listed.is_none();
         let entry = &mut local.listed.get_or_insert_default().conversation;
         if is_unlisted {
-            (entry.id, entry.is_encrypted) = (id.clone(), item.protection != Protection::Plain);
+            entry.id = id.clone();
+            entry.is_encrypted = item.protection != Protection::Plain;
         }
         if entry.preview.as_ref().and_then(|preview| preview.mid) < Some(mid) {
             if item.sender == me {
-                (entry.unread, entry.mentions) = (0, 0);
+                entry.unread = 0;
+                entry.mentions = 0;
             } else if mid > entry.read_mid {
                 entry.unread = UNREAD_MAX.min(entry.unread + 1);
                 entry.mentions = UNREAD_MAX.min(entry.mentions + u32::from(is_mention(&item, &me)));
             }
-            (entry.timestamp, entry.preview) = (item.timestamp, Some(convert::preview(item.clone())));
+            entry.timestamp = item.timestamp;
+            entry.preview = Some(convert::preview(item.clone()));
         }
         self.is_list_stale |= is_unlisted;
         if is_news {

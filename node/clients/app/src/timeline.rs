@@ -93,9 +93,11 @@ impl Timeline {
     #[cfg_attr(feature = "uniffi", uniffi::method(name = "send"))]
     pub async fn send_complete(&self, message: Outgoing) -> Result<i64> {
         let mut unsent = entry(Action::Message, Some(message.text));
-        (unsent.item.reply_to, unsent.item.mentions) = (message.reply_to, message.mentions);
-        (unsent.item.data, unsent.item.udtype, unsent.item.extend) =
-            (message.data, message.udtype, message.extend);
+        unsent.item.reply_to = message.reply_to;
+        unsent.item.mentions = message.mentions;
+        unsent.item.data = message.data;
+        unsent.item.udtype = message.udtype;
+        unsent.item.extend = message.extend;
         let directory = files::directory(self.core.config.store_path.as_ref());
         let copy = match message.file {
             Some(file) => Some(NewFile::copy(file.path.into(), file.media_type, directory).await?),
@@ -120,7 +122,9 @@ impl Timeline {
         extend: HashMap<String, String>,
     ) -> Result<i64> {
         let mut unsent = entry(Action::Edit(mid), Some(text));
-        (unsent.item.data, unsent.item.extend, unsent.replaces_content) = (data, extend, true);
+        unsent.item.data = data;
+        unsent.item.extend = extend;
+        unsent.replaces_content = true;
         self.queue(unsent, None).await
     }
 
@@ -179,7 +183,9 @@ impl Timeline {
             };
             let entry = &mut listed.conversation;
             if newest > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
-                (entry.unread, entry.mentions, entry.read_mid) = (unread, mentions, newest);
+                entry.unread = unread;
+                entry.mentions = mentions;
+                entry.read_mid = newest;
                 listed.unsent_read_mid = Some(newest).filter(|_| id != ConversationId::System);
             }
             Ok(())
@@ -271,8 +277,10 @@ impl Timeline {
             if let Action::Edit(mid) = unsent.action {
                 let original = state.messages(&id).get(mid)?.unwrap_or_default();
                 let item = &mut unsent.item;
-                (item.edit_of, item.attachment) = (Some(mid), original.attachment);
-                (item.reply_to, item.mentions) = (original.reply_to, original.mentions);
+                item.edit_of = Some(mid);
+                item.attachment = original.attachment;
+                item.reply_to = original.reply_to;
+                item.mentions = original.mentions;
             }
             let local = state.edit(&id)?;
             if local.timeline.unsent.len() >= UNSENT_MAX {

@@ -230,7 +230,8 @@ impl TimelineState {
                 if let Some(unsent) = self.unsent.iter_mut().find(|unsent| unsent.item.id == id) {
                     let reason = error.to_string();
                     unsent.item.failure_code = Some(error.failure_code().to_owned());
-                    (unsent.item.state, unsent.anchor) = (ItemState::Failed { reason }, Some(self.newest));
+                    unsent.item.state = ItemState::Failed { reason };
+                    unsent.anchor = Some(self.newest);
                 }
             }
             Input::Cancel(id) => self.unsent.retain(|unsent| unsent.item.id != id),
@@ -260,9 +261,11 @@ impl TimelineState {
             let is_target = |shown: &&mut Item| shown.mid == Some(mid) && shown.state == ItemState::Sent;
             match (items.iter_mut().find(is_target), unsent.action) {
                 (Some(target), Action::Edit(_)) => {
-                    (target.text, target.edited_at) = (item.text.clone(), Some(item.timestamp));
+                    target.text = item.text.clone();
+                    target.edited_at = Some(item.timestamp);
                     if unsent.replaces_content {
-                        (target.data, target.extend) = (item.data.clone(), item.extend.clone());
+                        target.data = item.data.clone();
+                        target.extend = item.extend.clone();
                     }
                 }
                 (Some(target), Action::React(_)) => {
@@ -297,7 +300,8 @@ impl TimelineState {
 
     fn queue(&mut self, mut unsent: Unsent) {
         unsent.number = self.unsent.last().map_or(0, |last| last.number + 1);
-        (unsent.item.state, unsent.anchor) = (ItemState::Sending, None);
+        unsent.item.state = ItemState::Sending;
+        unsent.anchor = None;
         unsent.item.failure_code = None;
         self.unsent.retain(|queued| !is_same(&queued.item, &unsent.item));
         self.unsent.push(unsent);
@@ -375,10 +379,12 @@ impl TimelineState {
             if unsent.action.target().is_some_and(|mid| mid >= lost) {
                 // Its target may now be another message. The text of an edit stays for the user.
                 let reason = "the server may have lost the message that this change refers to".to_owned();
-                (unsent.item.state, unsent.item.edit_of) = (ItemState::Failed { reason }, None);
+                unsent.item.state = ItemState::Failed { reason };
+                unsent.item.edit_of = None;
                 unsent.item.failure_code = Some("targetLost".to_owned());
                 if let Action::Edit(_) = unsent.action {
-                    (unsent.action, unsent.attempt) = (Action::Message, None);
+                    unsent.action = Action::Message;
+                    unsent.attempt = None;
                 }
             }
         }
@@ -430,10 +436,16 @@ fn edit(item: &mut Item, new: Item) {
     }
     // Nothing authenticates the other parts of a plain message.
     if new.protection != Protection::Plain {
-        (item.attachment, item.reply_to, item.mentions) = (new.attachment, new.reply_to, new.mentions);
+        item.attachment = new.attachment;
+        item.reply_to = new.reply_to;
+        item.mentions = new.mentions;
     }
-    (item.call, item.data, item.extend) = (new.call, new.data, new.extend);
-    (item.text, item.edited_at, item.protection) = (new.text, Some(new.timestamp), new.protection);
+    item.call = new.call;
+    item.data = new.data;
+    item.extend = new.extend;
+    item.text = new.text;
+    item.edited_at = Some(new.timestamp);
+    item.protection = new.protection;
     item.is_incomplete = false;
 }
 

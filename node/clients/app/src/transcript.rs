@@ -186,7 +186,8 @@ impl Transcript {
     pub fn rewind(&mut self) {
         for log in self.logs.values_mut() {
             log.apply(Input::Rewind);
-            (log.last_sent, log.read) = (None, None);
+            log.last_sent = None;
+            log.read = None;
         }
     }
 
@@ -233,7 +234,8 @@ impl Transcript {
             text: unsent.item.text.clone().unwrap_or_default(),
             must_encrypt: unsent.must_encrypt,
         };
-        (self.in_flight, self.is_released) = (Some(line.clone()), false);
+        self.in_flight = Some(line.clone());
+        self.is_released = false;
         Some(line)
     }
 

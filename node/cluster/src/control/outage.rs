@@ -27,7 +27,8 @@ impl OutageDetector {
     /// Records the current status. Returns the report that applies now, if any.
     pub fn observe(&mut self, status: &ControlStatus, now: Instant) -> Option<Report> {
         if status.leader.is_some() {
-            (self.has_seen_leader, self.leaderless_since) = (true, None);
+            self.has_seen_leader = true;
+            self.leaderless_since = None;
             return None;
         }
         let leaderless = now.duration_since(*self.leaderless_since.get_or_insert(now));

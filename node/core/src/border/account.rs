@@ -134,7 +134,9 @@ impl Stamps {
                 version
                     .stamp
                     .advance_ranked(|rank| if is_reset { (rank | 1) + 1 } else { rank }, writer);
-                (version.creations, version.locks, version.rehashes) = (self.creations.len(), 0, 0);
+                version.creations = self.creations.len();
+                version.locks = 0;
+                version.rehashes = 0;
             }
             CredentialChange::Lock => version.stamp.advance_ranked(|rank| rank | 1, writer),
             CredentialChange::Unlock => version.locks = version.locks.saturating_add(1),

@@ -152,7 +152,10 @@ impl Sweep {
         self.awaited.drain(..count.min(self.awaited.len()));
         match count {
             0 => self.idle_polls += 1,
-            _ => (self.idle_polls, self.idle_rechecks) = (0, 0),
+            _ => {
+                self.idle_polls = 0;
+                self.idle_rechecks = 0;
+            }
         }
         self.advance_kind();
     }

@@ -63,13 +63,16 @@ impl Local {
         if self.counting_since.is_some() {
             return None;
         }
-        (self.counting_since, self.counted_at, self.has_erased) = (Some(now), None, false);
+        self.counting_since = Some(now);
+        self.counted_at = None;
+        self.has_erased = false;
         Some(self.paused_until.since_ms(now))
     }
 
     /// Ends a count that has read the databases for `took_ms`.
     pub fn end_count(&mut self, now: Moment, took_ms: u64, has_succeeded: bool) {
-        (self.counting_since, self.counted_at) = (None, has_succeeded.then_some(now));
+        self.counting_since = None;
+        self.counted_at = has_succeeded.then_some(now);
         self.paused_until = now.plus_ms(took_ms.saturating_mul(PAUSE_FACTOR));
     }
 }

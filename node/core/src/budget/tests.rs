@@ -80,7 +80,8 @@ fn protection_has_a_bounded_reserve_however_far_over_the_limit() {
         let mut blocks = 0;
         while blocks < 10_000 && world.admit(0, Purpose::Protection, 1_024) {
             assert!(!world.admit(0, Purpose::Content, 1));
-            (blocks, world.stored) = (blocks + 1, world.stored + 1_024);
+            blocks += 1;
+            world.stored += 1_024;
         }
         let used = world.stored - stored;
         assert!((RESERVE_BYTES..=2 * RESERVE_BYTES).contains(&used), "{used}");

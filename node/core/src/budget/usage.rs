@@ -80,7 +80,8 @@ impl Usage {
         // A rewind or a deletion may have set the counter back meanwhile.
         let covered = before.leased.min(self.leased);
         if covered >= self.covered {
-            (self.counted, self.covered) = (bytes, covered);
+            self.counted = bytes;
+            self.covered = covered;
         }
     }
 }

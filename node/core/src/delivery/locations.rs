@@ -85,7 +85,8 @@ impl Locations {
             self.older.remove(account);
             return;
         }
-        (self.counts, self.window) = (self.counts_at(now), now.0 / WINDOW_MS);
+        self.counts = self.counts_at(now);
+        self.window = now.0 / WINDOW_MS;
         if let Some(location) = self.newer.get_mut(account) {
             self.counts[0] += usize::from(location.found.0 / WINDOW_MS != self.window);
             location.found = now;

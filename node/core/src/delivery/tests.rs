@@ -176,7 +176,8 @@ fn push_carries_the_shared_cursor() {
     };
     let request = rig.ask();
     let [mut sharing, mut other] = [2, 3].map(|number| session(number, "n0"));
-    (sharing.class, other.class) = (DeviceClass(4), DeviceClass(5));
+    sharing.class = DeviceClass(4);
+    other.class = DeviceClass(5);
     let lookups = vec![Lookup::Found(vec![sharing, other])];
     let effects = rig.event(Event::Answered { request, lookups });
     let cursors: Vec<_> = pushes(&effects).iter().map(|push| push.cursor).collect();

@@ -104,7 +104,8 @@ impl Credentials {
     /// Revokes a class's credential, even one that has not arrived from another data centre yet.
     pub(super) fn revoke(&mut self, class: DeviceClass, changed_ms: i64) {
         let register = self.0.entry(class).or_default();
-        (register.changed_ms, register.is_revoked) = (changed_ms.max(register.changed_ms), true);
+        register.changed_ms = changed_ms.max(register.changed_ms);
+        register.is_revoked = true;
     }
 
     pub(super) fn merge(&mut self, other: &Self) {

@@ -84,7 +84,8 @@ impl Model {
     }
 
     fn submit(&mut self, mut message: Message, grant: Grant) {
-        (message.grant, message.submitted_us) = (Some(Grant { places: 1, ..grant }), self.now_us);
+        message.grant = Some(Grant { places: 1, ..grant });
+        message.submitted_us = self.now_us;
         self.queue
             .extend(std::iter::repeat_n(message, grant.places as usize));
     }

@@ -50,7 +50,8 @@ impl Pacing {
 
     /// Counts a conversation that enters a transaction, unless its previous one was in the same window.
     pub(super) fn count(&mut self, now: Moment, previous: Option<Moment>) {
-        (self.counts, self.window) = (self.counts_at(now), now.0 / WINDOW_MS);
+        self.counts = self.counts_at(now);
+        self.window = now.0 / WINDOW_MS;
         self.counts[0] += usize::from(previous.is_none_or(|at| at.0 / WINDOW_MS != self.window));
     }
 

@@ -295,7 +295,8 @@ impl Scan {
 
     /// Ends the count. Unless the scan is finished, the next visible message passed to [`Self::visit`] is the preview.
     pub fn seek_preview(&mut self) {
-        (self.is_counted, self.preview) = (true, None);
+        self.is_counted = true;
+        self.preview = None;
     }
 
     /// Returns whether an unread message sorts before the read position, or may do so among those that were not counted.

@@ -58,7 +58,8 @@ fn codes_and_reservations_are_bounded_and_make_room_when_they_end() {
     assert!(codes.overdue(&first, RESERVATION_MS - 1).is_empty());
     assert_eq!(codes.overdue(&first, RESERVATION_MS).len(), RESERVATIONS_MAX);
     assert_eq!(codes.check(&first, EXPIRES_MS), Err(Refusal::Invalid));
-    (late.created_ms, late.expires_ms) = (EXPIRES_MS, 2 * EXPIRES_MS);
+    late.created_ms = EXPIRES_MS;
+    late.expires_ms = 2 * EXPIRES_MS;
     assert!(codes.add(&late) && !codes.add(&late));
     assert_eq!(codes.0, [late]);
 }

@@ -115,7 +115,8 @@ impl Index {
                     source.reset = self.now;
                 }
             }
-            (self.map, self.rewind_epoch) = (Arc::clone(map), rewind_epoch);
+            self.map = Arc::clone(map);
+            self.rewind_epoch = rewind_epoch;
         }
         self.now
     }

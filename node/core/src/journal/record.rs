@@ -134,7 +134,8 @@ impl Record {
                 row.extend(postcard::to_stdvec(&queues).unwrap_or_default());
             }
             rows.push(row);
-            (marks, heads) = (&marks[n_marks..], &heads[n_heads..]);
+            marks = &marks[n_marks..];
+            heads = &heads[n_heads..];
         }
         rows
     }

@@ -80,7 +80,8 @@ impl World {
                 if let Some((_, arrived)) = self.arrivals.last_mut() {
                     arrived[to] += group;
                 }
-                (clients, groups) = (clients - group, groups - 1);
+                clients -= group;
+                groups -= 1;
             }
         }
     }

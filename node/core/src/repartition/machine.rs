@@ -151,7 +151,8 @@ impl Running {
                 let started = *started;
                 match result {
                     Ok(done) => {
-                        (self.position.failures, self.position.failing_since) = (0, None);
+                        self.position.failures = 0;
+                        self.position.failing_since = None;
                         self.step_succeeded(done, started);
                     }
                     Err(StepError::OldTerm) => return false,

@@ -89,7 +89,8 @@ impl Channel {
     /// Records an entry that has been committed, but may be deleted or invisible.
     pub(super) fn announce(&mut self, seq: Seq) {
         if seq > self.wanted {
-            (self.announced, self.fetches_left) = (self.announced.max(seq), FETCHES_PER_HEAD);
+            self.announced = self.announced.max(seq);
+            self.fetches_left = FETCHES_PER_HEAD;
         }
     }
 
@@ -252,7 +253,8 @@ impl Channel {
     pub(super) fn confirm_deferred(&mut self, seq: Seq) {
         let told = self.told;
         self.confirm(seq);
-        (self.told, self.has_deferred) = (told, true);
+        self.told = told;
+        self.has_deferred = true;
     }
 
     /// Lets deferred acknowledgements save the cursor. Returns whether there were any.

@@ -172,7 +172,8 @@ impl Lane {
         let submission = self.pending.pop_front()?;
         self.sent -= 1;
         self.first_index = self.first_index.wrapping_add(1);
-        (self.fruitless, self.stalls) = (0, 0);
+        self.fruitless = 0;
+        self.stalls = 0;
         if let Stage::Open { answer_by, .. } = &mut self.stage {
             *answer_by = now.plus_ms(config.answer_timeout_ms);
         }

@@ -136,7 +136,8 @@ impl Live {
                 .and_then(|extend| extend.get(key))
                 .is_some_and(|value| value == "1")
         };
-        (self.extensions, self.takes_batched_reads) = (is_set(EXTENSIONS), is_set(BATCHED_READS));
+        self.extensions = is_set(EXTENSIONS);
+        self.takes_batched_reads = is_set(BATCHED_READS);
         self.takes_gaps = self.extensions && is_set(GAPS);
         self.core = self.core.with_extensions(self.extensions);
         self

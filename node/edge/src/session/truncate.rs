@@ -54,7 +54,8 @@ pub(super) fn message(payload: Bytes, form: frames::Form) -> Bytes {
     if maps_fit && fits_frame(&truncated) {
         return truncated;
     }
-    (message.extend, message.extra) = (Some([flag].into()), None);
+    message.extend = Some([flag].into());
+    message.extra = None;
     message.encode_payload(form.encoding)
 }
 

@@ -113,7 +113,8 @@ impl Schedule {
                 && self.unconfirmed.contains(&entry.generation)
             {
                 due = due.min(now);
-                (entry.due, entry.failures) = (due, 0);
+                entry.due = due;
+                entry.failures = 0;
             }
             self.background.insert((due, key));
         }

@@ -53,7 +53,8 @@ impl Network {
     /// Records the backlog that this node's shippers have not delivered to other clusters.
     pub fn report_backlog(&self, owed: u64, oldest: Duration) {
         let mut figures = self.figures.lock();
-        (figures.owed, figures.oldest_owed) = (owed, oldest);
+        figures.owed = owed;
+        figures.oldest_owed = oldest;
     }
 
     pub fn status(&self) -> Status {

@@ -138,7 +138,8 @@ fn find_header(input: &Input) -> Result<(u8, u64), Error> {
             let known = cells.filter(|cell| header::is_known(&cell.text)).count();
             // A single known word further down is more likely a value, such as the role "user".
             if known > known_max && (known > 1 || index <= usize::from(declared.is_some())) {
-                (best, known_max) = (Some((separator, row.line)), known);
+                best = Some((separator, row.line));
+                known_max = known;
             }
         }
     }

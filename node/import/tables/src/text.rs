@@ -75,7 +75,8 @@ impl Text {
 
     /// Restarts the count towards [`ROW_BYTES_MAX`], and returns the line.
     pub(crate) fn begin_row(&mut self) -> u64 {
-        (self.row_line, self.row_bytes) = (self.line, 0);
+        self.row_line = self.line;
+        self.row_bytes = 0;
         self.line
     }
 

@@ -279,7 +279,8 @@ mod tests {
                 ("limits.unauthenticated_max", 196)
             ]
         );
-        (config.limits.connections_max, config.limits.unauthenticated_max) = (500, 250);
+        config.limits.connections_max = 500;
+        config.limits.unauthenticated_max = 250;
         assert_eq!(DescriptorBudget::fit(&mut config, 1_024).lowered, []);
     }
 }

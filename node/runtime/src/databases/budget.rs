@@ -24,7 +24,8 @@ impl Databases {
         let (mut from, mut total) = (Slot(0), 0_u64);
         while from.0 < SLOT_COUNT {
             let (bytes, until) = self.pool_bytes(pool, from).await?;
-            (from, total) = (until, total + bytes);
+            from = until;
+            total += bytes;
         }
         Ok(total)
     }

@@ -66,7 +66,8 @@ impl Databases {
         let (mut total, mut from) = (0, Slot(0));
         while from < END {
             let (count, until) = self.count_in_range(kind, tenant, from).await?;
-            (total, from) = (total + count, until);
+            total += count;
+            from = until;
         }
         Ok(total)
     }

@@ -219,7 +219,8 @@ impl Databases {
             });
             // `at_slot` reports the error.
             let Ok(page) = page.await else {
-                (from, is_complete) = (self.map().end_of(from), false);
+                from = self.map().end_of(from);
+                is_complete = false;
                 continue;
             };
             for (payer, bytes) in page.usage {

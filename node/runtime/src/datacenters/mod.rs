@@ -182,7 +182,8 @@ impl DataCenters {
     /// Records how many of a peer's attachments this data centre lacks, and why. Only one node reports them.
     pub fn report_files(&self, peer: DataCenterNumber, missing: u64, cause: Option<Report>) {
         self.update(peer, false, |peer| {
-            (peer.files_missing, peer.files_cause) = (missing, cause)
+            peer.files_missing = missing;
+            peer.files_cause = cause;
         });
     }
 

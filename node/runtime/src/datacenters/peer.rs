@@ -142,12 +142,14 @@ impl Peer {
     }
 
     pub(super) fn reconfigure(&mut self, member: &Member, own_phase: Phase) {
-        (self.member, self.own_phase) = (member.clone(), own_phase);
+        self.member = member.clone();
+        self.own_phase = own_phase;
         if member.retired {
             self.link = Link::Connecting;
             self.backlogs.clear();
             self.errors.clear();
-            (self.files_missing, self.files_cause) = (0, None);
+            self.files_missing = 0;
+            self.files_cause = None;
         }
         self.refresh();
     }
@@ -173,7 +175,8 @@ impl Peer {
         };
         let data_center = self.member.name.as_str();
         if state != self.state {
-            (self.state, self.since_unix_ms) = (state, clock::wall_ms());
+            self.state = state;
+            self.since_unix_ms = clock::wall_ms();
             tracing::info!(data_center, state = state.name(), "data centre changed state");
         }
         let cause = self.cause();

@@ -109,7 +109,8 @@ impl Mailbox {
     /// Closes the mailbox and returns the pending inputs.
     pub fn close(&self) -> Vec<Input> {
         let mut inner = self.inner.lock();
-        (inner.closed, inner.is_due) = (true, false);
+        inner.closed = true;
+        inner.is_due = false;
         std::mem::take(&mut inner.inputs)
     }
 }

@@ -176,9 +176,11 @@ impl Grants {
     /// Moves the session to the stamp that its change produced, if the change succeeded.
     pub(super) fn end_password_change(&self, session: SessionId, stamp: Option<SecurityStamp>) {
         if let Some(entry) = self.entries.lock().get_mut(&session) {
-            (entry.is_changing_password, entry.is_checked) = (false, false);
+            entry.is_changing_password = false;
+            entry.is_checked = false;
             if let Some(stamp) = stamp {
-                (entry.stamp, entry.proof) = (stamp, Proof::Password);
+                entry.stamp = stamp;
+                entry.proof = Proof::Password;
             }
         }
     }

@@ -112,7 +112,8 @@ impl Scan {
         }
         if self.position.slot().0 >= SLOT_COUNT {
             if self.pass == Pass::Lists && self.has_lost_accounts {
-                (self.pass, self.position) = (Pass::LostAccounts, ScanPosition::at(Slot(0)));
+                self.pass = Pass::LostAccounts;
+                self.position = ScanPosition::at(Slot(0));
                 return Ok(());
             }
             self.record(&accounts.runtime, None).await?;

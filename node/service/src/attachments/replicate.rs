@@ -176,7 +176,8 @@ impl Attachments {
         };
         let record_id = copy_id(&entry.sender, conversation, id);
         let mut record = blank_record(SentFile::of(conversation, entry), record_id);
-        (record.size, record.replication.is_unverified) = (size, true);
+        record.size = size;
+        record.replication.is_unverified = true;
         let origin = Origin::Host(Foreign::new(network, host, (log.name, sender), id));
         Ok(self.enqueue(Lane::Cluster(host), Job { record, origin }))
     }

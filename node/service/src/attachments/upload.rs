@@ -102,7 +102,8 @@ impl Attachments {
 
     /// Fails if another request has claimed or cancelled the upload.
     async fn advance(&self, attachment: &mut Attachment, state: AttachmentState) -> Result<(), Error> {
-        (attachment.state, attachment.expires_ms) = (state, self.deadline_ms());
+        attachment.state = state;
+        attachment.expires_ms = self.deadline_ms();
         if self.runtime.databases.replace_attachment(attachment).await? {
             return Ok(());
         }

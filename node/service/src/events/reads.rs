@@ -119,7 +119,10 @@ fn send_to_room(runtime: &Arc<Runtime>, room: &RoomId, viewers: &Arc<[AccountId]
 fn read_event(receipts: &[TimReceipt]) -> TimEvent {
     let mut event = event_of(event::READ, None);
     match receipts {
-        [only] => (event.account, event.mid) = (Some(only.account.clone()), Some(only.mid)),
+        [only] => {
+            event.account = Some(only.account.clone());
+            event.mid = Some(only.mid);
+        }
         several => event.receipts = Some(several.to_vec()),
     }
     event

@@ -73,7 +73,8 @@ impl Page {
         if bytes > self.bytes_max {
             return false;
         }
-        (self.bytes, self.has_progress) = (bytes, true);
+        self.bytes = bytes;
+        self.has_progress = true;
         // The token also covers an unlisted conversation, so that it is not read again until it changes.
         if self.token.cover(item) && conversation.is_none() {
             self.removed.push(item.key);

@@ -125,8 +125,10 @@ impl ListSync<'_> {
             .map_or(0, |point| point.list.ids().len())
             .max(list.ids().len());
         if !is_unchanged && longest > MAX_CONVERSATIONS {
-            (self.point, self.query.allows_partial) = (None, false);
-            (covered, wanted) = (Vec::new(), list.conversations());
+            self.point = None;
+            self.query.allows_partial = false;
+            covered = Vec::new();
+            wanted = list.conversations();
         }
         self.lists.runtime.metrics.list_synced(match self.point {
             Some(_) if is_unchanged => "none",

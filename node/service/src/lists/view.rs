@@ -26,7 +26,8 @@ const PREVIEW_KEYS: [&str; 7] = [
 pub(super) fn preview(entry: &Entry) -> Option<TimMessage> {
     let mut message = stored_message(entry, &entry.sender, false)?;
     message.data_string = message.data_string.as_deref().map(shortened);
-    (message.data_binary, message.extra) = (None, None);
+    message.data_binary = None;
+    message.extra = None;
     if let Some(extend) = &mut message.extend {
         extend.retain(|key, value| PREVIEW_KEYS.contains(&key.as_str()) && value.len() <= TEXT_BYTES_MAX);
     }

@@ -23,7 +23,8 @@ fn is_stream_without_kinds(message: &TimMessage) -> bool {
 /// Translates a message from an account.
 pub fn message_command(ids: &IdScheme, mut message: TimMessage) -> Result<Command, Error> {
     if is_stream_without_kinds(&message) {
-        (message.ms_type, message.od_type) = (message_kind::DIRECT, operation::STREAM);
+        message.ms_type = message_kind::DIRECT;
+        message.od_type = operation::STREAM;
     }
     match message.ms_type {
         message_kind::DIRECT => direct(ids, message),

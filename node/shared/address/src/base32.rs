@@ -7,7 +7,8 @@ const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 pub fn encode(bytes: &[u8]) -> String {
     let (mut text, mut pending, mut bits) = (String::with_capacity(52), 0_usize, 0);
     for byte in bytes {
-        (pending, bits) = ((pending & 0xff) << 8 | usize::from(*byte), bits + 8);
+        pending = (pending & 0xff) << 8 | usize::from(*byte);
+        bits += 8;
         while bits >= 5 {
             bits -= 5;
             text.push(char::from(ALPHABET[pending >> bits & 31]));
@@ -32,7 +33,8 @@ pub fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
             b'2'..=b'7' => character - b'2' + 26,
             _ => return None,
         };
-        (pending, bits) = ((pending & 0xff) << 5 | u16::from(digit), bits + 5);
+        pending = (pending & 0xff) << 5 | u16::from(digit);
+        bits += 5;
         if bits >= 8 {
             bits -= 8;
             key.push((pending >> bits).to_le_bytes()[0]);

@@ -263,7 +263,8 @@ fn line_of(content: &str, path: &[String]) -> Option<usize> {
             DeValue::Array(_) => value.get(part.parse::<usize>().ok()?)?,
             _ => value.get(part.as_str())?,
         };
-        (value, offset) = (inner.get_ref(), Some(inner.span().start));
+        value = inner.get_ref();
+        offset = Some(inner.span().start);
     }
     offset.map(|offset| text::line_at(content.as_bytes(), offset))
 }

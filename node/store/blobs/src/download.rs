@@ -71,7 +71,8 @@ impl<S: ObjectStore> Download<S> {
                     source: "the object was replaced during the download".into(),
                 });
             }
-            (self.requested_from, self.body) = (self.rest.start, response.into_stream());
+            self.requested_from = self.rest.start;
+            self.body = response.into_stream();
         }
     }
 }

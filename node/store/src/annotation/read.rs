@@ -207,7 +207,8 @@ impl Transaction {
                     self.database
                         .decrypt_annotations(&message.conversation, message.seq, sealed)?;
             }
-            (count, bytes) = (count + 1, bytes + message.bytes);
+            count += 1;
+            bytes += message.bytes;
         }
         messages.truncate(count);
         Ok(())
@@ -240,7 +241,8 @@ impl Transaction {
                 message.annotated.edit = entry.filter(|entry| entry.kind.is_extension());
             }
             let edit_bytes = message.annotated.edit.as_ref().map_or(0, |edit| edit.body.len());
-            (count, bytes) = (count + 1, bytes + message.bytes + edit_bytes);
+            count += 1;
+            bytes += message.bytes + edit_bytes;
         }
         messages.truncate(count);
         Ok(())

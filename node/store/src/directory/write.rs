@@ -184,7 +184,8 @@ impl Transaction {
         let mut rows = Vec::from_iter(stored.values().map(IndexRow::decode));
         for row in &mut rows {
             // It outranks a concurrent settlement, which may have read the former tenant.
-            (row.is_pending, row.version) = (true, row.version + 2);
+            row.is_pending = true;
+            row.version += 2;
         }
         self.write_index(&rows).await?;
         Ok(admitted)

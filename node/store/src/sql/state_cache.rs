@@ -90,7 +90,8 @@ impl StateCache {
                 .senders
                 .drain(..cached.senders.len().saturating_sub(SENDERS_MAX));
             if generations.weight >= GENERATION_MAX {
-                (generations.old, generations.weight) = (std::mem::take(&mut generations.new), 0);
+                generations.old = std::mem::take(&mut generations.new);
+                generations.weight = 0;
             }
             generations.weight += cached.weight();
             generations.new.insert(conversation, cached);

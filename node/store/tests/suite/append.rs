@@ -141,8 +141,10 @@ async fn one_id_names_one_message_on_every_path(engine: Engine) {
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     let (mut posted, mut framed, mut retry) = (pair.message(b"a"), pair.message(b"b"), pair.message(b"c"));
-    (posted.client_id, posted.content_hash) = (Some(1), ContentHash::ANY);
-    (framed.client_id, retry.client_id) = (Some(-2), Some(1));
+    posted.client_id = Some(1);
+    posted.content_hash = ContentHash::ANY;
+    framed.client_id = Some(-2);
+    retry.client_id = Some(1);
     let mut others = submission(&pair, &pair.other, &pair.one, Operation::Message, b"d");
     others.client_id = Some(3);
     append_one(

@@ -156,7 +156,8 @@ async fn record_changes_by_version_and_follows_its_message(engine: Engine) {
         let state = async || database.message_state(EPOCH, &pair.id, carrier).await.unwrap();
         assert_eq!(state().await, MessageState::Absent);
         let mut message = pair.message(b"picture");
-        (message.key, message.client_id) = (carrier.key, carrier.client_id);
+        message.key = carrier.key;
+        message.client_id = carrier.client_id;
         let seq = stored(&append_one(&database, pair.batch(version, vec![message])).await)[0];
         assert_eq!(state().await, MessageState::Live);
         let revoke = submission(

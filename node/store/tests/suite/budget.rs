@@ -28,7 +28,8 @@ pub(crate) async fn count(database: &Database, conversation: ConversationId, acc
     while let Some(position) = next {
         let page = database.count_storage(EPOCH, &conversation, account, position);
         let (bytes, after) = page.await.unwrap();
-        (total, next) = (total + bytes, after);
+        total += bytes;
+        next = after;
     }
     total
 }

@@ -246,7 +246,8 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
         ..,
     ] = &mut changes[..]
     {
-        (one.sender, other.body) = (account("bob"), Bytes::from_static(b"other"));
+        one.sender = account("bob");
+        other.body = Bytes::from_static(b"other");
     }
     let expected = [
         Verdict::Differs(Seq(3)),

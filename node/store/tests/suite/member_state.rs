@@ -262,7 +262,8 @@ async fn visible(site: &Site, id: &MemberStateId) -> String {
             let Some(last) = entries.last().filter(|_| is_cut) else {
                 break;
             };
-            (after, query.up_to) = (after.map(|_| last.mid()), Some(Mid(last.mid().0 - 1)));
+            after = after.map(|_| last.mid());
+            query.up_to = Some(Mid(last.mid().0 - 1));
         }
     }
     assert!(found[0].iter().eq(found[1].iter().rev()), "{found:?}");

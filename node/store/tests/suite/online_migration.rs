@@ -119,7 +119,8 @@ pub(crate) async fn chat_during(
         while !done.load(Ordering::Relaxed) {
             let started = Instant::now();
             pair.send(database, 2 + sent).await.unwrap();
-            (sent, longest) = (sent + 1, longest.max(started.elapsed()));
+            sent += 1;
+            longest = longest.max(started.elapsed());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         (sent, longest)

@@ -402,7 +402,9 @@ async fn scan_finds_the_accounts_of_changed_conversations(engine: Engine) {
         let page = database.changed_conversations(EPOCH, &position, SINCE_NS, addressee);
         let page = page.await.unwrap();
         found.extend(page.found.into_iter().map(|one| (one.account, one.listed)));
-        (position, pages, unidentified) = (page.next, pages + 1, unidentified + page.unidentified);
+        position = page.next;
+        pages += 1;
+        unidentified += page.unidentified;
     }
     assert_eq!(found, expected);
     assert_eq!((pages, unidentified), (2, 1));

@@ -136,7 +136,8 @@ async fn reconnect_after_a_node_crash_costs_no_hash() {
         };
         let (known, took) = known_by_owners(&cluster, asking, name).await;
         assert!(known || took >= ASK_LIMIT, "a hash after {took:?}");
-        (asked, late) = (asked + 1, late + usize::from(!known));
+        asked += 1;
+        late += usize::from(!known);
         // The node caches the password after the first login.
         let known_here = checked(&cluster, asking, "node").await;
         assert_eq!(refusal(&cluster, asking, name, "secret").await, None);

@@ -29,7 +29,8 @@ fn messages(peer: &TestPeer, mut heads: Vec<EventRef>, count: u64) -> Vec<ShipRe
         let mut message = peer
             .draft(MALLORY, Scope::Direct(ALICE.address()), &heads)
             .message("flood");
-        (message.header.record, message.header.client_id) = (None, Some(message.header.mid.0.cast_signed()));
+        message.header.record = None;
+        message.header.client_id = Some(message.header.mid.0.cast_signed());
         let message = peer.sign(message);
         heads = vec![message.id];
         let shipments = vec![shipment(&[&message])];

@@ -88,7 +88,8 @@ async fn rotation_locks_out_copies_of_the_key_and_loses_no_message() {
     let mut net = Federation::prepare(&[1, 1, 1]);
     for site in [ALPHA, BETA, GAMMA] {
         net.configure(site, |settings| {
-            (settings.uses_proxy, settings.bootstrap) = (false, vec![ALPHA, GAMMA])
+            settings.uses_proxy = false;
+            settings.bootstrap = vec![ALPHA, GAMMA];
         });
     }
     net.run_all().await;

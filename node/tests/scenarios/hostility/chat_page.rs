@@ -28,7 +28,8 @@ fn linked(path: &str, text: &str) -> Vec<(String, bool)> {
         }
         let (mut directory, mut name) = (path.rsplit_once('/')?.0, name);
         while let Some(rest) = name.strip_prefix("../") {
-            (directory, name) = (directory.rsplit_once('/')?.0, rest);
+            directory = directory.rsplit_once('/')?.0;
+            name = rest;
         }
         Some(format!("{directory}/{}", name.trim_start_matches("./")))
     };

@@ -100,7 +100,8 @@ impl Driver<'_> {
         let mut message = TimMessage::direct(self.name(user, chat), od_type);
         message.room_tid = within.map(|room| Tid::of(&self.rooms[room]));
         if let Chat::Room(_) = chat {
-            (message.ms_type, message.room_tid) = (message_kind::ROOM, message.to_tid.take());
+            message.ms_type = message_kind::ROOM;
+            message.room_tid = message.to_tid.take();
         }
         // Only the modern device numbers its edits, reactions and erasures.
         message.id = (od_type == operation::NORMAL || device == Device::Modern).then_some(marker as i64);
@@ -150,7 +151,8 @@ impl Driver<'_> {
             Request::React(target) => on(Command::Message, REACTION, target),
             Request::Unreact(target) => {
                 let mut message = message(REACTION, model.sent[&target]);
-                (message.mid, message.data_string) = (Some(self.mids[&target]), None);
+                message.mid = Some(self.mids[&target]);
+                message.data_string = None;
                 Frame::Message(Command::Message, message)
             }
             Request::Revoke(target) => on(Command::RevokeMessage, operation::REVOKE, target),
@@ -214,9 +216,13 @@ impl Driver<'_> {
             Request::History(_) => request.limit = Some(100),
             Request::Newer(chat, after) => {
                 let mid = model.quoted(after + 1, chat).map_or(0, |last| self.mids[&last]);
-                (request.after, request.limit) = (Some(mid), Some(PAGE));
+                request.after = Some(mid);
+                request.limit = Some(PAGE);
             }
-            Request::Search(_) => (request.text, request.limit) = (Some(needle(marker)), Some(PAGE)),
+            Request::Search(_) => {
+                request.text = Some(needle(marker));
+                request.limit = Some(PAGE);
+            }
             Request::Find(other) => request.name = Some(self.names[other].clone()),
             Request::Report(_) | Request::ReportChat(_) => request.reason = Some("spam".to_owned()),
             Request::Forget => request.device = Some(LAPTOP.to_owned()),

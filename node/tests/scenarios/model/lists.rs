@@ -138,7 +138,8 @@ impl Checker<'_> {
             );
             // An invitation need not show what is left of an earlier membership.
             if item.invited.is_some() {
-                (found.1, expected.1) = (None, None);
+                found.1 = None;
+                expected.1 = None;
             }
             check!(
                 found == expected,

@@ -55,7 +55,8 @@ const DIRECT_COLUMNS: [Column; 3] = [
     ("Friend", |_, _| {}),
     ("Non-friend", |model, _| model.relations = Default::default()),
     ("Blocked by the peer", |model, _| {
-        (model.relations[CALLER][OTHER], model.relations[OTHER][CALLER]) = (Relation::None, Relation::Blocked)
+        model.relations[CALLER][OTHER] = Relation::None;
+        model.relations[OTHER][CALLER] = Relation::Blocked;
     }),
 ];
 
@@ -129,7 +130,8 @@ fn room_rows(room: RoomNumber) -> Vec<(&'static str, Request)> {
 fn allows(chat: Chat, room: RoomNumber, column: &Column, request: Request) -> bool {
     let mut model = Model::new(Policy::Plain);
     model.rooms[room].members.extend([CALLER, OTHER]);
-    (model.relations[CALLER][OTHER], model.relations[OTHER][CALLER]) = (Relation::Added, Relation::Added);
+    model.relations[CALLER][OTHER] = Relation::Added;
+    model.relations[OTHER][CALLER] = Relation::Added;
     for (marker, author) in [(OWN, CALLER), (OTHERS, OTHER)] {
         model = model
             .after(

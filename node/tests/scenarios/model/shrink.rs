@@ -15,7 +15,8 @@ pub(crate) async fn shrink<Step: Clone>(
     let runs = std::env::var("TIM_TEST_MODEL_SHRINK_RUNS").map_or(RUNS_MAX, |runs| runs.parse().unwrap());
     for _ in 0..runs {
         if end == 0 {
-            (length, end) = (length / 2, history.len());
+            length /= 2;
+            end = history.len();
         }
         if length == 0 {
             break;
@@ -23,7 +24,10 @@ pub(crate) async fn shrink<Step: Clone>(
         let start = end.saturating_sub(length);
         let shorter = [&history[..start], &history[end..]].concat();
         match run(&shorter).await {
-            Err(again) if again.rule == violation.rule => (history, violation) = (shorter, again),
+            Err(again) if again.rule == violation.rule => {
+                history = shorter;
+                violation = again;
+            }
             _ => {}
         }
         end = start;

@@ -125,7 +125,8 @@ impl Scaling {
                 wait.progresses(|| pending.len()),
                 "sessions not found: {pending:?}"
             );
-            (misses, round) = (misses + pending.len(), round + 1);
+            misses += pending.len();
+            round += 1;
             sleep(POLL_INTERVAL).await;
         }
     }

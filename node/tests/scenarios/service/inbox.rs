@@ -83,7 +83,8 @@ async fn search_continues_after_each_budget_and_is_rate_limited() {
     for (messages_max, bytes_max) in [(3, 1 << 20), (1_000, 1)] {
         let (service, _node) = start_with(|config| {
             let search = &mut config.search;
-            (search.messages_per_request_max, search.bytes_per_request_max) = (messages_max, bytes_max);
+            search.messages_per_request_max = messages_max;
+            search.bytes_per_request_max = bytes_max;
             search.requests_per_minute = 20;
         })
         .await;

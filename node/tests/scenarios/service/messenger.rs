@@ -29,10 +29,12 @@ async fn post(
     };
     match chat {
         Chat::Peer(to) => {
-            (message.ms_type, message.to_tid) = (message_kind::DIRECT, Some(Tid::of(to.as_str())))
+            message.ms_type = message_kind::DIRECT;
+            message.to_tid = Some(Tid::of(to.as_str()));
         }
         Chat::Room(to) => {
-            (message.ms_type, message.room_tid) = (message_kind::ROOM, Some(Tid::of(to.as_str())))
+            message.ms_type = message_kind::ROOM;
+            message.room_tid = Some(Tid::of(to.as_str()));
         }
     }
     let command = tim::message_command(&service.runtime.ids, message)?;
@@ -148,7 +150,10 @@ async fn invalid_requests_name_their_field() {
         ),
         (
             op::MUTE_MEMBER,
-            |request| (request.account, request.seconds) = (Some("bob".into()), Some(i64::MAX)),
+            |request| {
+                request.account = Some("bob".into());
+                request.seconds = Some(i64::MAX);
+            },
             "seconds",
         ),
         (op::CONFIGURE_ROOM, |_| {}, "closed"),
@@ -170,7 +175,8 @@ async fn invalid_requests_name_their_field() {
         (
             op::PUT_MEMBER_LIST,
             |request| {
-                (request.version, request.member_list) = (Some(1), Some("list".into()));
+                request.version = Some(1);
+                request.member_list = Some("list".into());
                 request.epoch = Some("-1".into());
             },
             "epoch",

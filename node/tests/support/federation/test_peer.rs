@@ -61,7 +61,8 @@ impl Draft {
     }
 
     pub fn operation(mut self, operation: Operation, kind: EntryKind) -> Self {
-        (self.header.operation, self.header.kind) = (operation, kind);
+        self.header.operation = operation;
+        self.header.kind = kind;
         self
     }
 

@@ -129,10 +129,12 @@ impl User {
                 if let Some(lane) = pushed.lane.get() {
                     lane.delivered(std::str::from_utf8(&entry.data).ok(), None);
                 }
-                (entries, bytes) = (entries + 1, bytes + entry.data.len());
+                entries += 1;
+                bytes += entry.data.len();
                 let position = entry.position.to_vec();
                 if entries >= FETCH_ENTRIES && checkpoint.try_send((position.clone(), bytes)).is_ok() {
-                    (entries, bytes) = (0, 0);
+                    entries = 0;
+                    bytes = 0;
                 }
                 *pushed.position.lock() = last.replace(position);
             }
@@ -186,7 +188,8 @@ async fn keep_up(
         if progress.lane.get().is_some() {
             connection.call(request(op::FETCH, reader.clone())).await.ok();
         }
-        (reader.position, untrimmed) = (Some(position.into()), untrimmed + bytes);
+        reader.position = Some(position.into());
+        untrimmed += bytes;
         if untrimmed >= TRIM_BYTES && connection.call(request(op::TRIM, reader.clone())).await.is_ok() {
             untrimmed = 0;
         }

@@ -112,7 +112,8 @@ async fn leave(terminal: &Terminal, global: &Global, login: &LoginArguments) -> 
     let key = keys::require_key(terminal, files.recovery_key()?, "your address changes hosts").await?;
     let mut remaining = owner.network.clone();
     remaining.hosts.retain(|host| host.id != remaining.cluster.id);
-    (remaining.state, remaining.invitation) = (None, None);
+    remaining.state = None;
+    remaining.invitation = None;
     owner.network = owner.client.leave_network(&key).await.map_err(failure)?;
     Box::pin(await_transfer(terminal, global, &mut owner, None)).await?;
     owner.client.close().await;
@@ -165,7 +166,8 @@ async fn await_transfer(
         }
         if shown_at.elapsed() >= PROGRESS_INTERVAL && shown != progress {
             terminal.message(format!("· {progress}"));
-            (shown_at, shown) = (Instant::now(), progress);
+            shown_at = Instant::now();
+            shown = progress;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
         Box::pin(owner.refresh()).await?;

@@ -74,7 +74,8 @@ mod tests {
         let mut observed = healthy();
         for node in &mut observed.nodes {
             let group = node.reply.as_mut().unwrap().control_group.as_mut().unwrap();
-            (group.leader, group.leader_raft_id) = (false, 0);
+            group.leader = false;
+            group.leader_raft_id = 0;
         }
         assert_eq!(reason_against(&observed).unwrap(), "no control group leader");
     }

@@ -72,7 +72,8 @@ pub fn plan(observed: Observed<'_>) -> Plan {
     let mut before = before.unwrap_or_default();
     let mut deleted = observed.backups.iter().filter(|backup| backup.spec.delete_data);
     if deleted.any(|backup| Some(backup_name(backup)) == before.last_successful_backup) {
-        (before.last_successful_backup, before.last_successful_time) = (None, None);
+        before.last_successful_backup = None;
+        before.last_successful_time = None;
     }
     // TimBackups outlive their cluster, and do not count for a later cluster of the same name.
     let born = cluster.metadata.creation_timestamp.as_ref();

@@ -542,7 +542,8 @@ fn changing_counters_are_written_at_a_limited_rate() {
     // One minute of reconciliations, five per second.
     for round in 0..300 {
         let report = reported(&mut observed);
-        (report.rows_copied, report.rows_per_second) = (round, 5);
+        report.rows_copied = round;
+        report.rows_per_second = 5;
         report.eta_seconds = Some(1_000 - round);
         let before = observed.repartition.status.clone();
         writes += u32::from(Some(step(&mut observed).status) != before);
@@ -624,7 +625,8 @@ fn start_waits_for_the_repair_after_a_rewind() {
             Some("TIM-S170")
         );
         assert!(!is_true(&waiting.status.conditions, "Stalled"));
-        (observed.nodes, observed.refusal) = (Vec::new(), None);
+        observed.nodes = Vec::new();
+        observed.refusal = None;
         assert_eq!(step(&mut observed).actions, [start()]);
     }
 }

@@ -55,7 +55,10 @@ fn health(object: &impl Serialize) -> String {
 fn cluster_is_healthy_once_it_matches_its_spec() {
     let mut model = Model::chat();
     for (replicas, image) in [(3, "tim:1"), (4, "tim:2"), (0, "tim:2")] {
-        model.edit(|spec| (spec.replicas, spec.image) = (replicas, Some(image.into())));
+        model.edit(|spec| {
+            spec.replicas = replicas;
+            spec.image = Some(image.into());
+        });
         for _ in 0..2 {
             assert_eq!(
                 health(&model.cluster),
@@ -89,7 +92,10 @@ fn cluster_is_degraded_or_suspended_only_by_its_main_conditions() {
     let waiting = after(|model| {
         let window = json!({"days": ["Saturday"], "start": "02:00", "durationMinutes": 1});
         let rollout = serde_json::from_value(json!({"maintenanceWindows": [window]})).unwrap();
-        model.edit(|spec| (spec.rollout, spec.image) = (rollout, Some("tim:2".into())));
+        model.edit(|spec| {
+            spec.rollout = rollout;
+            spec.image = Some("tim:2".into());
+        });
     });
     assert_eq!(health(&waiting), "Suspended");
 
@@ -106,7 +112,8 @@ fn cluster_is_degraded_or_suspended_only_by_its_main_conditions() {
 fn starting_node_degrades_the_cluster_only_after_a_minute() {
     let mut observed = running();
     let node = &mut observed.nodes[2];
-    (node.ready, node.created) = (false, observed.now);
+    node.ready = false;
+    node.created = observed.now;
     let cause = (
         tim_catalogue::node::STARTING.code.to_owned(),
         "waiting for databases".to_owned(),

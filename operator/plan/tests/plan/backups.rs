@@ -93,7 +93,8 @@ fn neither_a_wrong_clock_nor_a_rewind_expires_backups() {
     world.cluster.spec.backup = hourly(json!({"keepLast": 1})).cluster.spec.backup;
     assert_eq!(expired(&world), 2);
     let condition = &mut world.cluster.status.as_mut().unwrap().conditions[0];
-    (condition.type_, condition.status) = ("DataIntact".into(), "False".into());
+    condition.type_ = "DataIntact".into();
+    condition.status = "False".into();
     assert_eq!(expired(&world), 0);
 }
 

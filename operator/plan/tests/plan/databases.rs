@@ -86,7 +86,8 @@ impl Cluster {
 
     fn move_everything_to_d1(&mut self) {
         self.change_reports(|report| {
-            (report.ranges[0].database, report.ranges[0].epoch) = ("d1".into(), 2);
+            report.ranges[0].database = "d1".into();
+            report.ranges[0].epoch = 2;
             report.map_version = 2;
         });
     }

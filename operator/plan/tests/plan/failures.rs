@@ -177,7 +177,10 @@ fn a_missing_pod_is_explained_by_a_recent_refusal_or_the_deadline() {
 fn a_pod_that_stays_pending_is_explained_at_the_deadline() {
     let mut observed = running();
     let node = &mut observed.nodes[1];
-    (node.phase, node.ready, node.report, node.created) = (NodePhase::Pending, false, None, observed.now);
+    node.phase = NodePhase::Pending;
+    node.ready = false;
+    node.report = None;
+    node.created = observed.now;
     observed
         .kubernetes
         .pending

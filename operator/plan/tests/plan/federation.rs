@@ -246,7 +246,8 @@ fn key_is_deleted_only_with_the_data() {
         observed.cluster.spec.storage.retain.when_deleted = policy;
         observed.cluster.metadata.finalizers = Some(vec![tim_crds::labels::FINALIZER.into()]);
         observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
-        (observed.workload, observed.nodes) = (None, Vec::new());
+        observed.workload = None;
+        observed.nodes = Vec::new();
         let actions = plan(&observed).actions;
         assert_eq!(
             actions.contains(&Action::DeleteSecret(SecretKind::Federation)),

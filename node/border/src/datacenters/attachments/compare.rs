@@ -122,18 +122,23 @@ impl Comparisons<'_> {
     async fn tick(&mut self) {
         let (data_centers, number) = (&self.border.data_centers, self.peer.number);
         if !self.is_responsible() {
-            (self.last, self.due, self.unreachable_since) = (Tally::default(), None, None);
+            self.last = Tally::default();
+            self.due = None;
+            self.unreachable_since = None;
             self.is_retiring = false;
             return self.report(None);
         }
         // A node that stops or restarts loses its queue of copies.
         let view = Some(self.border.runtime.view.load().hash());
         if view != self.view {
-            (self.view, self.due) = (view, None);
+            self.view = view;
+            self.due = None;
         }
         let is_retiring = data_centers.retirement(number) != Retirement::NotRequested;
         if is_retiring != self.is_retiring {
-            (self.is_retiring, self.due, self.backoff) = (is_retiring, None, TICK);
+            self.is_retiring = is_retiring;
+            self.due = None;
+            self.backoff = TICK;
             self.report(self.retiring("its attachments are being compared"));
         }
         match data_centers.channel(number) {
@@ -149,7 +154,8 @@ impl Comparisons<'_> {
     }
 
     fn while_unreachable(&mut self) {
-        (self.due, self.backoff) = (None, TICK);
+        self.due = None;
+        self.backoff = TICK;
         let elapsed = self.unreachable_since.get_or_insert_with(Instant::now).elapsed();
         let grace = match self.last.missing {
             _ if !self.border.runtime.config.attachments.is_enabled() => Duration::ZERO,

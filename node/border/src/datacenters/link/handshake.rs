@@ -101,7 +101,8 @@ mod tests {
         };
         let code = |change: fn(&mut api::Introduction)| {
             let mut other = own.clone();
-            (other.name, other.number) = ("west".into(), 2);
+            other.name = "west".into();
+            other.number = 2;
             change(&mut other);
             verify(&topology, &own, &other)
                 .err()

@@ -332,7 +332,8 @@ pub(super) mod tests {
         let mut moved = stale.clone();
         config.members[1].address = "elsewhere:5084".to_owned();
         moved.adopt_addresses(&config);
-        (config.members[1].retired, config.members[1].address) = (true, String::new());
+        config.members[1].retired = true;
+        config.members[1].address = String::new();
         for mut merged in [stale.clone().merge(moved.clone()), moved.merge(stale)] {
             merged.adopt_addresses(&config);
             assert_eq!(peers(&merged, &config), [(2, "elsewhere:5084".to_owned())]);

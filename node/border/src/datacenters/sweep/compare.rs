@@ -70,7 +70,8 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
     found.until = page.until;
     if range.kind == Kind::Registers {
         let (n_differences, n_parts) = Box::pin(registers::repair(runtime, peer, &page, &theirs)).await;
-        (found.n_differences, found.n_items) = (n_differences, found.n_items + n_parts);
+        found.n_differences = n_differences;
+        found.n_items += n_parts;
         return Ok(found);
     }
     found.n_items = found.n_items.max(theirs.len());

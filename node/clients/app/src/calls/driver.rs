@@ -111,11 +111,13 @@ impl Driver {
         };
         match (call.phase, &call.peer_key) {
             (CallPhase::Ringing | CallPhase::Ended, _) => {
-                (progress.private_key, progress.cipher) = (None, None)
+                progress.private_key = None;
+                progress.cipher = None;
             }
             (CallPhase::Connecting, Some(peer_key)) => {
                 if let Some(private) = progress.private_key.take() {
-                    (progress.cipher, progress.sent) = (Cipher::derive(&private, peer_key, &call.id), 0);
+                    progress.cipher = Cipher::derive(&private, peer_key, &call.id);
+                    progress.sent = 0;
                 }
             }
             _ => {}

@@ -187,7 +187,8 @@ impl CallData {
             (Input::Tick, _) if is_due => self.leave(CallEnd::Failed, step),
             (Input::Fail, _) => self.leave(CallEnd::Failed, step),
             (Input::LinkUp, Phase::Connecting | Phase::Reconnecting) => {
-                (self.phase, self.deadline) = (Phase::Connected, None);
+                self.phase = Phase::Connected;
+                self.deadline = None;
                 self.connected_at = self.connected_at.or(Some(step.now));
             }
             (Input::LinkDown, Phase::Connected) => self.wait_in(Phase::Reconnecting, step),
@@ -255,7 +256,8 @@ impl CallData {
     }
 
     fn wait_in(&mut self, phase: Phase, step: &Step) {
-        (self.phase, self.deadline) = (phase, Some(step.now + CONNECT_MS));
+        self.phase = phase;
+        self.deadline = Some(step.now + CONNECT_MS);
     }
 
     /// Ends the call from this side. An unanswered caller only writes the record, which clients without calls can show.
@@ -272,7 +274,9 @@ impl CallData {
             (Phase::Reconnecting, Some(deadline)) => deadline - CONNECT_MS,
             _ => step.now,
         };
-        (self.phase, self.deadline, self.end) = (Phase::Ended, None, Some(end));
+        self.phase = Phase::Ended;
+        self.deadline = None;
+        self.end = Some(end);
         let seconds = |start: i64| u32::try_from((media_end - start) / 1000).unwrap_or(0);
         let outcome = match end {
             _ if self.connected_at.is_some() => CallOutcome::Completed,

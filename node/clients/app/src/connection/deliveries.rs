@@ -316,7 +316,8 @@ fn apply_update(state: &mut State, update: Update) -> Result<()> {
         Update::Profile { account } => {
             let id = ConversationId::Direct { account };
             if let Some(listed) = &mut state.edit(&id)?.listed {
-                (listed.has_title, state.is_list_stale) = (false, true);
+                listed.has_title = false;
+                state.is_list_stale = true;
             }
         }
         _ => {}

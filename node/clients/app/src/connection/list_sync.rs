@@ -223,7 +223,8 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
     }
     let newest = conversation.preview.as_ref().and_then(|preview| preview.mid);
     if old.unsent_read_mid.is_some() && old.unsent_read_mid >= newest {
-        (conversation.unread, conversation.mentions) = (0, 0);
+        conversation.unread = 0;
+        conversation.mentions = 0;
         conversation.read_mid = old.conversation.read_mid;
     }
     state.edit(id)?.listed = Some(Listed {

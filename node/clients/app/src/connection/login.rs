@@ -90,7 +90,9 @@ impl Core {
             server::add_data_centers(&mut options.server, &urls);
         }
         options.resource.clone_from(&self.config.device_name);
-        (options.encoding, options.reconnect, options.confirm) = (ENCODING, None, Confirm::ByApplication);
+        options.encoding = ENCODING;
+        options.reconnect = None;
+        options.confirm = Confirm::ByApplication;
         // The client's filter would confirm a duplicate whose first copy is not stored yet.
         options.limits.remembered_max = 0;
         let messenger = credential

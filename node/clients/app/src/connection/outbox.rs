@@ -54,7 +54,10 @@ impl Link {
             Err(Error::Rejected { reason, .. })
                 if !is_encrypted && reason.starts_with(ENCRYPTION_REQUIRED.code) =>
             {
-                let encrypt = |unsent: &mut Unsent| (unsent.must_encrypt, unsent.attempt) = (true, None);
+                let encrypt = |unsent: &mut Unsent| {
+                    unsent.must_encrypt = true;
+                    unsent.attempt = None;
+                };
                 self.change(id, message_id, encrypt).await.map(drop)
             }
             // The upload has expired. The server would have recognised a stored message first.
@@ -115,7 +118,8 @@ impl Link {
         let (saved, reply_to) = (Some(attempt.clone()), attempt.reply_to);
         let current = self
             .change(id, unsent.item.id, |unsent| {
-                (unsent.attempt, unsent.reservation) = (saved, None)
+                unsent.attempt = saved;
+                unsent.reservation = None;
             })
             .await?;
         // The user or a rewind may have changed it during the upload.
@@ -218,7 +222,8 @@ impl Link {
             .filter(|_| !unsent.replaces_content)
             .map(convert::item)
         {
-            (unsent.item.data, unsent.item.extend) = (kept.data, kept.extend);
+            unsent.item.data = kept.data;
+            unsent.item.extend = kept.extend;
         }
         Ok(original)
     }

@@ -86,7 +86,8 @@ fn store_profile(state: &mut State, profile: Profile) -> Result<()> {
     if state.local.contains_key(&id)
         && let Some(listed) = &mut state.edit(&id)?.listed
     {
-        (listed.conversation.title, listed.has_title) = (profile.name, true);
+        listed.conversation.title = profile.name;
+        listed.has_title = true;
     }
     Ok(())
 }

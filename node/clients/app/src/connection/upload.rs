@@ -172,7 +172,8 @@ impl Link {
             let file = state.store.keep(copy)?;
             let mut queue = state.edit(&id)?.timeline.unsent.iter_mut();
             if let Some(unsent) = queue.find(|unsent| unsent.item.id == message_id) {
-                (unsent.file, unsent.path) = (Some(file), None);
+                unsent.file = Some(file);
+                unsent.path = None;
             }
             Ok(())
         };

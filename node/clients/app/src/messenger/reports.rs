@@ -59,8 +59,9 @@ impl Messenger {
             ReportReason::Illegal => client::ReportReason::Illegal,
             ReportReason::Other => client::ReportReason::Other,
         });
-        (request.mid, request.comment, request.disclosed_text) =
-            (report.mid, report.comment, report.disclosed_text);
+        request.mid = report.mid;
+        request.comment = report.comment;
+        request.disclosed_text = report.disclosed_text;
         request.seen_text = report.seen_text;
         Ok(self
             .core

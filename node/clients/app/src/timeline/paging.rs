@@ -38,7 +38,8 @@ impl Timeline {
         // Another call may have moved the timeline meanwhile.
         self.show(|span| {
             if span.end == end {
-                (span.count, span.end) = (span.count + added.count, added.end);
+                span.count += added.count;
+                span.end = added.end;
             }
         })
         .await?;

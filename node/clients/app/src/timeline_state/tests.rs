@@ -130,7 +130,8 @@ fn change_history(history: &mut Stored, random: &mut impl rand::Rng, now: i64) -
     };
     match (random.random_range(0..4), history.get_mut(&mid)) {
         (0, Some(item)) => {
-            (item.text, item.edited_at) = (new.text.clone(), Some(now));
+            item.text = new.text.clone();
+            item.edited_at = Some(now);
             Some(Input::Edit(mid, new))
         }
         (1, Some(item)) => {

@@ -29,7 +29,8 @@ pub(super) async fn media_pins_and_forwarding(world: &World) {
         let (mut message, mut file) = (Outgoing::text("listen"), world.file());
         file.media_type = "audio/ogg".into();
         let media = (Some(4200), Some(Thumbnail::new(PNG.into(), "image/png")));
-        (message.file, (message.voice_millis, message.thumbnail)) = (Some(file), media.clone());
+        message.file = Some(file);
+        (message.voice_millis, message.thumbnail) = media.clone();
         writer.send_complete(message).await.unwrap();
         let item = stored(reader, "listen").await;
         assert_eq!(item.extend["media.voice_millis"], "4200");

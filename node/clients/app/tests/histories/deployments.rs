@@ -71,7 +71,8 @@ pub(crate) async fn addresses(ports: [u16; 2]) {
         owner.suspend().await;
         let mut standby = Standby::default();
         standby.server = format!("ws://127.0.0.1:{other_port}");
-        (standby.name, standby.password) = ("spare".into(), PASSWORD.into());
+        standby.name = "spare".into();
+        standby.password = PASSWORD.into();
         let mut options = Options::default();
         options.address.clone_from(&joined.display_address);
         options.standby = Some(standby);

@@ -50,8 +50,10 @@ pub(super) async fn rooms(world: &World) {
     listed(bob, |entry| entry.muted_until.is_some()).await;
     alice.mute_member(room(), member(), 0).await.unwrap();
     let mut change = RoomChange::default();
-    (change.topic, change.managers) = (Some("barn".into()), Some(vec![member()]));
-    (change.is_announcement, change.is_mention_everyone_restricted) = (Some(true), Some(true));
+    change.topic = Some("barn".into());
+    change.managers = Some(vec![member()]);
+    change.is_announcement = Some(true);
+    change.is_mention_everyone_restricted = Some(true);
     assert!(is_refused(bob.update_room(room(), change.clone()).await));
     alice.update_room(room(), change).await.unwrap();
     listed(bob, |it| {
@@ -86,10 +88,8 @@ pub(super) async fn profiles_and_presence(world: &mut World) {
     listed(alice, |entry| entry.presence.as_deref() == Some("away")).await;
 
     let mut change = ProfileChange::default();
-    (change.avatar, change.extend) = (
-        Some("data:,".into()),
-        Some([("job".into(), "cook".into())].into()),
-    );
+    change.avatar = Some("data:,".into());
+    change.extend = Some([("job".into(), "cook".into())].into());
     bob.messenger.update_profile(change).await.unwrap();
     let friends = alice.friends().await.unwrap();
     let profile = alice.profiles_complete(friends).await.unwrap().remove(0);

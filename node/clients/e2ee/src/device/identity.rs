@@ -213,10 +213,10 @@ impl<H: Host> Device<H> {
         };
         vault.contacts.remove(&record.account);
         vault.contacts.remove(&self.account);
-        vault
-            .contacts
-            .values_mut()
-            .for_each(|pin| (pin.generation, pin.version) = (0, 0));
+        vault.contacts.values_mut().for_each(|pin| {
+            pin.generation = 0;
+            pin.version = 0;
+        });
         self.state.vault.merge(&vault);
         self.sync().await.map(drop)
     }

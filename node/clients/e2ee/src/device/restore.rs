@@ -142,7 +142,8 @@ impl<H: Host> Device<H> {
                 // Only another device or the user can replace it.
                 Err(Error::OutdatedMemberList(_)) => {}
                 Err(error) if error.is_transient() => {
-                    (checked, self.last_failed_check) = (Err(error), Some(chat));
+                    checked = Err(error);
+                    self.last_failed_check = Some(chat);
                     if self.host.now_ms().abs_diff(started_ms) >= CHECK_MS_MAX {
                         break;
                     }

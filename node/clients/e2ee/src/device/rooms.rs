@@ -164,7 +164,8 @@ impl<H: Host> Device<H> {
 
     pub(super) fn pin_list(&mut self, founder: &str, list: &MemberList, signed: &Bytes) {
         let pin = self.pin_room(&list.room, founder);
-        (pin.version, pin.digest) = (list.version, Some(crypto::sha256(&signed.0)));
+        pin.version = list.version;
+        pin.digest = Some(crypto::sha256(&signed.0));
         if founder == self.account {
             self.state.keep_member_list(&list.room, signed);
         }
@@ -356,7 +357,8 @@ impl<H: Host> Device<H> {
                 let continues = is_trusted && old.signer.master == signer.master;
                 list.previous = if continues { old.previous } else { Some(signed) };
                 if is_trusted {
-                    (list.members, list.former) = (old.members, old.former);
+                    list.members = old.members;
+                    list.former = old.former;
                     // The user cannot review readers, so those that a removed device has listed go.
                     list.readers = if standing == Standing::Current {
                         old.readers

@@ -84,7 +84,8 @@ impl Cursor {
         self.entries += 1;
         if self.bytes >= info.bytes_max / 3 || self.entries >= info.entries_max / 3 {
             self.trim = self.mark.replace(entry.position.clone());
-            (self.bytes, self.entries) = (0, 0);
+            self.bytes = 0;
+            self.entries = 0;
         }
         self.position = Some(entry.position);
     }

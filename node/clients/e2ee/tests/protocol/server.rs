@@ -268,7 +268,8 @@ impl Conversation {
             "putMemberList" => {
                 let version = request["version"].as_u64().unwrap();
                 if version >= self.list_version {
-                    (self.list, self.list_version) = (request["memberList"].clone(), version);
+                    self.list = request["memberList"].clone();
+                    self.list_version = version;
                 }
                 self.epoch += 1;
             }

@@ -193,7 +193,10 @@ impl Driver {
                     self.session.observe_rewind_epoch(rewind_epoch, Instant::now());
                     return Ok(socket);
                 }
-                Err(error) => (refused[host], reason) = (!error.may_heal(), error.to_string()),
+                Err(error) => {
+                    refused[host] = !error.may_heal();
+                    reason = error.to_string();
+                }
             }
             if !refused.contains(&false) {
                 break;

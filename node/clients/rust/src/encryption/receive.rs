@@ -217,7 +217,8 @@ fn apply_reaction(reaction: &mut TimReaction, outcome: Option<Outcome>) -> bool 
     match outcome {
         Some(Ok(Decrypted::Plain)) => true,
         Some(Ok(Decrypted::Content { content, .. })) => {
-            (reaction.text, reaction.data) = (content.text, None);
+            reaction.text = content.text;
+            reaction.data = None;
             true
         }
         _ => reaction.text.is_empty() && reaction.data.is_none(),

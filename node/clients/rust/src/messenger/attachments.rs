@@ -291,7 +291,8 @@ impl Upload {
 
     fn advance(&mut self, offset: u64) {
         if offset > self.furthest {
-            (self.furthest, self.failures) = (offset, 0);
+            self.furthest = offset;
+            self.failures = 0;
         }
         self.offset = offset;
     }

@@ -145,13 +145,15 @@ impl Source {
             more &= lowest.is_some_and(|mid| mid < request.mid.unwrap_or(i64::MAX));
             request.mid = lowest;
             items.retain_mut(|item| {
-                (item.peer, item.room) = (request.peer.clone(), request.room.clone());
+                item.peer = request.peer.clone();
+                item.room = request.room.clone();
                 needle.is_in(&item.message)
             });
         } else {
             request.token = page.token;
         }
-        (self.matches, self.next) = (items.into(), more.then_some(request));
+        self.matches = items.into();
+        self.next = more.then_some(request);
     }
 }
 

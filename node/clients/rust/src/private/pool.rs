@@ -92,7 +92,9 @@ impl Pool {
         pages: mpsc::Sender<TimMailbox>,
     ) {
         self.close();
-        (self.own, self.tls, self.pages) = (own, tls, Some(pages));
+        self.own = own;
+        self.tls = tls;
+        self.pages = Some(pages);
     }
 
     /// Closes all connections, unless a later [`Self::restart`] has taken them over.
@@ -246,8 +248,10 @@ impl Cluster {
 
     fn fail(&mut self, error: String) {
         let wait = backoff::delay(BACKOFF_MIN, BACKOFF_MAX, self.failures, rand::random());
-        (self.connection, self.dial) = (None, None);
-        (self.failures, self.last_error) = (self.failures.saturating_add(1), error);
+        self.connection = None;
+        self.dial = None;
+        self.failures = self.failures.saturating_add(1);
+        self.last_error = error;
         self.retry_at = Instant::now() + wait;
     }
 
@@ -272,7 +276,10 @@ impl Cluster {
             Background::spawn(MailboxConnection::open_any(server, forward))
         });
         match dial.wait(wait).await {
-            Ok(Ok(Ok(connection))) => (self.connection, self.dial) = (Some(connection), None),
+            Ok(Ok(Ok(connection))) => {
+                self.connection = Some(connection);
+                self.dial = None;
+            }
             Ok(Ok(Err(error))) => self.fail(error.to_string()),
             Ok(Err(error)) => self.fail(error.to_string()),
             Err(late) if self.failures == 0 => return Err(late),

@@ -51,7 +51,8 @@ impl Rewinds {
             self.epoch.send_replace(epoch);
             self.is_owed = self.push.is_some();
         }
-        (self.due, self.attempts) = (self.is_owed.then_some(now), 0);
+        self.due = self.is_owed.then_some(now);
+        self.attempts = 0;
         has_changed
     }
 
@@ -66,7 +67,8 @@ impl Rewinds {
         }
         let rejection = response.error.clone().map(Rejection::of_error);
         if rejection.is_none_or(|rejection| rejection.advice() != Advice::RetryLater) {
-            (self.is_owed, self.due) = (false, None);
+            self.is_owed = false;
+            self.due = None;
         }
         true
     }

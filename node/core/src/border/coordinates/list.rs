@@ -102,7 +102,8 @@ impl List {
         if !(starts || continues) || page.after >= page.through || page.through > page.version {
             return None;
         }
-        (self.version, self.floor) = (page.version, page.version);
+        self.version = page.version;
+        self.floor = page.version;
         self.logouts.clear();
         self.cursor = (page.through < page.version).then_some(page.through);
         let (range, mut difference) = (page.after + 1..=page.through, Difference::default());

@@ -243,7 +243,9 @@ impl Coordinates {
             ..Held::default()
         });
         if summary.heartbeat > held.heartbeat {
-            (held.heartbeat, held.heard_at, held.expired) = (summary.heartbeat, now, false);
+            held.heartbeat = summary.heartbeat;
+            held.heard_at = now;
+            held.expired = false;
         }
         (!held.expired).then_some(held)
     }

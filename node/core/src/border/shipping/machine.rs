@@ -396,7 +396,8 @@ impl Shipper {
         for event in events {
             if progress.select(&event, ends, relays_rooms) {
                 selected.push(event.submission);
-                (last_selected, tail) = (Some((event.seq, event.heads)), None);
+                last_selected = Some((event.seq, event.heads));
+                tail = None;
             } else {
                 tail = Some((event.seq, event.heads));
             }

@@ -167,8 +167,10 @@ impl Progress {
 
     /// Reads again from the last acknowledgement.
     pub(super) fn restart(&mut self, attempt: u64) {
-        (self.attempt, self.next) = (attempt, self.resume);
-        (self.is_busy, self.left_out) = (false, None);
+        self.attempt = attempt;
+        self.next = self.resume;
+        self.is_busy = false;
+        self.left_out = None;
     }
 
     fn begin_with_baseline(&mut self, stuck_at: Seq) {

@@ -25,7 +25,8 @@ impl Status {
     /// Every other change of the standing replaces the field that holds this.
     fn mark(self) -> Applied {
         let mut words = *b"imported role   ";
-        (words[14], words[15]) = (self.standing.to_byte(), u8::from(self.is_manager));
+        words[14] = self.standing.to_byte();
+        words[15] = u8::from(self.is_manager);
         Applied {
             words: ContentHash(words),
             at_ns: 0,
@@ -122,7 +123,8 @@ impl Decider {
             settings: RoomSettings::default(),
             mandates: Mandates::default(),
         });
-        (room.private, room.founder) = (wanted.private, founder.clone());
+        room.private = wanted.private;
+        room.founder = founder.clone();
         room.profile = wanted.profile.clone();
         if before.is_none() {
             self.found.state.last_timestamp_ns = created_ns;
@@ -248,16 +250,19 @@ impl Decider {
             (false, true) => {
                 let after = last_sent_here.max(row.windows.last_shown(state.head));
                 row.windows.open(after);
-                (room.members, room.members_since) = (room.members + 1, room.members_since.max(state.head));
+                room.members += 1;
+                room.members_since = room.members_since.max(state.head);
             }
             (true, false) => {
                 row.windows.close(state.head);
                 // No entry records this removal, so having been a member at the head must not count as being one.
-                (room.members, room.members_since) = (room.members.saturating_sub(1), state.head.next());
+                room.members = room.members.saturating_sub(1);
+                room.members_since = state.head.next();
             }
             _ => {}
         }
-        (row.standing, row.applied) = (status.standing, Some(status.mark()));
+        row.standing = status.standing;
+        row.applied = Some(status.mark());
         room.managers.retain(|manager| manager != account);
         if status.is_manager {
             room.managers.push(account.clone());

@@ -105,7 +105,9 @@ impl Decider {
             if state.head == Seq(0) {
                 state.last_timestamp_ns = since_ns;
             }
-            (state.relations, self.mark.0[0], self.is_changed) = (wanted, wanted.to_byte(), true);
+            state.relations = wanted;
+            self.mark.0[0] = wanted.to_byte();
+            self.is_changed = true;
         }
         combined.verdicts(verdict)
     }

@@ -131,7 +131,8 @@ impl Conversation {
 
     fn append(&mut self, kind: EntryKind, timestamp_ns: i64) {
         let state = &mut self.found.state;
-        (state.head, state.last_timestamp_ns) = (state.head.next(), timestamp_ns);
+        state.head = state.head.next();
+        state.last_timestamp_ns = timestamp_ns;
         if kind.is_message() {
             self.found.sent_here_ns = timestamp_ns;
         }
@@ -293,7 +294,8 @@ fn rooms_and_roles_follow_the_source_until_they_change_here() {
     );
 
     let left = it.found.members.get_mut(&account("me")).unwrap();
-    (left.standing, left.applied) = (Standing::default(), None);
+    left.standing = Standing::default();
+    left.applied = None;
     let stored = std::sync::Arc::make_mut(it.found.state.room.as_mut().unwrap());
     assert_eq!((stored.members, stored.managers.len()), (2, 0));
     stored.profile.topic = None;

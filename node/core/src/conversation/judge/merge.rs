@@ -203,7 +203,8 @@ impl Decider<'_> {
             Bytes::new()
         };
         if is_twin {
-            (entry.key, entry.client_id) = (twin_key(event), None);
+            entry.key = twin_key(event);
+            entry.client_id = None;
         }
         self.record(replica, submission, header.clone(), twin_of.unwrap_or(entry.seq));
         Ok(self.store(submission, allowed, entry))
@@ -363,11 +364,13 @@ impl Decider<'_> {
             let tells_member = is_told && kind != EntryKind::RoomApplied;
             if joined {
                 row.windows.open(previous);
-                (room.members, room.members_since) = (room.members + 1, seq);
+                room.members += 1;
+                room.members_since = seq;
                 step.moves = Some(RoomMove::Joined(row.account.clone()));
             } else if left {
                 row.windows.close(if tells_member { seq } else { previous });
-                (room.members, room.members_since) = (room.members.saturating_sub(1), seq);
+                room.members = room.members.saturating_sub(1);
+                room.members_since = seq;
                 step.moves = Some(RoomMove::Left(row.account.clone()));
             } else if tells_member {
                 row.windows.show(seq);

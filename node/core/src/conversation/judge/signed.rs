@@ -125,7 +125,8 @@ impl Decider<'_> {
         let mut entries = self.known.iter().chain(&self.fresh);
         let twin = entries.find(|entry| entry.kind.is_message() && entry.is_resent_by(message));
         if let Some(seq) = twin.map(|twin| twin.seq).filter(|seq| !self.erased.contains(seq)) {
-            (*erases, *erases_edits) = (Some(seq), self.erase(seq));
+            *erases = Some(seq);
+            *erases_edits = self.erase(seq);
         }
     }
 
@@ -145,7 +146,9 @@ impl Decider<'_> {
         } = &mut verdict
         {
             let own = Arc::make_mut(entry);
-            (own.key, own.client_id, *told) = (local.key, local.client_id, refusal);
+            own.key = local.key;
+            own.client_id = local.client_id;
+            *told = refusal;
             self.fresh.pop();
             self.fresh.push(KnownEntry::of(own, local.content_hash));
         }

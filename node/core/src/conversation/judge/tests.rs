@@ -99,7 +99,8 @@ fn batch_is_numbered_densely_and_raises_the_version_once() {
 #[test]
 fn system_message_needs_no_friendship_and_is_deduplicated() {
     let mut told = submission("a", "b", 1, Operation::System);
-    (told.sender, told.client_id) = (AccountId::system(), Some(7));
+    told.sender = AccountId::system();
+    told.client_id = Some(7);
     let (verdicts, state, _) = apply(
         &ConversationState::default(),
         &[],

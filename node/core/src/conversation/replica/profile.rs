@@ -89,7 +89,8 @@ pub(super) fn apply(
 ) {
     fn set<T: Ord>(own: &mut Option<T>, own_stamp: &mut EventRef, stamp: EventRef, value: Option<T>) {
         if value.is_some() && super::registers::wins((stamp, &value), (*own_stamp, own)) {
-            (*own, *own_stamp) = (value, stamp);
+            *own = value;
+            *own_stamp = stamp;
         }
     }
     let given = select(values, fields_of(mask));

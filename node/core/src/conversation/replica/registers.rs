@@ -51,7 +51,8 @@ impl Register<()> {
     /// [`Self::set`] for a value that is stored elsewhere.
     fn set_in<T: Ord>(&mut self, own: &mut T, stamp: EventRef, value: T) {
         if wins((stamp, &value), (self.stamp, own)) {
-            (*own, self.stamp) = (value, stamp);
+            *own = value;
+            self.stamp = stamp;
         }
     }
 
@@ -469,7 +470,8 @@ impl Registers {
         }
         if let Some(row) = &mut shared.member {
             if member != MemberRegisters::of(row) {
-                (row.registers, row.standing) = (Some(member), member.standing());
+                row.registers = Some(member);
+                row.standing = member.standing();
                 row.muted_until_ms = member.muted.value;
                 if member.muted.stamp != EventRef::default() {
                     row.is_mute_locked =

@@ -86,12 +86,15 @@ impl Submission {
             }
             Some(Replicated::Event(header)) => {
                 if let Some(entry) = self.as_entry(header).without_account(account, sent, is_room) {
-                    (left.sender, left.client_id, left.body) = (entry.sender, entry.client_id, entry.body);
+                    left.sender = entry.sender;
+                    left.client_id = entry.client_id;
+                    left.body = entry.body;
                     header.kind = entry.kind;
                 }
                 // The deletion removes the account's system conversation as a whole.
                 if self.operation == Operation::System {
-                    (header.kind, left.body) = (EntryKind::Tombstone, Bytes::new());
+                    header.kind = EntryKind::Tombstone;
+                    left.body = Bytes::new();
                 }
                 header.remove_account(account);
             }

@@ -97,7 +97,10 @@ impl RoomSettings {
         ] {
             match given {
                 Some(_) if *is_locked && !by_administrator => return Err(Refusal::NotAllowed),
-                Some(given) => (*value, *is_locked) = (given, given && by_administrator),
+                Some(given) => {
+                    *value = given;
+                    *is_locked = given && by_administrator;
+                }
                 None => {}
             }
         }

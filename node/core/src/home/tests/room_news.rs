@@ -13,7 +13,8 @@ fn applied(seq: u64, to: &[&str]) -> Verdict {
     let mut verdict = stored_in_room(seq, None, to);
     if let Verdict::Store { entry, .. } = &mut verdict {
         let entry = Arc::make_mut(entry);
-        (entry.kind, entry.body) = (EntryKind::RoomApplied, Bytes::from_static(b"please"));
+        entry.kind = EntryKind::RoomApplied;
+        entry.body = Bytes::from_static(b"please");
     }
     verdict
 }

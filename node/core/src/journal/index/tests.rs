@@ -90,7 +90,8 @@ fn reset_cutover_and_rewind_discard_what_they_affect() {
 
     let (since, mut ranges) = (index.now, index.map.ranges().to_vec());
     let mut moved = ranges[0].clone();
-    (moved.from, moved.epoch) = (Slot(SLOT_COUNT - 1), Epoch(2));
+    moved.from = Slot(SLOT_COUNT - 1);
+    moved.epoch = Epoch(2);
     ranges.push(moved);
     let map = Arc::new(PartitionMap::new(ranges, 2).unwrap());
     let after_cutover = index.stamp(&map, 0);

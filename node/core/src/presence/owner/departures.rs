@@ -146,7 +146,8 @@ impl Departures {
         let held = self.held.get_mut(account)?;
         match lookup {
             Lookup::Nobody if held.step != Step::Told && held.is_due(now, config) => {
-                (held.step, held.since) = (Step::BeingTold, now);
+                held.step = Step::BeingTold;
+                held.since = now;
                 Some(held.of(account))
             }
             Lookup::Nobody => None,
@@ -171,7 +172,8 @@ impl Departures {
         match self.held.entry(departure.account) {
             Entry::Occupied(mut place) if place.get().sessions.iter().all(told) => {
                 let held = place.get_mut();
-                (held.step, held.since) = (Step::Told, now);
+                held.step = Step::Told;
+                held.since = now;
             }
             // The account has logged in and out again since.
             Entry::Occupied(_) | Entry::Vacant(_) => {}
@@ -235,7 +237,8 @@ impl Owner {
             if held.step != Step::BeingTold {
                 continue;
             }
-            (held.step, held.since) = (Step::Told, now);
+            held.step = Step::Told;
+            held.since = now;
             if let Some(entry) = live {
                 // The account reconnected during the announcement.
                 self.departures.held.remove(account);
@@ -283,7 +286,8 @@ impl Owner {
                 let is_certain = shard.is_some_and(|shard| shard.is_certain(place.writer()));
                 if is_certain && gone.len() < config.max_batch {
                     if !is_external {
-                        (held.step, held.since) = (Step::BeingTold, now);
+                        held.step = Step::BeingTold;
+                        held.since = now;
                     }
                     gone.push(held.of(account));
                 }

@@ -185,7 +185,8 @@ impl Session {
     /// Runs [`Self::pump`] for every conversation that is behind. Starts no more fetches than the window has room for,
     /// because further entries would be discarded and read again.
     pub(super) fn pump_all(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        (self.blocked, self.has_deferred_fetches) = (false, false);
+        self.blocked = false;
+        self.has_deferred_fetches = false;
         let is_running = |channel: &Channel| channel.fetching_until.is_some_and(|until| until > now);
         let mut running = self
             .channels

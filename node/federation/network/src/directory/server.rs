@@ -59,7 +59,8 @@ impl Network {
         self.directory.is_serving.store(false, Ordering::Relaxed);
         self.runtime.health.clear(&Component::Federation);
         let mut figures = self.figures.lock();
-        (figures.hosted, figures.scanned) = (0, None);
+        figures.hosted = 0;
+        figures.scanned = None;
     }
 
     /// Returns the address to listen on. Only the first-choice node has checked its port at startup, so a standby
@@ -163,7 +164,8 @@ impl Network {
                     .set_access(access(&current))
                     .await
                     .map_err(|error| unavailable(&error))?;
-                (applied.settings, rounds) = (Arc::clone(&current), 0);
+                applied.settings = Arc::clone(&current);
+                rounds = 0;
             }
             let addresses = self.directory_addresses(listen).await;
             // A name with several addresses may return some of them each time.

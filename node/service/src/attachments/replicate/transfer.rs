@@ -214,7 +214,8 @@ impl Attachments {
             self.delete(record).await?;
             return Err(Failure(Obstacle::Corrupt));
         }
-        (record.replication.is_unverified, record.replication.sha256) = (false, Some(own));
+        record.replication.is_unverified = false;
+        record.replication.sha256 = Some(own);
         self.runtime.databases.replace_attachment(&mut record).await?;
         Ok(())
     }

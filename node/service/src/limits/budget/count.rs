@@ -82,7 +82,8 @@ impl Counter {
                 let _turn = self.queries.acquire().await;
                 let page = databases.count_storage(&listed.conversation, account, position);
                 let (bytes, after) = page.await?;
-                (total, next) = (total + bytes, after);
+                total += bytes;
+                next = after;
             }
         }
         databases.record_storage_count(account, before, total).await

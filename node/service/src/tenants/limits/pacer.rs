@@ -124,7 +124,8 @@ impl Turns {
 
     /// Begins a turn with the frame that has waited for it.
     pub fn granted(&mut self, grant: Grant) {
-        (self.unused, self.is_waiting) = (grant.places - 1, false);
+        self.unused = grant.places - 1;
+        self.is_waiting = false;
         self.grants.push_back(grant);
     }
 

@@ -73,7 +73,8 @@ impl Lease {
     pub(super) fn unlocked(pool: Pool, connection: Connection) -> Self {
         let session = connection.session;
         let mut lease = Self::new(pool, connection);
-        (lease.stage, lease.remains.session) = (Stage::Open, session);
+        lease.stage = Stage::Open;
+        lease.remains.session = session;
         lease
     }
 
@@ -370,7 +371,8 @@ impl Drop for Lease {
             (connection, Stage::Idle | Stage::Deferred, _) => self.pool.release(connection, &remains),
             (Some(connection), Stage::Open, Ok(runtime)) if self.can_recover(&connection) => {
                 let mut abandoned = Self::new(self.pool.clone(), connection);
-                (abandoned.stage, abandoned.remains) = (Stage::Abandoned, remains);
+                abandoned.stage = Stage::Abandoned;
+                abandoned.remains = remains;
                 runtime.spawn(abandoned.rollback());
             }
             _ => self.pool.release(None, &remains),

@@ -302,7 +302,8 @@ async fn retention_waits_for_exactly_the_hosted_addresses() {
         alpha.send(&request, Operation::Message, b"text").await;
     }
     let mut retention = Retention::default();
-    (retention.direct.age_ns, retention.direct.undelivered_ns) = (Some(1), Some(OWED_FOR_NS));
+    retention.direct.age_ns = Some(1);
+    retention.direct.undelivered_ns = Some(OWED_FOR_NS);
     let trim = async |hosted: &[&User]| {
         let mut page = database.retention_page(&retention, None, now_ns()).await.unwrap();
         assert_eq!(page.addresses.len(), 2);

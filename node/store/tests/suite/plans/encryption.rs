@@ -39,7 +39,8 @@ async fn append(
         let state = state.unwrap();
         let submissions = operations(pair).into_iter().map(|(operation, body)| {
             let mut one = submission(pair, &pair.one, &pair.other, operation, &body);
-            (one.vouched, one.key_epoch) = (true, Some(state.key_epoch));
+            one.vouched = true;
+            one.key_epoch = Some(state.key_epoch);
             one
         });
         pair.batch(state.version.0, submissions.collect())

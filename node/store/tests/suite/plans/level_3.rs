@@ -281,7 +281,8 @@ async fn expire(own: &Cluster) {
     other.send(&request, Operation::Message, b"kept").await;
     other.ship(own, chat, &[&alice, &bob]).await;
     let (mut retention, later_ns) = (Retention::default(), now_ns() + 2 * OWED_FOR_NS);
-    (retention.direct.entries_max, retention.direct.undelivered_ns) = (Some(1), Some(1));
+    retention.direct.entries_max = Some(1);
+    retention.direct.undelivered_ns = Some(1);
     let mut behind = None;
     loop {
         let walked = database.trim_page(&retention, behind, later_ns).await.unwrap();

@@ -46,7 +46,8 @@ async fn cut_over(split: &Split, store: &Store) {
 /// Runs a coordinator of the new group to the end, and returns the final phase.
 async fn resume(store: &Store, state: &ControlState) -> Phase {
     let mut coordination = Coordination::new(store);
-    (coordination.state, coordination.term) = (state.clone(), NEW_TERM.0);
+    coordination.state = state.clone();
+    coordination.term = NEW_TERM.0;
     coordination.run().await
 }
 

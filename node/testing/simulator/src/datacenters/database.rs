@@ -51,7 +51,8 @@ impl Database {
             last: seq,
             since_ns: now_ns,
         });
-        (row.first, row.last) = (row.first.min(seq), row.last.max(seq));
+        row.first = row.first.min(seq);
+        row.last = row.last.max(seq);
     }
 
     /// Returns the last sequence number that retention may delete.

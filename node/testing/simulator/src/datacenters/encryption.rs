@@ -29,7 +29,8 @@ impl World {
         if self.random.random_bool(probability) {
             submission.operation = operation;
             if let Some(room) = log.state.room.as_deref().filter(|_| is_plain) {
-                (submission.sender, submission.peer) = (room.founder.clone(), room.founder.clone());
+                submission.sender = room.founder.clone();
+                submission.peer = room.founder.clone();
             }
         }
     }

@@ -179,7 +179,8 @@ impl World {
         while self.checker.violations.is_empty()
             && let Some((at, step)) = self.queue.pop()
         {
-            (self.now, self.checker.now) = (at, at);
+            self.now = at;
+            self.checker.now = at;
             self.trace.note(&[at, self.coverage.merged]);
             match step {
                 Step::Act => self.act(),

@@ -30,7 +30,8 @@ struct Draft {
 
 impl Draft {
     fn set_body(&mut self, body: Bytes) {
-        (self.header.body_hash, self.body) = (Header::hash_body(&body), body);
+        self.header.body_hash = Header::hash_body(&body);
+        self.body = body;
     }
 
     fn set_operation(&mut self, direct: (Operation, EntryKind), room: (RoomOperation, EntryKind)) {
@@ -82,8 +83,8 @@ impl World {
             17 => return self.open_conversations(victim?),
             18 if matches!(chat.conversation, Conversation::Direct(..)) => {
                 // A notice, which a user who has blocked the sender must not get.
-                (draft.header.operation, draft.header.kind) =
-                    (Operation::RemoveFriend, EntryKind::FriendRemoved);
+                draft.header.operation = Operation::RemoveFriend;
+                draft.header.kind = EntryKind::FriendRemoved;
                 draft.set_body(Bytes::new());
                 Expected::Any
             }
@@ -174,8 +175,8 @@ impl World {
                 "self-admission"
             }
             4 if matches!(chat.conversation, Conversation::Room(_)) => {
-                (draft.header.operation, draft.header.kind) =
-                    (Operation::Room(RoomOperation::MemberList), silent);
+                draft.header.operation = Operation::Room(RoomOperation::MemberList);
+                draft.header.kind = silent;
                 draft.set_body(member_list());
                 "member list of a member"
             }

@@ -74,7 +74,9 @@ impl World {
 
     fn believe(&mut self, number: usize, place: usize, epoch: u64) {
         let writer = &mut self.writers[number];
-        (writer.place, writer.epoch, writer.waits_since) = (place, epoch, None);
+        writer.place = place;
+        writer.epoch = epoch;
+        writer.waits_since = None;
     }
 
     fn begin_write(&mut self, number: usize, copying: bool) {

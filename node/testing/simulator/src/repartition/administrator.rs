@@ -82,7 +82,9 @@ impl World {
         let mut settings = held.settings;
         match self.random_choice(40) {
             _ if self.calm => {
-                (settings.paused, settings.approved, settings.rows_per_second) = (false, true, 0);
+                settings.paused = false;
+                settings.approved = true;
+                settings.rows_per_second = 0;
             }
             0 => {
                 if self.repartitions.control.apply(Command::Cancel(operation)) == Response::Done {
@@ -94,7 +96,10 @@ impl World {
             2..5 => settings.paused = true,
             5..8 => settings.rows_per_second = self.between(0, 40),
             8..18 => settings.rollback = true,
-            _ => (settings.paused, settings.approved) = (false, settings.approved || self.chance(0.3)),
+            _ => {
+                settings.paused = false;
+                settings.approved = settings.approved || self.chance(0.3);
+            }
         }
         if self
             .repartitions

@@ -180,7 +180,8 @@ impl Move<'_> {
             let end = self.keys.len().min(start + CHUNK);
             (start..end).for_each(|index| self.copy_key(self.keys[index]));
             self.databases[self.target].copied = end;
-            (rows, finished) = ((end - start) as u64, end == self.keys.len());
+            rows = (end - start) as u64;
+            finished = end == self.keys.len();
         }
         Ok(Done::Copied { rows, finished })
     }

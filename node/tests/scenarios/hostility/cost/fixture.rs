@@ -242,7 +242,8 @@ async fn exchange(session: &mut Raw, target: Target, body: &str) -> Outcome {
             awaited.retain(|id| response.id != Some(*id));
             if response.id == Some(REQUEST_ID) {
                 outcome.refusal = response.error.map(|error| format!("{error:?}"));
-                (outcome.token, outcome.epoch) = (response.token, response.epoch);
+                outcome.token = response.token;
+                outcome.epoch = response.epoch;
             }
         }
     }

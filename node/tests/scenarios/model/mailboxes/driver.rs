@@ -181,14 +181,15 @@ impl Driver {
                     mailbox
                 });
                 let (bytes, period) = issued.cloned().unwrap_or((vec![0; 64].into(), 0));
-                (fields.token, fields.period) =
-                    (Some(bytes), Some(period + i32::from(token == Token::Misdated)));
-                (fields.write_key, fields.invitation_seconds) = (Some(public(mailbox, writer)), seconds);
+                fields.token = Some(bytes);
+                fields.period = Some(period + i32::from(token == Token::Misdated));
+                fields.write_key = Some(public(mailbox, writer));
+                fields.invitation_seconds = seconds;
                 op::CREATE_MAILBOX
             }
             Op::Put(data, new_key) => {
-                (fields.data, fields.write_key) =
-                    (Some(encode(data)), new_key.map(|key| public(mailbox, key)));
+                fields.data = Some(encode(data));
+                fields.write_key = new_key.map(|key| public(mailbox, key));
                 op::PUT
             }
             Op::Fetch(_, subscribe) => {

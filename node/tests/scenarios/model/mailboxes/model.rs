@@ -289,7 +289,10 @@ impl Model {
             }
             Action::Reconnect(connection) => self.subscriptions.retain(|(one, _), _| *one != connection),
             Action::Move(site) => self.is_moving[self.topology.cluster(site)] = true,
-            Action::Cut => (self.cut_day, self.n_cuts) = (Some(self.today), self.n_cuts + 1),
+            Action::Cut => {
+                self.cut_day = Some(self.today);
+                self.n_cuts += 1;
+            }
             Action::Heal => self.cut_day = None,
             Action::Sleep(days) => self.sleep(days),
         }

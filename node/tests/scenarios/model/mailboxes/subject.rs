@@ -249,7 +249,9 @@ impl Subject {
         };
         if self.n_moves[self.topology.cluster(site)].is_multiple_of(2) {
             request.operation = RepartitionOperation::Split.into();
-            (request.from, request.at, request.target_database) = (0, 1, "d1".to_owned());
+            request.from = 0;
+            request.at = 1;
+            request.target_database = "d1".to_owned();
         }
 
         let mut control = operator::connect(self.cluster(site), 0).await;

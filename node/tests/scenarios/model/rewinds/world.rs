@@ -161,7 +161,10 @@ impl World {
                     source: self.holder,
                 });
             }
-            Event::Relocate => (self.holder, self.snapshot) = (1 - self.holder, None),
+            Event::Relocate => {
+                self.holder = 1 - self.holder;
+                self.snapshot = None;
+            }
         }
         Some(())
     }
@@ -220,7 +223,8 @@ impl World {
         for (marker, call) in self.posts(first, mistake) {
             self.step(marker, Action::Api(Role::Admin, call))?;
         }
-        (self.repartition, self.retained) = (None, None);
+        self.repartition = None;
+        self.retained = None;
         Some(())
     }
 
@@ -375,7 +379,8 @@ impl World {
         for user in self.lost.clone() {
             self.replace_owner(user);
         }
-        (self.repartition, self.retained) = (None, None);
+        self.repartition = None;
+        self.retained = None;
         Some(())
     }
 

@@ -78,7 +78,8 @@ impl Model {
         let is_incomplete = matches!(request, Request::Abandon(_));
         let stream = stream.ok_or(if is_incomplete { Skipped } else { Refused })?;
         let message = self.append(marker, writer.0, (stream.chat, None));
-        (message.quote, message.is_incomplete) = (stream.quote, is_incomplete);
+        message.quote = stream.quote;
+        message.is_incomplete = is_incomplete;
         Ok(())
     }
 

@@ -125,7 +125,8 @@ async fn check_finished_import(it: &Administered) {
         (0, "2020-01-01T00:00:00Z"),
     ] {
         let mut record: Value = serde_json::from_str(stored).unwrap();
-        (record["id"], record["sentAt"]) = (json!(id), json!(sent_at));
+        record["id"] = json!(id);
+        record["sentAt"] = json!(sent_at);
         source += &format!("{record}\n");
     }
     for (path, expected) in [

@@ -127,11 +127,15 @@ impl Behaviour {
                     self.reads_due.push((conversation, due.max(now)));
                 }
             }
-            Input::SyncSucceeded => (self.is_syncing, self.backoff) = (false, Duration::ZERO),
+            Input::SyncSucceeded => {
+                self.is_syncing = false;
+                self.backoff = Duration::ZERO;
+            }
             Input::SyncFailed => {
                 self.backoff = (self.backoff * 2).clamp(SYNC_PREDICTED, SYNC_PERIODIC);
                 self.backoff_until = now + self.backoff;
-                (self.is_syncing, self.sync_due) = (false, None);
+                self.is_syncing = false;
+                self.sync_due = None;
             }
             Input::Reconnected => self.backoff_until = Duration::ZERO,
             Input::OwnRead { .. } | Input::PeerRead | Input::Changed => {}
@@ -141,7 +145,8 @@ impl Behaviour {
     fn add_message(&mut self, conversation: Conversation, mid: i64, is_own: bool) {
         let thread = self.threads.entry(conversation).or_default();
         if mid > thread.newest {
-            (thread.newest, thread.is_newest_own) = (mid, is_own);
+            thread.newest = mid;
+            thread.is_newest_own = is_own;
         }
     }
 

@@ -38,7 +38,8 @@ impl Schedule {
             end += phase.duration;
             ends.push(end);
             times.extend(evenly(phase.rate, start, end));
-            (start, rate) = (end, phase.rate);
+            start = end;
+            rate = phase.rate;
         }
         let n_sent = times.len();
         times.extend(evenly(rate, end, end + TYPING_TIME));

@@ -182,7 +182,8 @@ impl<'a> Setup<'a> {
             );
             let reason = rejection.map_or_else(String::new, |last| format!(" (last rejection: {last})"));
             if n_missing < fewest {
-                (fewest, deadline) = (n_missing, Instant::now() + RETRY_MAX);
+                fewest = n_missing;
+                deadline = Instant::now() + RETRY_MAX;
                 self.bench
                     .terminal
                     .message(format!("  set-up: {summary}{reason}"));

@@ -151,11 +151,13 @@ async fn conversations(queries: &mut Queries) -> Outcome<(Vec<Contact>, Vec<Room
         };
         if let Some(id) = &item.room {
             let room = rooms.entry(id.clone()).or_default();
-            (room.relation, room.flags) = (MEMBER.to_owned(), flags);
+            room.relation = MEMBER.to_owned();
+            room.flags = flags;
         } else if let Some(id) = &item.peer {
             let relation = item.contact.as_deref().unwrap_or(contact::NONE);
             let contact = contacts.entry(id.clone()).or_default();
-            (contact.relation, contact.flags) = (relation.to_owned(), flags);
+            contact.relation = relation.to_owned();
+            contact.flags = flags;
         }
     }
     for (rtype, relation) in [

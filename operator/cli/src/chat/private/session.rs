@@ -221,7 +221,8 @@ impl<'a> Session<'a> {
             self.note("/name NAME names this contact, and /verify shows the fingerprints");
         }
         self.known.insert(contact.id.clone(), contact.clone());
-        (self.selected, self.transcript) = (Some(contact.id.clone()), Transcript::default());
+        self.selected = Some(contact.id.clone());
+        self.transcript = Transcript::default();
         if contact.state != ContactState::Active {
             self.note(&screen::state(&contact));
         }

@@ -136,8 +136,11 @@ impl Session<'_> {
     /// The lines that were typed for the earlier peer still go to it.
     fn set_peer(&mut self, name: String, account: String) {
         self.transcript.release();
-        (self.peer, self.peer_node) = (name, account);
-        (self.peer_is_missing, self.missing_said, self.friends_said) = (false, false, false);
+        self.peer = name;
+        self.peer_node = account;
+        self.peer_is_missing = false;
+        self.missing_said = false;
+        self.friends_said = false;
         self.peer_refuses = false;
         if let Some(keys) = &mut self.keys {
             keys.change_peer();

@@ -46,7 +46,8 @@ impl Session<'_> {
             Line::Status(text) => self.client.tell_status(None, &text).await,
             Line::Help => return command::HELP.iter().for_each(|line| self.note(line)),
             Line::Quit => {
-                (self.input_ended, self.has_quit) = (Some(Instant::now()), true);
+                self.input_ended = Some(Instant::now());
+                self.has_quit = true;
                 return;
             }
             Line::Wrong(why) => return self.note(&why),

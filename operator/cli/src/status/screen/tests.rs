@@ -158,7 +158,8 @@ fn empty_columns_are_omitted() {
     let mut document = document();
     assert!(first(&document).contains("PID") && !first(&document).contains("ZONE"));
     for node in &mut document.nodes {
-        (node.pid, node.zone) = (None, Some("a".into()));
+        node.pid = None;
+        node.zone = Some("a".into());
     }
     assert!(!first(&document).contains("PID") && first(&document).contains("ZONE"));
     document.nodes.clear();

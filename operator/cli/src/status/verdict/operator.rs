@@ -100,7 +100,8 @@ mod tests {
     fn observed((kind, status): (&str, &str), message: &str, down: usize) -> Observation {
         let mut observed = healthy();
         for node in &mut observed.nodes[..down] {
-            (node.pid, node.reply) = (None, None);
+            node.pid = None;
+            node.reply = None;
         }
         observed.conditions.push(ConditionObservation {
             kind: kind.into(),

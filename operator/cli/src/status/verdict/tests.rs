@@ -448,7 +448,8 @@ fn a_node_that_cannot_be_queried_hides_no_outage_that_others_report() {
 fn earlier_rewind_is_not_why_no_node_runs() {
     let mut observed = healthy();
     for node in &mut observed.nodes {
-        (node.reply, node.present) = (None, false);
+        node.reply = None;
+        node.present = false;
     }
     observed.conditions = vec![crate::status::observation::ConditionObservation {
         message: "TIM-S170 d0 restored".into(),

@@ -112,7 +112,10 @@ impl Line {
     pub(super) fn upload(&self) -> Option<Upload> {
         let mut message = self.has_file.then(|| self.message())??;
         let path = message.file.as_ref()?.path.clone();
-        (message.text, message.data, message.extend, message.extra) = (None, None, None, None);
+        message.text = None;
+        message.data = None;
+        message.extend = None;
+        message.extra = None;
         message.reactions.clear();
         let record = Record::Message(message).to_line();
         Some(Upload { path, record })
@@ -192,7 +195,8 @@ impl Key {
                     &it.text, &it.data, it.udtype, it.udshow, &it.extend, &it.extra, &it.file,
                 );
                 let state = (&it.reply_to, &it.reactions, it.edited_at, it.friend_request);
-                (key.part, key.rank) = (it.sent_at.0, it.id.parse().unwrap_or(i64::MAX));
+                key.part = it.sent_at.0;
+                key.rank = it.id.parse().unwrap_or(i64::MAX);
                 key.claims
                     .push((hash(&it.id), hash((one, room, it.sent_at, state, content))));
             }

@@ -212,7 +212,8 @@ impl Export<'_> {
         for (description, count) in page.warnings {
             *state.document.warnings.entry(description).or_default() += count;
         }
-        (state.is_complete, state.after) = (page.next.is_none(), page.next);
+        state.is_complete = page.next.is_none();
+        state.after = page.next;
         Ok(page.lines)
     }
 

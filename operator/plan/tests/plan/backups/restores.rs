@@ -200,7 +200,9 @@ fn a_long_restore_is_explained_and_then_stalls() {
     observed.desired_workload = observed.workload.as_ref().unwrap().hash.clone().unwrap();
     let node = &mut observed.nodes[0];
     node.revision = revision(&observed.cluster);
-    (node.phase, node.ready, node.report) = (NodePhase::Pending, false, None);
+    node.phase = NodePhase::Pending;
+    node.ready = false;
+    node.report = None;
     let reason = "init container restore is still running".to_owned();
     observed.kubernetes.pending.insert("chat-0".into(), reason);
     for (minutes, is_stalled) in [(2, false), (60, true)] {
@@ -220,7 +222,8 @@ fn the_key_of_a_backup_outlives_a_cluster_whose_volumes_are_deleted() {
         model.settle();
         let mut observed = model.observed();
         observed.cluster.metadata.deletion_timestamp = Some(tim_crds::Time(observed.now));
-        (observed.workload, observed.nodes) = (None, Vec::new());
+        observed.workload = None;
+        observed.nodes = Vec::new();
         let actions = plan(&observed).actions;
         assert_eq!(
             actions.contains(&Action::DeleteSecret(SecretKind::Storage)),

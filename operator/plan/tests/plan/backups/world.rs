@@ -125,7 +125,8 @@ impl World {
     }
 
     pub(super) fn repair(&mut self) {
-        (self.is_bucket_down, self.loss) = (false, 0);
+        self.is_bucket_down = false;
+        self.loss = 0;
         self.nodes.iter_mut().for_each(|node| node.is_unready = false);
     }
 

@@ -88,7 +88,9 @@ fn data_intact_is_false_until_the_repair_is_complete_and_a_day_has_passed() {
 fn unconfirmed_rewind_is_reported_until_the_spec_names_its_epoch() {
     let mut observed = cluster();
     let latest = rewind(&mut observed);
-    (latest.repaired, latest.state, latest.n_lost_accounts) = (true, "unconfirmed".into(), Some(7));
+    latest.repaired = true;
+    latest.state = "unconfirmed".into();
+    latest.n_lost_accounts = Some(7);
     let (epoch, via) = (latest.epoch, observed.nodes[0].name.clone());
     let mut later = observed.clone();
     later.now += SignedDuration::from_hours(48);
@@ -113,7 +115,8 @@ fn unconfirmed_rewind_is_reported_until_the_spec_names_its_epoch() {
         ("undone", false, true),
     ] {
         let latest = reported(&mut observed);
-        (latest.state, latest.acknowledged) = (state.into(), acknowledged);
+        latest.state = state.into();
+        latest.acknowledged = acknowledged;
         let planned = plan(&observed);
         assert_eq!(is_true(&planned.status.conditions, "DataIntact"), is_over);
         assert_eq!(planned.actions.contains(&action), !is_over);

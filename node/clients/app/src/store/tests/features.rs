@@ -211,7 +211,8 @@ async fn stored_events_cover_a_message_from_history_once_and_report_an_overflow(
     };
     shared(&config).write(before_restart).await.unwrap();
     let after_restart = |state: &mut State| {
-        (state.options.durable_events, state.account.last_event) = (true, STORED_EVENTS_MAX);
+        state.options.durable_events = true;
+        state.account.last_event = STORED_EVENTS_MAX;
         for mid in [1, 1, 2, 3] {
             deliver(state, &room(0), mid, String::new())?;
         }
@@ -261,7 +262,8 @@ async fn expired_credential_needs_a_login_at_once() {
     let directory = TempDir::new().unwrap();
     let config = config(directory.path());
     let expire = |State { account, .. }: &mut State| {
-        (account.credential, account.credential_expires_at) = (Some("old".into()), Some(1));
+        account.credential = Some("old".into());
+        account.credential_expires_at = Some(1);
         Ok(())
     };
     shared(&config).write(expire).await.unwrap();

@@ -131,7 +131,8 @@ impl<H: MailboxHost> Device<H> {
                 .await?;
             let now_ms = self.host.now_ms();
             let conversation = self.conversation(contact);
-            (conversation.announced, conversation.announced_ms) = (stamp, now_ms);
+            conversation.announced = stamp;
+            conversation.announced_ms = now_ms;
         }
         while let Some(id) = self.conversation(contact).undelivered.first().cloned() {
             let envelope = Envelope {

@@ -231,10 +231,10 @@ impl Phone {
         for index in 0..URLS.len() {
             let mut cluster = network.cluster(index);
             cluster.mailboxes = real.cluster(index).mailboxes.clone();
-            cluster
-                .mailboxes
-                .values_mut()
-                .for_each(|mailbox| (mailbox.trimmed, mailbox.deleted) = (0, false));
+            cluster.mailboxes.values_mut().for_each(|mailbox| {
+                mailbox.trimmed = 0;
+                mailbox.deleted = false;
+            });
         }
         let mut texts = Vec::new();
         for contact in self.device.private_contacts() {

@@ -124,7 +124,8 @@ fn absent_message_is_expired_only_if_retention_explains_it() {
     let all = [message(1, "me", 1), message(5, "me", 5), message(9, "me", 9)];
     it.import(&[all[0].clone(), all[2].clone()]);
     it.found.known.remove(&key(1));
-    (it.found.trimmed, it.found.oldest_ns) = (Seq(1), Some(9 * SECOND));
+    it.found.trimmed = Seq(1);
+    it.found.oldest_ns = Some(9 * SECOND);
     it.rules.direct.expired_before_ns = Some(3 * SECOND);
     assert_eq!(
         it.import(&all),

@@ -102,7 +102,10 @@ fn attribute_request(number: u8, site: &Site, (_, choice, value, flag): Step) ->
         3 => profile.kind = Some(flag.into()),
         4 => profile.extend = Some([(text, String::new())].into()),
         5 => profile.extra = Some([(text, Bytes::new())].into()),
-        6 => (profile.topic, profile.kind) = (Some(text), Some(2)),
+        6 => {
+            profile.topic = Some(text);
+            profile.kind = Some(2);
+        }
         7..9 => return Some(configure(number, Some(flag), None)),
         9..11 => return Some(configure(number, None, Some(flag))),
         _ => return None,
@@ -159,10 +162,22 @@ struct Member {
 impl Member {
     fn apply(&mut self, request: &Submission) {
         match request.operation {
-            Operation::Room(RoomOperation::Join) => (self.has_left, self.has_blocked) = (false, false),
-            Operation::Room(RoomOperation::Pull) => (self.has_left, self.is_banned) = (false, false),
-            Operation::Room(RoomOperation::Block) => (self.has_left, self.has_blocked) = (true, true),
-            Operation::Room(RoomOperation::Ban) => (self.has_left, self.is_banned) = (true, true),
+            Operation::Room(RoomOperation::Join) => {
+                self.has_left = false;
+                self.has_blocked = false;
+            }
+            Operation::Room(RoomOperation::Pull) => {
+                self.has_left = false;
+                self.is_banned = false;
+            }
+            Operation::Room(RoomOperation::Block) => {
+                self.has_left = true;
+                self.has_blocked = true;
+            }
+            Operation::Room(RoomOperation::Ban) => {
+                self.has_left = true;
+                self.is_banned = true;
+            }
             Operation::Room(RoomOperation::Mute) => {
                 self.muted_until_ms = RoomMute::from_body(&request.body).unwrap().until_ms
             }

@@ -201,7 +201,10 @@ impl Operation<'_> {
         match row.standing {
             Standing::APPLIED => return Ok(pulled),
             Standing::INVITED => return Err(Refusal::Unchanged),
-            _ => (row.standing, row.invited_at) = (Standing::INVITED, self.found.seq),
+            _ => {
+                row.standing = Standing::INVITED;
+                row.invited_at = self.found.seq;
+            }
         }
         Ok(Step {
             member: Some(row),

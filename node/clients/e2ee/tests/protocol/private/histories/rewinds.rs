@@ -65,7 +65,8 @@ impl World {
                         .send(&contact.id, &format!("last in {pair}."));
                     let last = self.phone((account, 0)).history(&contact.id).pop().unwrap();
                     let written = self.pairs[pair].messages.entry(last.id).or_default();
-                    (written.sender, written.texts) = (account, vec![last.text]);
+                    written.sender = account;
+                    written.texts = vec![last.text];
                 }
             }
         }
