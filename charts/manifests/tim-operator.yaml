@@ -814,7 +814,7 @@ spec:
                       description: In Balanced mode, the space for its rows and indexes,
                         such as 500Gi. The status then forecasts when it is full.
                       maxLength: 16
-                      pattern: ^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$
+                      pattern: ^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$
                       type: string
                     dsnSecretRef:
                       description: |-

@@ -191,7 +191,7 @@ spec:
                 items:
                   description: "A database that holds partitions."
                   properties:
-                    capacity: {description: "In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it is full.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
+                    capacity: {description: "In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it is full.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
                     dsnSecretRef:
                       description: "Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`\nuses a SQLite file."
                       properties:
