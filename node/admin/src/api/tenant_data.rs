@@ -32,7 +32,7 @@ pub(super) struct ExportQuery {
     domain: Option<String>,
     /// `next` of the previous page.
     after: Option<String>,
-    /// The version of the format, the same for all pages. 3 adds unread messages, mutes and hidden history. Default: 2.
+    /// The version of the format, the same for all pages. 3 adds unread messages, mutes, hidden history and sign-on identities. Default: 2.
     version: Option<u64>,
 }
 

@@ -22,6 +22,7 @@ const TERMTYP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The device of a login that is not decided yet. Nothing has been written for it.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "it lasts for one login")]
 pub(super) enum LoginDevice {
     /// Its `termtyp` is its class.
     Unnamed(DeviceClass),

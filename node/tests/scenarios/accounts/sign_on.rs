@@ -108,24 +108,7 @@ async fn only_the_response_to_a_flow_finishes_it() {
         "invalid",
         "a replay"
     );
-    for (claim, value, error) in [
-        ("nonce", json!("other"), "invalid"),
-        ("aud", json!("other"), "invalid"),
-        ("azp", json!("other"), "invalid"),
-        ("iss", json!("other"), "invalid"),
-        ("exp", json!(1), "invalid"),
-        ("oid", Value::Null, "misconfigured"),
-        ("auth_time", json!(1), "reauthenticate"),
-        ("auth_time", Value::Null, "reauthenticate"),
-    ] {
-        provider.records().claims = [(claim, value)].into();
-        assert_eq!(
-            sign_on(cluster, &provider, "alice", json!({"prompt": "login"})).await["error"],
-            error,
-            "{claim}"
-        );
-    }
-    provider.records().claims.clear();
+    Box::pin(wrong_claims_are_refused(cluster, &provider)).await;
     assert_eq!(
         step(port, "begin", json!({"redirectUrl": "org.other:/in"})).await["error"],
         "invalid"
@@ -139,6 +122,27 @@ async fn only_the_response_to_a_flow_finishes_it() {
         finish(&late["flow"], &provider.redirect(&late, &cookie)).await["error"],
         "invalid"
     );
+}
+
+async fn wrong_claims_are_refused(cluster: &TestCluster, provider: &Provider) {
+    for (claim, value, error) in [
+        ("nonce", json!("other"), "invalid"),
+        ("aud", json!("other"), "invalid"),
+        ("azp", json!("other"), "invalid"),
+        ("iss", json!("other"), "invalid"),
+        ("exp", json!(1), "invalid"),
+        ("oid", Value::Null, "misconfigured"),
+        ("auth_time", json!(1), "reauthenticate"),
+        ("auth_time", Value::Null, "reauthenticate"),
+    ] {
+        provider.records().claims = [(claim, value)].into();
+        assert_eq!(
+            sign_on(cluster, provider, "alice", json!({"prompt": "login"})).await["error"],
+            error,
+            "{claim}"
+        );
+    }
+    provider.records().claims.clear();
 }
 
 async fn logouts_end_only_their_sign_ons(cluster: &TestCluster, provider: &Provider) {
@@ -279,7 +283,7 @@ async fn identities_are_linked_exported_and_return_after_a_deletion() {
     )
     .await;
     let copy = start(1, &sections).await;
-    copy.import_all(&it.export_tenant("").await).await;
+    copy.import_all(&it.export_tenant("&version=3").await).await;
     assert_eq!(
         text(
             &sign_on(&copy.cluster, &staff, "third", json!({})).await,
@@ -287,18 +291,22 @@ async fn identities_are_linked_exported_and_return_after_a_deletion() {
         ),
         account
     );
+    Box::pin(ban_and_delete(&it, &account, &staff, &guests)).await;
+}
 
+async fn ban_and_delete(it: &Administered, account: &str, staff: &Provider, guests: &Provider) {
+    let cluster = &it.cluster;
     let block = format!("/accounts/{account}/block");
     it.must("PUT", &block, json!({"untilUnixSeconds": 4_000_000_000_u64}))
         .await;
     assert_eq!(
-        sign_on(cluster, &staff, "dave", json!({})).await["until"],
+        sign_on(cluster, staff, "dave", json!({})).await["until"],
         4_000_000_000_000_u64
     );
     it.must("DELETE", &block, Value::Null).await;
     cluster.advance(Duration::from_secs(1)).await;
     for (begin, code) in [(json!({}), Some(4105)), (json!({"prompt": "login"}), None)] {
-        let finished = sign_on(cluster, &staff, "dave", begin).await;
+        let finished = sign_on(cluster, staff, "dave", begin).await;
         let deletion = TimRequest {
             password: Some(text(&finished, "credential")),
             ..request(op::DELETE_ACCOUNT)
@@ -311,15 +319,15 @@ async fn identities_are_linked_exported_and_return_after_a_deletion() {
         assert_eq!(response.error.and_then(|error| error.code), code);
     }
     assert_eq!(
-        sign_on(cluster, &staff, "dave", json!({"prompt": "none"})).await["error"],
+        sign_on(cluster, staff, "dave", json!({"prompt": "none"})).await["error"],
         "reauthenticate"
     );
-    let returned = sign_on(cluster, &staff, "dave", json!({})).await;
+    let returned = sign_on(cluster, staff, "dave", json!({})).await;
     assert_eq!(returned["created"], true, "{returned}");
     it.await_deletions(0).await;
     assert_eq!(log_in(cluster, 0, &returned).await.err(), None);
     assert_eq!(
-        sign_on(cluster, &guests, "david", json!({"provider": "guests"})).await["error"],
+        sign_on(cluster, guests, "david", json!({"provider": "guests"})).await["error"],
         "deleted"
     );
 }

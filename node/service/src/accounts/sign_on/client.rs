@@ -285,7 +285,7 @@ fn interpret(provider: &Provider, error: RequestTokenError<Failure, BasicErrorRe
     match error {
         RequestTokenError::ServerResponse(response) => {
             let description = response.error_description().map_or("", String::as_str);
-            Failure::of_oauth(&provider.config, &response.error().to_string(), description)
+            Failure::of_oauth(&provider.config, response.error().as_ref(), description)
         }
         RequestTokenError::Request(failure) => failure,
         // The body may hold tokens, so it is not quoted.
