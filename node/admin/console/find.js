@@ -14,7 +14,6 @@ const ROWS = 200;
 /** A page can be short or empty although more follow. */
 const REQUESTS_MAX = 5;
 const CHOICES_MAX = 10;
-export const ACCOUNT_LABEL = "Name, login name or ID";
 
 const collator = new Intl.Collator(undefined, { numeric: true });
 
@@ -110,7 +109,7 @@ export async function findAccount(values) {
 export async function searchableList(kind, domain, row) {
   const all = await table(`There are no ${kind}.`, matches(kind, { domain }), row, byName);
   const list = element("div", "stack", all);
-  const fields = [{ name: "name", label: kind === "rooms" ? "Name or ID" : ACCOUNT_LABEL }, ...domainFields(domain)];
+  const fields = [{ name: "name", label: "Name or ID" }, ...domainFields(domain)];
   let searches = 0;
   const form = search("Find", fields, async (values) => {
     const own = ++searches;

@@ -6,7 +6,7 @@ import { call, permissions } from "./api.js";
 import { DURATIONS } from "./ban.js";
 import { action, domainFields } from "./dialogs.js";
 import { actions, badge, card, element, fact } from "./dom.js";
-import { ACCOUNT_LABEL, findAccount } from "./find.js";
+import { findAccount } from "./find.js";
 import { integer, time } from "./format.js";
 import { linkTo, namedAccount, PAGE_SIZE, subjectOf, table } from "./lists.js";
 
@@ -113,7 +113,7 @@ export async function roomView({ id: room = "" }) {
   const add = action("Add member", "PUT /rooms/{room}/members/{account}", {
     ids: { room },
     title: "Add a member in the owner's name",
-    fields: [{ name: "name", label: ACCOUNT_LABEL, required: true }, ...domainFields(details.domain)],
+    fields: [{ name: "name", label: "Name, login name or ID", required: true }, ...domainFields(details.domain)],
     parameters: async (values) => ({ account: await findAccount(values) }),
     done: "The account is added, or invited if it has to consent.",
   });
