@@ -160,6 +160,7 @@ async function findEachOther(alice: Tab, bob: Tab, carol: Tab): Promise<void> {
   await receives(bob, "Lunch at noon?");
   await say(bob, "Gladly.");
   await receives(alice, "Gladly.");
+  await expect(alice.at("#peer-state")).toBeEmpty();
   await look(alice, "direct");
 
   await press(carol, named("New chat"));

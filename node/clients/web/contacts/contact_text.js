@@ -10,7 +10,8 @@ export function contactText(chat, account) {
   // A bot needs no connection to answer.
   if (chat.people.profile(account)?.bot) return t`Bot`;
   if (contact === "incoming") return t`wants to be your friend`;
-  if (contact === "none") return chat.synced ? t`not a friend` : "";
+  const isColleague = chat.directory?.enabled && chat.directory.nonFriendMessages;
+  if (contact === "none") return chat.synced && !isColleague ? t`not a friend` : "";
   if (contact !== "friend") return "";
   const status = chat.people.online.get(account);
   return status === undefined ? t`offline` : status ? t`online · ${status}` : t`online`;
