@@ -16,6 +16,7 @@ import { explained } from "./sign_on_errors.js";
  * @typedef {object} Attempt
  * @property {string} provider
  * @property {boolean} stays
+ * @property {boolean} [isAutomatic] Set if no action of the user has started it.
  * @property {SignOnRequest["prompt"]} [prompt]
  * @property {"delete" | "linked" | {link: string}} [next] What follows the login.
  * @property {string} [account] The only account that a silent sign-on or `next` is meant for.
@@ -45,7 +46,9 @@ export async function leaveForProvider(attempt, link) {
   pendingSignOn.set({ ...attempt, flow, hash: location.hash === "#login" ? "" : location.hash });
   // The back button may restore this page without starting it again.
   addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
-  location.assign(url);
+  // A redirect without the user is no step for the back button.
+  if (attempt.isAutomatic) location.replace(url);
+  else location.assign(url);
 }
 
 /** Call it at start-up. Stores the login if the provider has redirected here, and rejects if the sign-on has failed. */
@@ -74,7 +77,7 @@ export async function returnFromProvider() {
     if (created && !displayName) next = "name";
   } catch (error) {
     if (prompt || !(error instanceof SignOnError && error.reason === "reauthenticate")) throw explained(error);
-    await leaveForProvider({ ...pending, prompt: "login" });
+    await leaveForProvider({ ...pending, prompt: "login", isAutomatic: true });
     // The page is unloading.
     await new Promise(() => {});
   }
@@ -87,12 +90,12 @@ export async function continueAfterSignOn(chat) {
   if (step === "name") await (await panels()).askForDisplayName(chat);
   else if (step === "linked") toast(t`Linked. This login now opens your account.`);
   else if (step === "delete") (await panels()).deleteAccount(chat.client, chat.me, true);
-  else if (step) await link(step.link, { credential: currentLogin()?.credential ?? "" });
+  else if (step) await link(step.link, { credential: currentLogin()?.credential ?? "" }, true);
 }
 
 /** Gives the user's identity at a provider to an account. @param {string} provider @param {SignOnRequest["link"]} proof */
-export const link = (provider, proof) =>
-  leaveForProvider({ provider, stays: !session.get(), prompt: "login", next: "linked" }, proof);
+export const link = (provider, proof, isAutomatic = false) =>
+  leaveForProvider({ provider, stays: !session.get(), prompt: "login", next: "linked", isAutomatic }, proof);
 
 /** Has the user prove the current sign-on again. @param {string} account @param {Attempt["next"]} step */
 export function reauthenticate(account, step) {
@@ -123,7 +126,7 @@ export async function isRevoked({ credential }) {
 export async function renewSilently(login, stays) {
   const { provider = "", at = 0 } = login?.signOn ?? {};
   if (!findProvider(provider) || Date.now() - at < RENEWAL_AGE_MIN_MS) return false;
-  return leaveForProvider({ provider, stays, prompt: "none", account: login?.name }).then(
+  return leaveForProvider({ provider, stays, prompt: "none", isAutomatic: true, account: login?.name }).then(
     () => true,
     () => false,
   );
