@@ -416,6 +416,8 @@ async fn links_and_rotating_tokens_work_in_every_data_center() {
     sites.run_all().await;
     let (account, _) = dave(&sites[EAST]).await;
     let laptop = sign_on(&sites[EAST], &provider, "dave", link("secret")).await;
+    // This fetches the account's record if replication has not brought it yet.
+    assert_eq!(log_in(&sites[WEST], 0, &laptop).await.err(), None);
     for rejoins in [false, true] {
         if rejoins {
             sites.wipe(WEST);
