@@ -93,7 +93,10 @@ struct NamedNode {
 
 async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
     let is_off = edge.throttle.is_off(Command::Register.number());
-    let needs_code = edge.service.accounts.needs_invitation_code("").ok();
+    let config = &edge.runtime.config;
+    let tenant = sign_on::tenant(&uri);
+    let entry = config.tenants.find(&tenant);
+    let needs_code = edge.service.accounts.needs_invitation_code(&tenant).ok();
     let members = Arc::clone(&edge.runtime.members.borrow());
     let nodes = members.nodes().keys().map(|name| NamedNode {
         name: name.to_string(),
@@ -103,11 +106,13 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
         registration: !is_off && needs_code == Some(false),
         invitation_code: !is_off && needs_code == Some(true),
         federation: edge.service.network.is_some(),
-        non_friend_messages: edge.runtime.config.accounts.strangers_may_write,
+        non_friend_messages: entry
+            .and_then(|entry| entry.allow_non_friend_messages)
+            .unwrap_or(config.accounts.strangers_may_write),
         nodes: nodes.collect(),
         page: VERSION.as_str(),
         providers: sign_on::offers(&edge, &uri),
-        sign_on: Provider::of(&edge.runtime.config, &uri),
+        sign_on: Provider::of(config, &uri),
     };
     (HEADERS, Json(about)).into_response()
 }

@@ -43,7 +43,7 @@ pub(crate) struct Offer<'a> {
 
 /// Returns the providers of the tenant in a request's query.
 pub(crate) fn offers<'a>(edge: &'a Edge, uri: &Uri) -> Vec<Offer<'a>> {
-    let providers = edge.service.accounts.sign_on_providers(&parameters(uri).tenant);
+    let providers = edge.service.accounts.sign_on_providers(&tenant(uri));
     let offers = providers.into_iter().map(|provider| Offer {
         id: &provider.id,
         label: &provider.label,
@@ -51,6 +51,11 @@ pub(crate) fn offers<'a>(edge: &'a Edge, uri: &Uri) -> Vec<Offer<'a>> {
         returns_after_deletion: provider.return_after_deletion && provider.create_accounts,
     });
     offers.collect()
+}
+
+/// Returns the domain that the query names, or the default one.
+pub(crate) fn tenant(uri: &Uri) -> String {
+    parameters(uri).tenant
 }
 
 pub(crate) fn router() -> Router<Arc<Edge>> {

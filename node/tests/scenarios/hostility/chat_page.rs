@@ -184,6 +184,20 @@ async fn about_reports_registration_node_names_and_page_version() {
 }
 
 #[tim_macros::scenario]
+async fn about_reports_the_settings_of_the_named_tenant() {
+    let config = "[tenants]\nenabled = true\n[[tenants.list]]\ndomain = \"shop\"\n\
+                  registration = \"invitation\"\nallow_non_friend_messages = true\n";
+    let cluster = TestCluster::start_with(1, &["d0"], config).await;
+    for (path, is_shop) in [("/chat/about", false), ("/chat/about?tenant=shop", true)] {
+        let (_, text) = http::get(cluster.port(0), path).await.unwrap();
+        let about: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(about["registration"], !is_shop, "{text}");
+        assert_eq!(about["invitationCode"], is_shop, "{text}");
+        assert_eq!(about["nonFriendMessages"], is_shop, "{text}");
+    }
+}
+
+#[tim_macros::scenario]
 async fn page_can_be_disabled() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = "chat_page = false\n".to_owned();
