@@ -68,7 +68,7 @@ test("with Keycloak, a lost laptop, a logout on either side and a disabled user 
   expect(await addressOf(tab)).toBe(account);
 
   await keycloak.call("POST", `/acme/users/${ALICE}/logout`, {});
-  await tab.shows("#login .error", /./);
+  await tab.shows("#login .error", "Log in again");
   await signOn(tab, "Example ID");
   await press(tab, "Account and settings");
   await Promise.all([tab.page.waitForEvent("load"), pick(tab, "Log out")]);
@@ -77,6 +77,6 @@ test("with Keycloak, a lost laptop, a logout on either side and a disabled user 
   await say(tab, "my last day");
   await hasReceipt(tab, "my last day", /Sent|Read/);
   await keycloak.call("PUT", `/acme/users/${ALICE}`, { enabled: false });
-  await tab.shows("#login .error", /./);
+  await tab.shows("#login .error", "Log in again");
   await tab.hides("#resume");
 });

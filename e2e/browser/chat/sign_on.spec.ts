@@ -124,7 +124,7 @@ test("a sign-on outlasts an outage of the provider, and ends with each withdrawa
   await tab.shows("#conversations", "still here");
 
   provider.user("dana").isDisabled = true;
-  await tab.shows("#login .error", /./);
+  await tab.shows("#login .error", "Log in again");
   expect(await stored(tab)).not.toContain("credential");
 });
 

@@ -97,7 +97,8 @@ async function showEnded(error, chat) {
   // Any other error may be temporary, and a login elsewhere leaves the credential valid.
   const login = currentLogin();
   const isRevoked = error.kind === "loggedOut" && login?.signOn && (await signOns?.isRevoked(login));
-  if (error.code === Code.Token || isRevoked) return discardLogin(describe(error, "login"));
+  if (isRevoked) return discardLogin(t`The session has ended. Log in again.`);
+  if (error.code === Code.Token) return discardLogin(describe(error, "login"));
   if (error.kind !== "timeout") session.set(undefined);
   showEntrance(describe(error, "login"));
 }
