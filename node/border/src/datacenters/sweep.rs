@@ -68,6 +68,22 @@ async fn sweep_forever(runtime: &Runtime, data_centers: &DataCenters, peer: Memb
     }
 }
 
+/// Marks every account that a peer lacks as owed to it. Returns false if the peers change first.
+#[crate::boxed]
+pub(crate) async fn mark_accounts(runtime: &Runtime, data_centers: &DataCenters) -> bool {
+    let peers = data_centers.peers();
+    for peer in &peers {
+        let mut pass = Pass::new(runtime, data_centers, peer, Sweep::marking());
+        while pass.sweep.remaining().0 == Kind::Accounts {
+            if data_centers.peers() != peers {
+                return false;
+            }
+            pass.advance(PACE_FIRST).await;
+        }
+    }
+    true
+}
+
 /// A syncing data centre's progress with one peer.
 #[derive(Debug, Clone, Copy)]
 enum Outcome {

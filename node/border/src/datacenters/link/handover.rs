@@ -3,10 +3,11 @@
 use super::nodes::Nodes;
 use super::record::Record;
 use super::{BorderLink, waiting};
+use crate::datacenters::sweep;
 use futures::future::join_all;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::border::registration::{Electorate, Handover, Message as _, Standing};
+use tim_core::border::registration::{Change, Electorate, Handover, Message as _, Standing};
 use tim_core::feature::Feature;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::clock;
@@ -45,6 +46,11 @@ impl BorderLink {
             else {
                 continue;
             };
+            if change == Change::Adopt
+                && !sweep::mark_accounts(&self.border.runtime, self.data_centers()).await
+            {
+                continue;
+            }
             self.persist(|record| change.apply(&mut record.electorates, &wanted))
                 .await;
         }

@@ -212,11 +212,24 @@ impl World {
             if skips_joint_quorum && electorates.settled().is_some() {
                 electorates.settle(wanted.generation);
             }
+            if change == Change::Adopt {
+                self.mark_accounts(site);
+            }
             self.report.handovers += u64::from(change == Change::Settle);
             // The data centres disagree most about the quorum just after one has changed it.
             if self.now < self.calm && self.random.random_bool(0.15) {
                 self.partition();
             }
+        }
+    }
+
+    /// Marks the accounts that a peer lacks as owed to it. Those from the initial copy were not owed to anyone.
+    fn mark_accounts(&mut self, site: usize) {
+        for peer in 0..self.sites[site].members.len() {
+            let names = self.sites[site].accounts.keys();
+            let missing = names.filter(|name| !self.sites[peer].accounts.contains_key(*name));
+            let owed = Vec::from_iter(missing.map(|name| (*name, self.now)));
+            self.sites[site].owed.entry(peer).or_default().extend(owed);
         }
     }
 

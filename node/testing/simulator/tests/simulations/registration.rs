@@ -17,6 +17,14 @@ fn no_name_gets_two_owners_and_a_majority_registers() {
     assert_eq!(run(&Options::new(1)).trace_hash, reports[0].trace_hash);
 }
 
+/// In these seeds, the registrar is retired before all members have its last accounts.
+#[test]
+fn accounts_of_a_retired_registrar_keep_their_owners() {
+    for seed in [148, 539] {
+        assert_eq!(run(&Options::new(seed)).violations, [], "seed {seed}");
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn full_planted_bugs_give_a_name_two_owners() {
