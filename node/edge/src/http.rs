@@ -27,7 +27,7 @@ const READ_BUFFER_BYTES: usize = 128;
 const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
 
 /// Timeout for reading a request body.
-pub(crate) const BODY_LIMIT: Duration = Duration::from_secs(10);
+const BODY_LIMIT: Duration = Duration::from_secs(10);
 
 pub fn router(edge: Arc<Edge>) -> Router {
     let routes = Router::new()
@@ -39,7 +39,7 @@ pub fn router(edge: Arc<Edge>) -> Router {
             get(route::get).layer(CorsLayer::new().allow_origin(Any)),
         )
         .merge(attachments::router())
-        .merge(sign_on::router())
+        .merge(sign_on::router(pages_of_others))
         .fallback(not_found);
     let routes = if edge.runtime.config.listeners.chat_page {
         routes.merge(chat_page::router(&edge.branding))
@@ -51,7 +51,7 @@ pub fn router(edge: Arc<Edge>) -> Router {
 
 /// Allows pages of any origin to register and request tokens, just as they may connect. Cookies are not used, so a
 /// browser adds no credential that the page lacks.
-pub(crate) fn pages_of_others() -> CorsLayer {
+fn pages_of_others() -> CorsLayer {
     CorsLayer::new()
         .allow_origin(Any)
         .allow_methods([Method::POST])

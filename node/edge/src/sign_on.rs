@@ -11,12 +11,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
+use std::time::Duration;
 use tim_node_runtime::listener::Arrival;
 use tim_node_service::accounts::Requester;
 use tim_node_service::accounts::sign_on::{Failure, Kind};
+use tower_http::cors::CorsLayer;
 
 /// Enough for a logout hint whose ID token lists many groups.
 const BODY_BYTES_MAX: usize = 32 << 10;
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -58,8 +61,7 @@ pub(crate) fn tenant(uri: &Uri) -> String {
     parameters(uri).tenant
 }
 
-pub(crate) fn router() -> Router<Arc<Edge>> {
-    let cors = crate::http::pages_of_others;
+pub(crate) fn router(cors: fn() -> CorsLayer) -> Router<Arc<Edge>> {
     Router::new()
         .route("/sign-on/providers", get(providers).layer(cors()))
         .route("/sign-on/begin", post(begin).layer(cors()))
@@ -103,12 +105,7 @@ fn respond(body: impl Serialize) -> Response {
 }
 
 async fn read(body: Body) -> Result<Bytes, Failure> {
-    match tokio::time::timeout(
-        crate::http::BODY_LIMIT,
-        axum::body::to_bytes(body, BODY_BYTES_MAX),
-    )
-    .await
-    {
+    match tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX)).await {
         Ok(Ok(bytes)) => Ok(bytes),
         _ => Err(Failure::new(
             Kind::Invalid,
@@ -147,7 +144,9 @@ async fn finish(
     let request = decode(&read(body).await?)?;
     let _busy = arrival.busy();
     let requester = Requester::client(arrival.remote.ip());
-    Ok(respond(edge.service.finish_sign_on(request, requester).await?))
+    Ok(respond(
+        edge.service.accounts.finish_sign_on(request, requester).await?,
+    ))
 }
 
 async fn end(

@@ -10,7 +10,6 @@ use crate::accounts::jwt::{claim_text, claim_time};
 use crate::accounts::named_devices::LoginDevice;
 use crate::accounts::{Accounts, Requester, credentials, login};
 use crate::error::Error;
-use crate::service::Service;
 use oauth2::url::Url;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -21,7 +20,8 @@ use tim_core::device::sign_on::{self, Login};
 use tim_core::device::{self, DeviceList};
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::clock;
-use tim_wire::TimUserBean;
+use tim_store::ProfileUpdate;
+use tim_wire::{Encoding, TimUserBean, WireStruct as _};
 
 const NAME_CHARACTERS_MAX: usize = 64;
 
@@ -121,7 +121,7 @@ fn authenticated_ms(flow: &Flow, auth_time: Option<i64>, is_reported: bool) -> R
     }
 }
 
-impl Service {
+impl Accounts {
     /// Finishes a sign-on, and creates or links its account.
     #[crate::boxed]
     pub async fn finish_sign_on(&self, request: Finish, requester: Requester) -> Result<Finished, Failure> {
@@ -130,8 +130,7 @@ impl Service {
 }
 
 #[crate::boxed]
-async fn finish(service: &Service, request: Finish, requester: Requester) -> Result<Finished, Failure> {
-    let accounts: &Accounts = &service.accounts;
+async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> Result<Finished, Failure> {
     let Some(device) = device::Identity::explicit(&request.device, DeviceClass(0), None) else {
         return Err(invalid(
             "device: must be 1 to 64 bytes without control characters",
@@ -168,7 +167,6 @@ async fn finish(service: &Service, request: Finish, requester: Requester) -> Res
         account: account.as_str().to_owned(),
         domain: user.identity.domain.clone(),
         provider: provider.config.id.clone(),
-        display_name: display_name(&completed),
         created,
         ..Finished::default()
     };
@@ -184,16 +182,31 @@ async fn finish(service: &Service, request: Finish, requester: Requester) -> Res
         finished.expires_at = claim_time(&user.claims, "exp").unwrap_or(0).saturating_mul(1_000);
         finished.token = Some(user.token.clone());
     }
-    if finished.display_name.is_some() {
-        let profile = TimUserBean {
-            nick_name: finished.display_name.clone(),
-            ..TimUserBean::default()
-        };
-        if service.update_profile(&account, &profile).await.is_err() {
-            finished.display_name = None;
-        }
+    if let Some(name) = display_name(&completed) {
+        finished.display_name = store_name(accounts, &account, name).await;
     }
     Ok(finished)
+}
+
+/// Returns the name if the profile has it afterwards. A failure must not cost the sign-on, whose code is used up.
+async fn store_name(accounts: &Accounts, account: &AccountId, name: String) -> Option<String> {
+    let profile = TimUserBean {
+        nick_name: Some(name),
+        ..TimUserBean::default()
+    };
+    let given = profile.encode_payload(Encoding::Thrift);
+    match accounts
+        .runtime
+        .databases
+        .update_profile(account, &given)
+        .await
+        .ok()?
+    {
+        ProfileUpdate::Changed => accounts.profile_changed(account),
+        ProfileUpdate::Unchanged => {}
+        ProfileUpdate::TooLarge | ProfileUpdate::NoAccount => return None,
+    }
+    profile.nick_name
 }
 
 fn display_name(completed: &Completed) -> Option<String> {
