@@ -58,7 +58,12 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 50] = [
+const NEED_NONE: [(&str, &str, &str); 51] = [
+    (
+        "node/edge/src/sign_on.rs",
+        "StatusCode::",
+        "the body is a failure, whose message begins with its code",
+    ),
     (
         "operator/cli/src/admin_api.rs",
         "StatusCode::NOT_FOUND",

@@ -116,7 +116,11 @@ fn message_alert_counts_every_server_error() {
         .filter(|cause| used.contains(&constants[cause.code]) && !counted.is_match(cause.name))
         .map(|cause| cause.name)
         .collect();
-    let of_logins = ["issuer_keys_unreadable", "login_callback_fails"];
+    let of_logins = [
+        "issuer_keys_unreadable",
+        "login_callback_fails",
+        "sign_on_provider_fails",
+    ];
     let not_faults = [
         "address_moving",
         "address_unavailable",
