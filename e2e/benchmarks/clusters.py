@@ -26,7 +26,7 @@ WAIT_SECONDS_MAX = 1_200
 # The API server scans a namespace for every list request, so one namespace for all would measure that.
 CLUSTERS_PER_NAMESPACE = 10
 # The operator counts as idle after this long without a read or write.
-SETTLED_SECONDS = 20
+SETTLED_SECONDS = 12
 API_VERSION = "timcluster.io/v1alpha1"
 READS = {"watch": "watch", "get": "read", "list": "read"}
 AUDIT_POLICY = """
@@ -176,7 +176,7 @@ def clusters(options: argparse.Namespace, root: Path) -> None:
                 run_pods(api, nodes, *requests.new_workloads.pop(0))
             return bool(nodes.count == options.clusters * options.replicas)
 
-        print(f"{options.clusters:,} clusters have {options.replicas} pods each.")
+        print(f"{options.clusters:,} clusters have {options.clusters * options.replicas:,} pods.")
         created = measure_operator(options, root, requests, has_all_pods)
         require_ready(api)
         header("Operator", *created)
