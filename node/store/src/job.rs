@@ -61,7 +61,7 @@ impl Store {
 impl Database {
     /// Returns the record of an unfinished job.
     pub async fn job_record(&self, job: [u8; 16]) -> Result<Option<JobRecord>, StoreError> {
-        self.transact(Access::Read, async |transaction| {
+        self.read_once(async |transaction| {
             let text = "SELECT position, due_ms, skipped FROM tim_job WHERE job = ?";
             transaction
                 .first(summary("SELECT", TABLE), text, vec![job.to_vec().into()])

@@ -41,10 +41,11 @@ async fn scan(mailboxes: &Mailboxes, run: &mut Run<'_>) -> Result<(), Stopped> {
     let (databases, name) = (&mailboxes.runtime.databases, &run.database());
     loop {
         let cursor = KeyCursor::decode(&run.position().await?);
-        let (page, mut context) = (
-            databases.scan_mailboxes(name, cursor.as_ref()).await?,
-            mailboxes.context(),
-        );
+        let page = databases.scan_mailboxes(name, cursor.as_ref()).await?;
+        if page.mailboxes.is_empty() && page.next.is_none() {
+            return Ok(());
+        }
+        let mut context = mailboxes.context();
         context.today = (databases.expiry_ms(name).await? / DAY_MS) as u32;
         // The latest use may be lost, and other data centres would follow the deletion.
         if !databases.trusts_absence() {
