@@ -119,7 +119,7 @@ impl Driver<'_> {
         }
     }
 
-    fn publish_status(&self) {
+    fn publish_status(&mut self) {
         let unreachable = Unreachable {
             dependencies: self.monitor.reached_by_others().cloned().collect(),
             peers: self.subscriptions.broken(&self.node.view.load()),

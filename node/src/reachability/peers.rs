@@ -20,6 +20,8 @@ use tonic::{Code, Status};
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// A link counts as broken this long after gossip would have removed a failed peer.
 const BROKEN_MARGIN: Duration = Duration::from_secs(2);
+/// Links are checked more often than this, unless the process stalls.
+const STEP_MAX: Duration = Duration::from_secs(1);
 const UPDATES_MAX: usize = 64;
 
 pub(crate) type ReportStream = BoxStream<'static, Result<proto::CutoffReports, Status>>;
@@ -34,9 +36,25 @@ pub(super) enum Update {
 
 type Updates = mpsc::Sender<(NodeName, Update)>;
 
+/// How long a stream has been closed. A stall of this process does not count, because nothing could reconnect then.
+#[derive(Default)]
+struct Downtime {
+    total: Duration,
+    checked: Option<Instant>,
+}
+
+impl Downtime {
+    fn advance(&mut self, now: Instant) -> Duration {
+        if let Some(checked) = self.checked.replace(now) {
+            self.total += now.duration_since(checked).min(STEP_MAX);
+        }
+        self.total
+    }
+}
+
 struct Subscription {
     generation: Generation,
-    disconnected_since: Option<Instant>,
+    downtime: Option<Downtime>,
     _task: JoinSet<()>,
 }
 
@@ -79,7 +97,7 @@ impl Subscriptions {
                 ));
                 Subscription {
                     generation: peer.boot_generation,
-                    disconnected_since: None,
+                    downtime: None,
                     _task: task,
                 }
             });
@@ -90,20 +108,24 @@ impl Subscriptions {
     pub(super) async fn next(&mut self) -> Option<(NodeName, Update)> {
         let (peer, update) = self.receiver.recv().await?;
         if let Some(known) = self.peers.get_mut(&peer) {
-            let since = known.disconnected_since.unwrap_or_else(Instant::now);
-            known.disconnected_since = matches!(update, Update::Disconnected).then_some(since);
+            let downtime = known.downtime.take().unwrap_or_default();
+            known.downtime = matches!(update, Update::Disconnected).then_some(downtime);
         }
         Some((peer, update))
     }
 
     /// Returns the peers to which this node, while it serves, has lost its link.
-    pub(super) fn broken(&self, view: &View) -> Vec<String> {
-        let has_lasted = |since: Instant| since.elapsed() >= self.broken_after && view.contains(&self.own);
-        self.peers
-            .iter()
-            .filter(|(_, peer)| peer.disconnected_since.is_some_and(has_lasted))
-            .map(|(name, _)| name.to_string())
-            .collect()
+    pub(super) fn broken(&mut self, view: &View) -> Vec<String> {
+        let mut broken = Vec::new();
+        for (name, peer) in &mut self.peers {
+            if let Some(downtime) = &mut peer.downtime
+                && downtime.advance(Instant::now()) >= self.broken_after
+                && view.contains(&self.own)
+            {
+                broken.push(name.to_string());
+            }
+        }
+        broken
     }
 }
 
@@ -191,4 +213,17 @@ pub(super) fn encode_dependency(dependency: &Dependency) -> proto::Dependency {
 
 pub(super) fn decode_dependency(dependency: proto::Dependency) -> Option<Dependency> {
     Some(Dependency::new(Kind::named(&dependency.kind)?, dependency.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_stall_is_not_a_links_downtime() {
+        let began = Instant::now();
+        let mut downtime = Downtime::default();
+        let totals = [0, 500, 60_500, 61_000].map(|ms| downtime.advance(began + Duration::from_millis(ms)));
+        assert_eq!(totals.map(|total| total.as_millis()), [0, 500, 1_500, 2_000]);
+    }
 }
