@@ -21,7 +21,10 @@ use tim_store::attachment::object_name;
 use tim_test_support::database::{Kind, Server};
 
 fn run<T>(work: impl Future<Output = T>) -> T {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .max_blocking_threads(1)
+        .build();
     runtime.unwrap().block_on(work)
 }
 
@@ -303,6 +306,9 @@ impl Shared {
                 if is_killed(&progress) {
                     return Poll::Ready(());
                 }
+                // Occupies the only blocking thread, so that no file operation both begins and ends between two checks.
+                let (_polling, polled) = std::sync::mpsc::channel::<()>();
+                tokio::task::spawn_blocking(move || polled.recv());
                 backup.as_mut().poll(context).map(|result| drop(result.unwrap()))
             });
             until_killed.await;
