@@ -61,7 +61,7 @@ const STATES: [State; 8] = [
     State {
         name: "a node was killed and is not back",
         enter: |world| {
-            kill("-STOP", world.supervisor());
+            world.suspend_supervisor();
             world.signal("-KILL", &[2]);
         },
         verdict: "PROGRESSING",
@@ -178,9 +178,24 @@ impl World {
         }
     }
 
+    /// A suspended supervisor keeps its last conditions, so they must not hold a transient error from the previous state.
+    fn suspend_supervisor(&self) {
+        let mut wait = Wait::new();
+        loop {
+            kill("-STOP", self.supervisor());
+            let status = self.place.status();
+            if State::is_past(&status) {
+                return;
+            }
+            kill("-CONT", self.supervisor());
+            assert!(wait.is_progressing(String::new), "{status:#}");
+            self.await_health("resuming the supervisor");
+        }
+    }
+
     /// Also suspends the supervisor, which would replace the nodes before a slow test has seen the verdict.
     fn suspend(&self, nodes: &[usize]) {
-        kill("-STOP", self.supervisor());
+        self.suspend_supervisor();
         self.signal("-STOP", nodes);
     }
 
