@@ -11,6 +11,7 @@
 //! Transactions read the first two together with their fences. Before the next one rises, each fence is taken exclusively, so
 //! that no transaction that saw the earlier value is still running.
 
+mod progress;
 mod reencrypt;
 
 use std::sync::PoisonError;

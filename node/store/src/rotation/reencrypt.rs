@@ -1,4 +1,4 @@
-//! The scan that re-encrypts rows, one table after another in key order. A batch commits together with its position.
+//! The scan that re-encrypts rows, one table after another. A batch commits together with its position.
 //!
 //! It changes no version and leaves no change record, so chat does not notice it, and it must pause during a repartition.
 
@@ -6,13 +6,15 @@ use tim_catalogue::storage;
 use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 
+use super::progress::Progress;
 use super::{RotationStep, TABLE};
 use crate::dsn::Engine;
-use crate::entity::MOVING;
+use crate::entity::{ANNOTATION, EVENT, MESSAGE};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::{Kind, Table};
-use crate::sql::rows::{Behind, SlotRange};
+use crate::sql::rows::SlotRange;
+use crate::sql::scan::{Position, Scan, Scanned};
 use crate::statement::{OnConflict, Row, piece};
 use crate::store::Database;
 use crate::transaction::{Transaction, summary};
@@ -22,18 +24,12 @@ const ALL_SLOTS: SlotRange = SlotRange {
     until: Slot(SLOT_COUNT),
 };
 
-fn encrypted_tables() -> impl Iterator<Item = &'static Table> {
-    MOVING.into_iter().filter(|table| !table.is_small())
-}
+/// The tables that grow with the history, which are scanned in stored order. That can miss a row that is updated meanwhile, so
+/// every update of them must write the whole row, which gives it the active key.
+static IN_STORED_ORDER: [&Table; 3] = [&MESSAGE, &EVENT, &ANNOTATION];
 
-fn table_after(table: &Table) -> Option<&'static Table> {
-    encrypted_tables()
-        .skip_while(|other| other.code != table.code)
-        .nth(1)
-}
-
-/// Where the next batch begins.
-type Position = (&'static Table, Behind);
+/// Pages in a batch that rewrites rows.
+const REWRITTEN_PAGES: u32 = 64;
 
 impl Database {
     /// Runs the next batch of the scan for `generation`.
@@ -62,8 +58,7 @@ impl Database {
             }
             // A database that holds no range has no fence to read it from.
             transaction.active_key = generation;
-            let start = encrypted_tables().next().filter(|_| may_start);
-            let step = match position.or(start.map(|table| (table, Behind(None)))) {
+            let step = match position.or(Progress::first().filter(|_| may_start)) {
                 Some(position) => Some(transaction.reencrypt_from(position).await?),
                 None => None,
             };
@@ -75,7 +70,7 @@ impl Database {
 
 impl Transaction {
     /// Locks the row of `tim_storage_key`. Returns the active generation, and the position unless the scan is at its start.
-    async fn lock_scan_position(&self) -> Result<(i64, Option<Position>), StoreError> {
+    async fn lock_scan_position(&self) -> Result<(i64, Option<Progress>), StoreError> {
         let lock = self.row_lock();
         let text = format!("SELECT active, table_code, last_slot, last_key FROM {TABLE} WHERE id = 1{lock}");
         let rows = self.rows(summary("SELECT", TABLE), &text, Vec::new()).await?;
@@ -84,37 +79,72 @@ impl Transaction {
         let slot: i64 = row.try_get_by_index(2).map_err(error)?;
         let key: Vec<u8> = row.try_get_by_index(3).map_err(error)?;
         let table = Table::of_code(row.try_get_by_index(1).map_err(error)?);
-        let position = table.map(|table| (table, Behind(table.parse_key(slot, &key))));
+        let position = table.map(|table| Progress::from_columns(table, slot, &key));
         Ok((row.try_get_by_index(0).map_err(error)?, position))
     }
 
-    async fn reencrypt_from(&self, (mut table, behind): Position) -> Result<RotationStep, StoreError> {
-        let mut read = self.read_piece(table, ALL_SLOTS, &behind).await?;
-        while let Some(next) = table_after(table).filter(|_| read.rows.is_empty()) {
-            table = next;
-            read = self.read_piece(table, ALL_SLOTS, &Behind(None)).await?;
+    async fn reencrypt_from(&self, mut at: Progress) -> Result<RotationStep, StoreError> {
+        loop {
+            let table = at.table;
+            let batch = self.read_old_rows(&at).await?;
+            let rows = self.reencrypt_rows(table, batch.rows).await?;
+            match at.advance(batch.next, rows > 0) {
+                Some(next) if rows == 0 && next.table.code != table.code => at = next,
+                next => {
+                    self.save_scan_position(next).await?;
+                    return Ok(RotationStep::Reencrypted {
+                        table: table.name,
+                        rows,
+                    });
+                }
+            }
         }
-        let last = read.rows.last().filter(|_| !read.last);
-        let last = last.map(|row| table.key_of(row).to_vec());
-        let mut rows = read.rows;
-        rows.retain(|row| self.has_other_key(table, row));
+    }
+
+    /// Reads a batch, and keeps the rows that have an older key.
+    async fn read_old_rows(&self, at: &Progress) -> Result<Scanned, StoreError> {
+        let table = at.table;
+        let mut batch = if IN_STORED_ORDER.iter().any(|other| other.code == table.code) {
+            let mut scan = Scan::new(table, ALL_SLOTS);
+            if at.is_checking() {
+                let batch = self.scan(scan, &at.position).await?;
+                if !batch.rows.iter().any(|row| self.has_other_key(table, row)) {
+                    return Ok(Scanned {
+                        rows: Vec::new(),
+                        ..batch
+                    });
+                }
+            }
+            scan.pages = REWRITTEN_PAGES;
+            self.scan(scan, &at.position).await?
+        } else {
+            let piece = self.read_piece(table, ALL_SLOTS, &at.position.behind()).await?;
+            Scanned {
+                next: piece.continuation(table).0.map(Position::Key),
+                rows: piece.rows,
+                restarted: false,
+            }
+        };
+        batch.rows.retain(|row| self.has_other_key(table, row));
+        Ok(batch)
+    }
+
+    /// Returns how many of the rows now have only the active key.
+    async fn reencrypt_rows(&self, table: &'static Table, mut rows: Vec<Row>) -> Result<u64, StoreError> {
         if self.engine() != Engine::Sqlite {
             // Read again under locks, because a row may have been changed or deleted since.
             let keys: Vec<Row> = rows.iter().map(|row| table.key_of(row).to_vec()).collect();
             rows = self.lock_in_order(table, keys).await?;
         }
         self.use_active_key(table, &mut rows);
-        if let Some(row) = rows.iter().find(|row| self.has_other_key(table, row)) {
+        let corrupt: Vec<&Row> = rows.iter().filter(|row| self.has_other_key(table, row)).collect();
+        if let Some(row) = corrupt.first() {
             let error = self.database.corrupt_row(table, row, "decryption failed");
             tracing::warn!(code = storage::DAMAGED_ROW.code, "not re-encrypted: {error}");
         }
-        let step = RotationStep::Reencrypted {
-            table: table.name,
-            rows: rows.len() as u64,
-        };
+        let count = rows.len() - corrupt.len();
         self.replace_encrypted(table, rows).await?;
-        self.save_scan_position(table, last).await?;
-        Ok(step)
+        Ok(count as u64)
     }
 
     /// Overwrites the encrypted cells of rows that this transaction has locked.
@@ -141,19 +171,18 @@ impl Transaction {
         Ok(())
     }
 
-    /// Records that the scan has passed the key `last`, or with `None` the whole table.
-    async fn save_scan_position(&self, table: &'static Table, last: Option<Row>) -> Result<(), StoreError> {
-        let (code, slot, key) = match (last, table_after(table)) {
-            (Some(last), _) => (table.code, last[0].as_number(), table.row_key(&last)),
-            (None, Some(next)) => (next.code, 0, Vec::new()),
-            (None, None) => {
-                let text = "UPDATE tim_storage_key SET completed = active, table_code = 0 WHERE id = 1";
-                self.run(summary("UPDATE", TABLE), text, Vec::new()).await?;
-                return Ok(());
-            }
+    /// Records where the scan continues, or with `None` that it is complete.
+    async fn save_scan_position(&self, next: Option<Progress>) -> Result<(), StoreError> {
+        let Some(next) = next else {
+            let text = "UPDATE tim_storage_key SET completed = active, table_code = 0 WHERE id = 1";
+            return self
+                .run(summary("UPDATE", TABLE), text, Vec::new())
+                .await
+                .map(drop);
         };
+        let (slot, key) = next.to_columns();
         let text = "UPDATE tim_storage_key SET table_code = ?, last_slot = ?, last_key = ? WHERE id = 1";
-        let values = vec![code.into(), slot.into(), key.into()];
+        let values = vec![next.table.code.into(), slot.into(), key.into()];
         self.run(summary("UPDATE", TABLE), text, values).await?;
         Ok(())
     }

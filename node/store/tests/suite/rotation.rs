@@ -227,3 +227,38 @@ async fn repartition_pauses_the_scan_and_restarts_it_in_the_target(engine: Engin
     }
     check_filled(&store, &pairs).await;
 }
+
+#[tokio::test]
+#[ignore = "needs a database server"]
+async fn postgres_rewrites_messages_in_stored_order_and_returns_for_moved_ones() {
+    let fresh = Fresh::new(Engine::Postgres).await;
+    let (writer, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    pair.befriend(&writer).await;
+    for version in 2..6 {
+        let messages = (0..500).map(|_| pair.message(&[b'x'; 600])).collect();
+        append_one(&writer, pair.batch(version, messages)).await;
+    }
+    // The snapshot keeps pages from being freed, so an updated row moves past the end of a scan.
+    let mut raw = Raw::open(&fresh).await;
+    raw.run("CREATE INDEX o ON tim_message (seq DESC); CLUSTER tim_message USING o; DROP INDEX o")
+        .await;
+    raw.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await;
+    let key_of = async |seq: u32| {
+        let text = format!("SELECT encode(substr(sealed, 2, 4), 'hex') FROM tim_message WHERE seq = {seq}");
+        fresh.sql(&text).await
+    };
+    let (old, database) = (key_of(1).await, restarted(&fresh));
+    while key_of(2_000).await == old {
+        assert_ne!(database.rotate(2).await.unwrap(), RotationStep::Done);
+    }
+    assert_eq!(key_of(1).await, old, "it is on the last page");
+
+    fresh
+        .sql("UPDATE tim_message SET version = version WHERE seq < 200")
+        .await;
+    fresh
+        .sql("UPDATE tim_message SET sealed = substr(sealed, 1, 40) WHERE seq = 300")
+        .await;
+    assert_eq!(rotate(&restarted(&fresh)).await, RotationStep::Done);
+    assert_eq!(with_old_key(&fresh).await, 1, "only the corrupt row is left");
+}
