@@ -38,7 +38,7 @@ pub(crate) async fn serve(
         .route("/", get(|| async { LANDING }))
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
-        .route("/metrics", get(move || async move { metrics(&scrape()) }))
+        .route("/metrics", get(move || async move { metrics(scrape()) }))
         .with_state(health);
     axum::serve(listener, routes).await.context("serve the probes")
 }
@@ -67,9 +67,6 @@ async fn ready(State(health): State<Arc<Health>>) -> impl IntoResponse {
     }
 }
 
-fn metrics(text: &str) -> impl IntoResponse + use<> {
-    (
-        [(header::CONTENT_TYPE, "text/plain; version=0.0.4")],
-        text.to_owned(),
-    )
+fn metrics(text: String) -> impl IntoResponse {
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text)
 }

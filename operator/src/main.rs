@@ -30,8 +30,8 @@ use tim_catalogue::command_line::UNEXPECTED;
 /// Time limit for flushing telemetry at exit.
 const TELEMETRY_SHUTDOWN: Duration = Duration::from_secs(3);
 
-// The allocator keeps freed memory for each thread, so one thread per core would waste much of it on a large machine.
-#[tokio::main(worker_threads = 2)]
+// The allocator keeps freed memory for each thread, so every further worker would retain the buffers of a whole scrape.
+#[tokio::main(worker_threads = 1)]
 async fn main() -> ExitCode {
     let settings = Settings::parse();
     if let Some(Command::Check { url }) = &settings.command {
