@@ -48,7 +48,7 @@ export class Tab {
     if (this.expectsWebSocket) expect(this.requests).toContainEqual(expect.stringContaining(socketBase));
   }
 
-  /** Opens a path below `base`, and waits until the page's scripts have started. */
+  /** Opens a path below `base`, and waits until the page's scripts have started. Its first view may follow later. */
   async goto(path: string): Promise<void> {
     await this.page.goto(new URL(path, this.base).href);
     await expect(this.at("#not-started")).toHaveCount(0);
@@ -81,8 +81,9 @@ export class Tab {
     await this.at(selector).filter({ visible: true, hasText }).first().click();
   }
 
-  /** Fills a field, or types into the focused one if `selector` is null, and presses a key. */
+  /** Fills a field, and presses a key. If `selector` is null, it waits until a field has the focus, and types there. */
   async enter(selector: string | null, text: string, key = "Enter"): Promise<void> {
+    if (!selector) await expect(this.at("input:focus, textarea:focus")).toBeVisible();
     await (selector ? this.at(selector).fill(text) : this.page.keyboard.insertText(text));
     await this.page.keyboard.press(key);
   }
