@@ -18,6 +18,8 @@ test.describe("with the people directory", () => {
     await zoe.updateProfile({ nickName: MARKUP });
     const room = await zoe.createRoom("Book club", { open: true });
     await zoe.createRoom("Board");
+    // A new cluster completes its name index in the background.
+    await expect.poll(async () => (await namesake.searchPeople("")).partial).toBeUndefined();
     const listed = async () => {
       const accounts = [];
       let token: string | undefined;
@@ -31,6 +33,8 @@ test.describe("with the people directory", () => {
     expect(await listed()).toEqual(["Bob Meyer", "Bob Meyer", "alice"]);
     expect(await bob.searchRooms("club")).toEqual({ rooms: [{ room, topic: "Book club", members: 1 }] });
 
+    // A form has no search if it opens before the directory's settings arrive.
+    await expect(alice.at("#find")).toBeVisible();
     await startNew(alice, "Add a friend");
     await alice.at("dialog [name=account]").fill("mey");
     await expect(names(alice, "People")).toHaveText([/^Bob Meyer #/, /^Bob Meyer #/]);
