@@ -194,12 +194,15 @@ async function handleReport(admin: Tab, reporter: Tab, author: Tab): Promise<voi
   await admin.shows("#page", "There are no open reports.");
 }
 
+const currentSecond = () => Math.floor(Date.now() / 1000);
+
 /** The laptop's page is closed during the logout, and its browser keeps the provider's cookie. */
 async function loseLaptop({ admin, openChat }: Company, alice: Tab, bob: Tab): Promise<void> {
   await bob.page.close();
   await openAccount(admin, "bob");
   await look(admin, "account");
   await confirmInConsole(admin, "Log out");
+  const logoutSecond = currentSecond();
   await say(alice, "The door code is 4711.");
   const laptop = await openChat(bob);
   await laptop.shows("#login .error", /./);
@@ -208,6 +211,8 @@ async function loseLaptop({ admin, openChat }: Company, alice: Tab, bob: Tab): P
   await expect(laptop.page.getByRole("button", { name: "Authenticate" })).toBeVisible();
 
   const replacement = await openChat();
+  // `auth_time` has whole seconds, so the node has a user repeat an authentication from the second of the logout.
+  await expect.poll(currentSecond).toBeGreaterThan(logoutSecond);
   await signOn(replacement, "bob");
   await choose(replacement, "General");
   await receives(replacement, "The door code is 4711.");
