@@ -33,7 +33,7 @@ test("a branded page opens on the login form, stays readable, and is a web app",
   await expect(tab.at("#brand img")).toHaveJSProperty("src", `${cluster.url}chat/logo`);
   await choose(tab, "Notes to self");
   await say(tab, "a `note`");
-  await hasReceipt(tab, "note", /./);
+  await hasReceipt(tab, "note", /Sent|Read/);
   await expect(page).toHaveTitle(NAME);
   const hues = { light: /^rgb\(1\d\d, \d\d\d?, 0\)$/, dark: /^rgb\((1\d\d), 0, \1\)$/ };
   for (const colorScheme of ["light", "dark"] as const) {

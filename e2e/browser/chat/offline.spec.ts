@@ -23,6 +23,8 @@ test("without a server, a reload shows the chats, and sends what was queued once
   await isInstalled(alice);
   await say(bob, "see you at **noon**");
   await receives(alice, "see you at noon");
+  // Bob's page loads its Markdown parser from the node, which must still run.
+  await bob.shows(".mine .text strong", "noon");
   await say(alice, "wrong chat");
   await hasReceipt(alice, "wrong chat", "Read");
   await cluster.kill();

@@ -118,6 +118,7 @@ test("an unsent message of a day ago waits for a retry, and a new password keeps
   await cluster.kill();
   await alice.shows("#connection", "Reconnecting");
   await say(alice, "written offline");
+  await hasReceipt(alice, "written offline", "Sending");
   alice.page.on("dialog", (dialog) => dialog.accept());
   const url = alice.page.url();
   await alice.page.goto("about:blank");
