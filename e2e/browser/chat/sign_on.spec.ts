@@ -179,8 +179,7 @@ test("a password account links two providers, and logs out at the provider", asy
   expect(await addressOf(tab)).toBe(account);
 
   await inSettings(tab, "Link a login", "Partner", "Continue");
-  await authenticate(tab, "dave");
-  await tab.page.waitForEvent("request", (request) => request.url().includes("client_id=public"));
+  await Promise.all([tab.page.waitForRequest(/client_id=public/), authenticate(tab, "dave")]);
   await authenticate(tab, "david");
   await tab.shows("#toast", "Linked");
   await inSettings(tab, "Log out");
