@@ -1,4 +1,5 @@
 import { expect, test } from "../support/fixtures.ts";
+import { holdDatabase, holdFrames } from "../support/hold.ts";
 import {
   actOn,
   choose,
@@ -68,4 +69,17 @@ test("a full IndexedDB stops no message, and keeps no outdated history", async (
   await expect.poll(() => histories(alice)).toEqual([]);
   await reload(alice);
   await expect(alice.at(".text")).toHaveText(["no room"]);
+});
+
+test("leaving the page needs a confirmation while a message waits for a slow IndexedDB", async ({ open }) => {
+  const [alice] = await users(open, ["alice"]);
+  const warns = () => alice.page.evaluate(() => !dispatchEvent(new Event("beforeunload", { cancelable: true })));
+  await choose(alice, "Notes to self");
+  const releases = [await holdDatabase(alice, "tim.history.alice"), await holdFrames(alice)];
+  await say(alice, "not stored yet");
+  await expect(alice.at("textarea")).toHaveValue("");
+  expect(await warns()).toBe(true);
+  for (const release of releases) await release();
+  await hasReceipt(alice, "not stored yet", "Sent");
+  await expect.poll(warns).toBe(false);
 });

@@ -56,6 +56,8 @@ export class Chat {
   directory;
   /** Whether a call is ringing or in progress. */
   inCall = false;
+  /** The messages and edits that have left the composer, but may not be in the outbox yet. */
+  #queuing = 0;
   /** The keys of the last list. @type {Set<string>} */
   #listed = new Set();
   /** As of the last change. @type {readonly UnsentMessage[]} */
@@ -114,9 +116,15 @@ export class Chat {
     return this.messenger.status.getSnapshot().ended;
   }
 
-  /** Whether any message is waiting for the server. */
+  /** Whether any message is waiting for the storage or the server. */
   get isSending() {
-    return this.messenger.unsent.getSnapshot().some(({ item }) => item.state === "sending");
+    return this.#queuing > 0 || this.messenger.unsent.getSnapshot().some(({ item }) => item.state === "sending");
+  }
+
+  /** Keeps `isSending` true until a timeline's call has ended. @param {Promise<string>} queued */
+  track(queued) {
+    this.#queuing++;
+    return queued.finally(() => this.#queuing--);
   }
 
   /** Whether this is the session of the user's network address. */

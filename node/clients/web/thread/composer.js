@@ -127,7 +127,7 @@ export function composer(root, chat, conversation, sent) {
   async function send(text, file, media) {
     const replyTo = edited ? undefined : thread.snapshot.draftReplyTo;
     const mentions = mentionsIn(text ?? "", chat, conversation);
-    const queued = attempt(timeline.send({ ...media, text, file, replyTo, mentions }));
+    const queued = attempt(chat.track(timeline.send({ ...media, text, file, replyTo, mentions })));
     if (replyTo) setTargets({ replyTo: undefined });
     sent();
     // The outbox is full.
@@ -140,8 +140,8 @@ export function composer(root, chat, conversation, sent) {
   /** After a failure the edit returns to the field, unless the user has written there since. @param {number} mid @param {string} text */
   async function edit(mid, text) {
     const { draft } = thread.snapshot;
-    if ((await attempt(timeline.edit(mid, text))) || thread.snapshot.draftEdit || thread.snapshot.draft !== draft)
-      return;
+    const queued = await attempt(chat.track(timeline.edit(mid, text)));
+    if (queued || thread.snapshot.draftEdit || thread.snapshot.draft !== draft) return;
     save({ edit: { mid, text } });
     chat.changed();
   }
