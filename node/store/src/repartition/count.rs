@@ -3,6 +3,7 @@
 use tim_core::id::{DatabaseName, Slot, Term};
 use tim_core::repartition::Plan;
 
+use crate::dsn::Engine;
 use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -11,7 +12,8 @@ use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange, encrypted_length};
 use crate::store::Store;
 use crate::transaction::Transaction;
 
-/// Most rows counted per table. A larger table is extrapolated from the slots that these rows span.
+/// Most rows counted per table. A larger table is sampled on PostgreSQL, and otherwise extrapolated from the slots that these
+/// rows span.
 const COUNTED_MAX: u64 = 100_000;
 
 /// The approximate size of a range.
@@ -85,7 +87,11 @@ impl Transaction {
             table.name
         );
         let row = self.first(table.select(), &text, range.values()).await?;
-        Ok(row.map_or(0, |(counted, last_slot)| extrapolate(counted, last_slot, range)))
+        let (counted, last_slot): (u64, u64) = row.unwrap_or_default();
+        if counted == COUNTED_MAX && self.engine() == Engine::Postgres {
+            return Ok(self.sample_rows(table, range).await?.max(counted));
+        }
+        Ok(extrapolate(counted, last_slot, range))
     }
 }
 

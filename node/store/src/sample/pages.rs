@@ -7,6 +7,8 @@ use super::{BUCKET_SLOTS, Sample, Source, row_bytes};
 use crate::entity::MESSAGE;
 use crate::error::StoreError;
 use crate::schema::Table;
+use crate::sql::rows::SlotRange;
+use crate::transaction::Transaction;
 
 /// The most pages that one statement reads, and the usual size of a small table's sample.
 const ROUND_PAGES: u64 = 1_024;
@@ -16,6 +18,7 @@ const SAMPLED_PAGES_MAX: u64 = 32_768;
 /// Includes the partitions that an administrator has made.
 const PAGES: &str = "SELECT (GREATEST(pg_relation_size(t), (SELECT SUM(pg_relation_size(relid)) FROM pg_partition_tree(t))) \
     / current_setting('block_size')::int)::bigint FROM (SELECT ?::text::regclass AS t) named";
+const ON_PAGE: &str = "ctid >= ('(' || page || ',0)')::tid AND ctid < ('(' || page + 1 || ',0)')::tid";
 
 impl Source {
     pub(super) async fn sample_pages(
@@ -39,7 +42,7 @@ impl Source {
              COALESCE(SUM(bytes) FILTER (WHERE made < ?), 0), MIN(made) \
              FROM generate_series(?::bigint, ?::bigint, ?::bigint) page, \
              LATERAL (SELECT slot, {} AS bytes, {time} AS made FROM {} \
-             WHERE ctid >= ('(' || page || ',0)')::tid AND ctid < ('(' || page + 1 || ',0)')::tid OFFSET 0) sampled \
+             WHERE {ON_PAGE} OFFSET 0) sampled \
              GROUP BY slot / {BUCKET_SLOTS}",
             row_bytes(table),
             table.name
@@ -71,6 +74,26 @@ impl Source {
             }
         }
         Ok(())
+    }
+}
+
+impl Transaction {
+    /// Estimates a table's rows in a range from one round of pages.
+    pub(crate) async fn sample_rows(
+        &self,
+        table: &'static Table,
+        range: SlotRange,
+    ) -> Result<u64, StoreError> {
+        let pages = self.number(table, PAGES, vec![table.name.into()]).await?;
+        let stride = (pages / ROUND_PAGES) | 1;
+        let text = format!(
+            "SELECT COUNT(*) FROM generate_series(?::bigint, ?::bigint, ?::bigint) page, \
+             LATERAL (SELECT slot FROM {} WHERE {ON_PAGE} OFFSET 0) sampled WHERE slot >= ? AND slot < ?",
+            table.name
+        );
+        let mut values = Vec::from([stride / 2, pages, stride].map(|page| Value::from(page.cast_signed())));
+        values.extend(range.values());
+        Ok(stride * self.number(table, &text, values).await?)
     }
 }
 
