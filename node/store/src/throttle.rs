@@ -4,10 +4,12 @@ mod pace;
 
 use std::time::Duration;
 
+use tim_core::journal::Record;
 use tokio::time::Instant;
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
+use crate::seal::SEAL_OVERHEAD_BYTES;
 use crate::sql::standbys::Standbys;
 use crate::store::Database;
 use crate::transaction::summary;
@@ -15,6 +17,8 @@ use pace::{Health, Pace};
 
 /// Shortest time between two samples.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// The journal IDs in which a sample looks for changes.
+const RECENT_RECORDS: u32 = 256;
 
 // The age in microseconds of the oldest request that any node is running. What is older than the statement timeout is no request.
 const OLDEST_POSTGRES: &str = "(SELECT (extract(epoch FROM MAX(clock_timestamp() - query_start)) * 1000000)::bigint \
@@ -67,7 +71,12 @@ impl Database {
             Engine::MySql => OLDEST_MYSQL,
             Engine::Sqlite => "0",
         };
-        let text = &format!("SELECT (SELECT MAX(id) FROM tim_journal), {oldest}");
+        // A job's own commits add empty records as their receipts.
+        let empty = SEAL_OVERHEAD_BYTES + Record::empty_row().len();
+        let text = &format!(
+            "SELECT (SELECT MAX(id) FROM tim_journal \
+             WHERE id > (SELECT MAX(id) FROM tim_journal) - {RECENT_RECORDS} AND LENGTH(sealed) > {empty}), {oldest}"
+        );
         let rows = self.read_once(async |transaction| {
             transaction
                 .rows_unexplained(summary("SELECT", ""), text, Vec::new())

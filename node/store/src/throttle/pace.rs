@@ -23,7 +23,7 @@ const LAG_MAX: u64 = 64 << 20;
 /// One sample of a database.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Health {
-    /// The newest journal record. It changes when any node writes to a served range.
+    /// The newest journal record with a change of a served range, if it is recent.
     pub(super) journal: Option<i64>,
     /// This node's commits so far.
     pub(super) commits: Commits,
@@ -64,7 +64,7 @@ impl Pace {
             return self.slow_down();
         };
         let last = self.last.replace(health);
-        let is_written = last.is_some_and(|last| last.journal != health.journal);
+        let is_written = health.journal.is_some() && last.is_some_and(|last| last.journal != health.journal);
         self.until_idle = if is_written {
             QUIET_SAMPLES
         } else {
