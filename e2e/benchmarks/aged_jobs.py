@@ -201,7 +201,8 @@ def split(site: AgedSite) -> Iterator[Work]:
     can_plan = site.nodes[0].status()["featureLevel"]["supported"] >= BALANCED_LEVEL and succeeds(site, "layout", "--help")
     with proposed_plan(site) if can_plan else nullcontext() as plan:
         first_slot = plan["layout"][-1]["from"] if plan else HALF
-        moving = f"tim_message WHERE (slot >= {first_slot}) IS TRUE"
+        # No index has `version`. A scan of the primary key would read a random page for each deleted row.
+        moving = f"tim_message WHERE (slot >= {first_slot} AND version >= 0) IS TRUE"
         before = site.databases[0].count(moving)
         yield lambda: f"{before:,} messages: {run_plan(site, plan) if plan else split_in_half(site)}"
     if site.databases[0].count(moving) or site.databases[1].count(moving) < before:
