@@ -1,7 +1,7 @@
 //! Runs the coordinator's steps at the databases, within a time limit, and measures them.
 
 use super::measurements::{Rate, Recorder};
-use super::pacing::Pacing;
+use super::pacing::{DrainTime, Pacing};
 use super::standbys::StandbyWait;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -47,6 +47,7 @@ struct State {
     is_limited: bool,
     /// Absent while a step is sampling the databases.
     pacing: Option<Pacing>,
+    drain_time: DrainTime,
     /// The last drain has blocked the source's writers.
     slows_writers: bool,
 }
@@ -129,13 +130,16 @@ impl Steps {
                 | Done::Verified { next: Some(_), .. }
                 | Done::Cleaned { finished: false }
         );
+        let may_pause = self.state.lock().drain_time.allows_pause_after(step, worked);
         if !continues || self.is_rate_limited(step) {
             return;
         }
         let mut pacing = self.state.lock().pacing.take().unwrap_or_default();
         let pause = pacing.pause(self.databases.store(), plan, step, worked).await;
         self.state.lock().pacing = Some(pacing);
-        tokio::time::sleep(pause).await;
+        if may_pause {
+            tokio::time::sleep(pause).await;
+        }
     }
 
     fn limit(&self, step: &Step) -> Duration {
