@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tim_core::id::Term;
+use tim_core::feature::FeatureLevel;
+use tim_core::id::{NodeName, Term};
 use tim_core::repartition::{Done, Step};
 use tim_store::rotation::RotationStep;
 use tim_store::{Store, Throttle};
@@ -18,7 +19,10 @@ on_every_engine!(
 
 mod servers {
     use super::*;
-    on_every_server!(throttle_notices_the_writes_of_another_node);
+    on_every_server!(
+        throttle_notices_the_writes_of_another_node,
+        copy_does_not_throttle_itself
+    );
 }
 
 /// Adds small rows in the order of `up_to`. Their slots are scattered over both halves.
@@ -113,8 +117,43 @@ async fn throttle_notices_the_writes_of_another_node(engine: Engine) {
     until("a single stream", || async { streams().await == 1 }).await;
 }
 
+async fn copy_does_not_throttle_itself(engine: Engine) {
+    let (split, store) = marked(engine, 500).await;
+    let target = store.database(&database_name("d1")).unwrap();
+    store.features().raise(FeatureLevel::SUPPORTED);
+    store.write_as(&NodeName::new("n0").unwrap());
+    for database in [&store.database(&database_name("d0")).unwrap(), &target] {
+        database.register_writer(&[]).await.unwrap();
+    }
+    let throttle = tokio::sync::Mutex::new(Throttle::default());
+    let receipts = async || split.target.sql("SELECT COUNT(*) FROM tim_journal").await;
+    until("full speed", || async {
+        let before = receipts().await;
+        split.target.sql("DELETE FROM tim_copy").await;
+        split.copy_all(&store).await;
+        assert_ne!(receipts().await, before);
+        let mut throttle = throttle.lock().await;
+        throttle.pace(&target, Duration::ZERO).await;
+        throttle.streams() > 1
+    })
+    .await;
+}
+
 mod pages_of_postgres {
     use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs a database server"]
+    async fn large_conversation_at_the_start_of_a_range_does_not_inflate_its_estimate() {
+        let (split, store) = marked(Engine::Postgres, 2_000).await;
+        let text = format!(
+            "INSERT INTO tim_trimmed SELECT {}, int8send(n) || int8send(n), 1, 1 FROM generate_series(1, 101000) n",
+            HALF.0
+        );
+        split.source.sql(&text).await;
+        let estimate = store.estimate_rows(&split.plan).await.unwrap();
+        assert_eq!(estimate, upper_rows(&split.source).await);
+    }
 
     /// Reverses the stored order, which moves the rows that a scan has not reached behind its position.
     async fn rewrite(side: &Fresh, order: &str) {
