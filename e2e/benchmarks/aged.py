@@ -84,6 +84,8 @@ def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual
     p99 = [phase.p99() for phase in during]
     failed = sum(phase.figures["refused"] + phase.requests("errors") for phase in during)
     row(name, f"{seconds:.1f}", spread(p99), times(statistics.median(p99), usual_p99), failed, remark)
+    if failed:
+        site.server.fail(f"requests failed beside the {name}")
 
 
 def written_bytes(site: AgedSite) -> list[int]:

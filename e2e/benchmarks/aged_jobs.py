@@ -114,7 +114,8 @@ def incremental(site: AgedSite) -> Iterator[Work]:
 
 @contextmanager
 def deletion(site: AgedSite) -> Iterator[Work]:
-    """Deletes a member of the largest room."""
+    """Deletes a member of the largest room. The default delay would fill most of the measured time with waiting."""
+    site.restart({"accounts": {"deletion": {"settle_seconds": 1}}})
     member = site.history.conversations[0].sender(-1)
     (account,) = call(site.server, "POST", "import/lookup", {"accounts": [member]})["accounts"]
 

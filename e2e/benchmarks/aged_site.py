@@ -18,8 +18,8 @@ from .servers import CURRENT, TOKEN_FILE, Server
 from .support import Figures, run
 from .usage import children
 
-# With less, the kernel kills the server's processes.
-MEMORY_BYTES_MIN = 160 << 20
+# A node's 16 connections take about 200 MiB. Without room for them, the kernel kills the server's processes.
+MEMORY_BYTES_MIN = 320 << 20
 ARRIVAL_ORDER = "CREATE INDEX arrival ON tim_message (timestamp_ns); CLUSTER tim_message USING arrival; DROP INDEX arrival"
 
 
@@ -28,7 +28,7 @@ class AgedSite(Deployment):
 
     def __init__(self, options: argparse.Namespace, root: Path, data_bytes: int) -> None:
         super().__init__(root, install(root, options.tim, options.node), Shape(1, 1, empty_databases=1))
-        self.options, self.memory_bytes = options, data_bytes and max(MEMORY_BYTES_MIN, data_bytes // 5)
+        self.options, self.memory_bytes = options, data_bytes and max(options.nodes * MEMORY_BYTES_MIN, data_bytes // 5)
         self.server = Server(options, CURRENT, "Aged", self, self.directory / TOKEN_FILE, self.nodes, self.databases, [])
         self.history = History(options.messages, replace(self.server.users(), count=options.sessions))
 

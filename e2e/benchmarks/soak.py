@@ -14,7 +14,6 @@ from .growth import header, row
 from .servers import require_success
 from .support import percentile, times
 
-NODES = 3
 PHASES = 30
 # A second database changes the costs, so the split comes before the first of the compared phases.
 SPLIT_PHASE = 1
@@ -64,7 +63,7 @@ def soak(options: argparse.Namespace, root: Path) -> None:
     seconds = options.minutes * 60 // PHASES
     with aged_site(options, root, cached_history(options, root)) as site:
         users = site.server.users()
-        site.shape = replace(site.shape, nodes=NODES)
+        site.shape = replace(site.shape, nodes=options.nodes)
         site.restart(jobs.expiring_a_tenth(site, interval_seconds=seconds))
         (site.directory / "chain").mkdir()
         steps = [step(site, number, seconds) for number in range(PHASES)]
