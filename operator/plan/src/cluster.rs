@@ -37,7 +37,7 @@ pub use data_intact::further_rewind;
 pub use disruption::DisruptedNode;
 pub(crate) use facts::is_healthy;
 use problems::{Area, Problem};
-pub(crate) use trial::{is_held_up, is_rolled_out, needs_fallback};
+pub(crate) use trial::{fallback_reason, is_held_up, is_rolled_out};
 
 /// Requeue interval while a change is in progress.
 const REQUEUE_BUSY: Duration = Duration::from_secs(1);

@@ -230,7 +230,7 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
     );
     desired.add_secret(&observed.cluster, &store, &data);
     observed.desired = desired.hashes();
-    fallback.active = cluster::needs_fallback(observed, &fallback);
+    fallback.active = cluster::fallback_reason(observed, &fallback).is_some();
     if fallback.active {
         desired.set_template(template);
         observed.desired_workload = desired.workload_hash();

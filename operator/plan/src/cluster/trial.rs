@@ -33,37 +33,57 @@ pub(crate) fn is_rolled_out(observed: &Observed) -> bool {
         && wanted().filter(|node| facts::is_healthy(node)).count() >= needed
 }
 
-/// Returns whether a pod that is created now must get the last working template.
-pub(crate) fn needs_fallback(observed: &Observed, fallback: &Fallback) -> bool {
-    let Some(working) = &fallback.revision else {
-        return false;
-    };
+/// Why a pod that is created now must get the last working template.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum FallbackReason {
+    /// A blocking problem, or a fault of the storage key.
+    Blocked,
+    /// Another input has a fault.
+    FaultyInput,
+    /// Kubernetes refuses several pods, and it is this template's turn.
+    PodsRefused,
+    RolloutFailed,
+    /// A pod that has just returned would count as broken, and be replaced without regard for the others.
+    OldPodStarting,
+    /// No pod of the spec's revision is healthy yet.
+    NewPodUnproven,
+    CanaryRunning,
+    /// An input fails only on updated nodes.
+    NewInputProblem,
+}
+
+/// Returns `None` if a pod that is created now gets the spec's template.
+pub(crate) fn fallback_reason(observed: &Observed, fallback: &Fallback) -> Option<FallbackReason> {
+    let working = fallback.revision.as_ref()?;
     let intent = Intent::of(observed);
     let observed = &*with_current_revisions(observed, &intent);
     let problems = problems::find(observed, &intent);
     if problems.iter().any(|problem| problem.blocks)
         || fallback.faults.iter().any(|fault| fault.is_storage_key)
     {
-        return true;
+        return Some(FallbackReason::Blocked);
     }
     if *working == intent.revision {
-        return !fallback.faults.is_empty();
+        return (!fallback.faults.is_empty()).then_some(FallbackReason::FaultyInput);
     }
     if rollout::is_promoted(observed, &intent) || is_rolled_out(observed) {
-        return false;
+        return None;
     }
     if problems
         .iter()
         .any(|problem| problem.report.cause() == &POD_REFUSED)
         && facts::uncreated(observed, &intent).len() > 1
     {
-        return observed.now.as_second() / TURN_SECONDS % 2 == 0;
+        return (observed.now.as_second() / TURN_SECONDS % 2 == 0).then_some(FallbackReason::PodsRefused);
     }
     let any_works = observed
         .nodes
         .iter()
         .any(|node| !facts::is_failing(observed, node));
-    !fallback.faults.is_empty() && any_works || is_on_trial(observed, &intent, working)
+    if !fallback.faults.is_empty() && any_works {
+        return Some(FallbackReason::FaultyInput);
+    }
+    trial_reason(observed, &intent, working)
 }
 
 /// Returns whether a fault keeps the spec's revision from reaching all nodes.
@@ -88,11 +108,11 @@ pub(crate) fn is_held_up(observed: &Observed, fallback: &Fallback) -> bool {
         })
 }
 
-/// Returns whether no further pod may get the spec's revision yet.
-fn is_on_trial(observed: &Observed, intent: &Intent, working: &str) -> bool {
+/// Returns why no further pod may get the spec's revision yet.
+fn trial_reason(observed: &Observed, intent: &Intent, working: &str) -> Option<FallbackReason> {
     let pace = rollout::assess(observed, intent);
     if pace.failure.is_some() {
-        return true;
+        return Some(FallbackReason::RolloutFailed);
     }
     let present = || {
         observed
@@ -104,21 +124,29 @@ fn is_on_trial(observed: &Observed, intent: &Intent, working: &str) -> bool {
     let old = || present().filter(|node| node.revision.starts_with(working));
     let fails = |node: &Node| facts::is_failing(observed, node);
     if updated().next().is_none() {
-        // A pod that has just returned would count as broken, and be replaced without regard for the others.
-        return old().any(|node| !facts::is_healthy(node) && !facts::is_draining(node) && !fails(node));
+        return old()
+            .any(|node| !facts::is_healthy(node) && !facts::is_draining(node) && !fails(node))
+            .then_some(FallbackReason::OldPodStarting);
     }
     if !updated().any(facts::is_healthy) {
         // If no node works, the new one may need its peers to become ready.
-        return updated().any(|node| node.trouble.is_some()) || old().next().is_none() || !old().all(fails);
+        let waits =
+            updated().any(|node| node.trouble.is_some()) || old().next().is_none() || !old().all(fails);
+        return waits.then_some(FallbackReason::NewPodUnproven);
+    }
+    if old().any(fails) {
+        return None;
     }
     let has_passed = pace
         .status
         .and_then(|status| status.canary)
         .is_some_and(|canary| canary.passed);
-    let soaks = observed.cluster.spec.rollout.canary.is_some() && !has_passed;
+    if observed.cluster.spec.rollout.canary.is_some() && !has_passed {
+        return Some(FallbackReason::CanaryRunning);
+    }
     let outdated: Vec<&Node> = old().collect();
     let loses_input = updated().any(|node| has_new_input_problem(node, &outdated));
-    (soaks || loses_input) && !old().any(fails)
+    loses_input.then_some(FallbackReason::NewInputProblem)
 }
 
 /// Returns whether a bucket, a webhook or the like fails on an updated node, and on no outdated one.
