@@ -244,7 +244,9 @@ async fn postgres_rewrites_messages_in_stored_order_and_returns_for_moved_ones()
         .await;
     raw.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await;
     let key_of = async |seq: u32| {
-        let text = format!("SELECT encode(substr(sealed, 2, 4), 'hex') FROM tim_message WHERE seq = {seq}");
+        let text = format!(
+            "SELECT ('x' || encode(substr(sealed, 2, 4), 'hex'))::bit(32)::bigint FROM tim_message WHERE seq = {seq}"
+        );
         fresh.sql(&text).await
     };
     let (old, database) = (key_of(1).await, restarted(&fresh));
