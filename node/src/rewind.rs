@@ -1,4 +1,4 @@
-//! A node's reaction to a rewind, and the marks that the control group keeps outside the databases; see [`tim_core::rewind`].
+//! A node's reaction to a rewind, and the high-water marks that the control group keeps outside the databases; see [`tim_core::rewind`].
 
 use crate::layers::Layers;
 use std::collections::BTreeMap;
@@ -9,20 +9,20 @@ use tim_catalogue::storage::REWOUND;
 use tim_cluster::control::ProposeError;
 use tim_core::control::{Command, ControlState, MAX_SETTING_BYTES};
 use tim_core::id::{DatabaseName, Slot};
-use tim_core::rewind::{Cause, Ledger, Mark, Summary};
+use tim_core::rewind::{Cause, HighWaterMark, Ledger, Summary};
 use tim_core::slots::Slots;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
 use tokio::time::Instant;
 
-/// Starts the name of the setting that holds a database's mark.
+/// Starts the name of the setting that holds a database's high-water mark.
 const MARK_SETTING: &str = "mark.";
 /// The same for the records of its rewinds.
 const RECORDS_SETTING: &str = "rewinds.";
 /// How often the grace periods are checked.
 const GRACE_INTERVAL: Duration = Duration::from_secs(10);
-/// How often the leader copies the marks to the control group.
+/// How often the leader copies the high-water marks to the control group.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often a pending repair is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,13 +42,15 @@ pub(crate) fn expect(databases: &Databases, state: &ControlState) {
         if let Some(name) = name.strip_prefix(MARK_SETTING)
             && let (Ok(name), Ok(mark)) = (DatabaseName::new(name), value.parse())
         {
-            databases.store().expect_mark(&name, Mark(mark));
+            databases
+                .store()
+                .expect_high_water_mark(&name, HighWaterMark(mark));
         }
     }
 }
 
-/// Adopts the control group's marks and records, and saves its own there. Never returns.
-pub(crate) async fn exchange_marks(node: Arc<Layers>) {
+/// Adopts the control group's high-water marks and records, and saves its own there. Never returns.
+pub(crate) async fn exchange_high_water_marks(node: Arc<Layers>) {
     let (mut view, mut interval) = (node.control.view(), tokio::time::interval(SAVE_INTERVAL));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut ledger = node.databases.store().rewind_ledger();
@@ -67,7 +69,7 @@ pub(crate) async fn exchange_marks(node: Arc<Layers>) {
     }
 }
 
-/// Every node saves records that the group lacks, and only the leader saves marks.
+/// Every node saves records that the group lacks, and only the leader saves high-water marks.
 async fn save(node: &Layers) -> Result<(), ProposeError> {
     let store = node.databases.store();
     let saved = |name: &str| {
@@ -89,7 +91,10 @@ async fn save(node: &Layers) -> Result<(), ProposeError> {
         if records != held && value.len() <= MAX_SETTING_BYTES {
             node.control.propose(Command::Set { name, value }).await?;
         }
-        let (name, mark) = (format!("{MARK_SETTING}{database}"), store.mark_of(&database).0);
+        let (name, mark) = (
+            format!("{MARK_SETTING}{database}"),
+            store.high_water_mark_of(&database).0,
+        );
         let is_leader = node.control.status().borrow().is_leader;
         if is_leader && saved(&name).parse().unwrap_or(0_u64) < mark {
             let value = mark.to_string();

@@ -1,6 +1,6 @@
 //! Decides whether a database has gone back in time, as after a restore or the promotion of an asynchronous standby.
 //!
-//! Each database has one [`Timeline`] row. It names the server that last wrote it, and holds a [`Mark`] that only rises. A database is
+//! Each database has one [`Timeline`] row. It names the server that last wrote it, and holds a [`HighWaterMark`]. A database is
 //! not used while either differs from what the node expects. Unless its [`continuity`] is proven, [`Timeline::settled`] then declares
 //! a rewind by raising the *epoch*, which spreads to the other databases and stays unrepaired until one node has scanned the
 //! conversations. The [`Ledger`] records whether the loss is final.
@@ -20,7 +20,7 @@ pub use ledger::{Ledger, Record, State};
 
 /// The longest time for which a switchover can be announced.
 pub const SWITCHOVER_MAX: Duration = Duration::from_hours(1);
-/// How far the mark jumps on a new server. The former primary then lacks it, even if it had ticks that no node has seen.
+/// How far the high-water mark jumps on a new server. The former primary then lacks it, even if it had ticks that no node has seen.
 const PROMOTION_TICKS: u64 = 1_024;
 
 /// The server ID with which a restore declares itself.
@@ -36,9 +36,9 @@ const REPAIR_SETTLES_MS: i64 = 3_600_000;
 
 /// A position in a database's history: an epoch, and a counter that rises every few seconds while the database is written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Mark(pub u64);
+pub struct HighWaterMark(pub u64);
 
-impl Mark {
+impl HighWaterMark {
     /// Returns the lowest mark of an epoch. It is above the default.
     #[must_use]
     pub fn first(epoch: u64) -> Self {
@@ -66,7 +66,7 @@ pub struct Server {
 pub enum Cause {
     /// A backup or a dump was restored.
     Restore = 1,
-    /// The mark has fallen, or an acknowledged commit is missing.
+    /// The high-water mark has fallen, or an acknowledged commit is missing.
     LostCommits = 2,
     /// Another server has taken over, and nothing shows that it had the last commits.
     Failover = 3,
@@ -184,7 +184,7 @@ pub struct Known {
     pub database: DatabaseName,
     pub ledger: Ledger,
     /// The highest mark that the database has had.
-    pub mark: Mark,
+    pub mark: HighWaterMark,
     /// The records of all databases, merged.
     pub repair: Repair,
     /// Whether the database has a fence.
@@ -198,9 +198,9 @@ pub struct Known {
 }
 
 impl Known {
-    /// Returns the mark that the database must have.
+    /// Returns the high-water mark that the database must have.
     #[must_use]
-    pub fn required_mark(&self) -> Mark {
+    pub fn required_mark(&self) -> HighWaterMark {
         self.mark.max(self.ledger.floor(&self.database))
     }
 }
@@ -208,13 +208,13 @@ impl Known {
 /// A database's row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timeline {
-    pub mark: Mark,
-    /// When the mark last rose, in Unix milliseconds; 0 if it never has.
+    pub mark: HighWaterMark,
+    /// When the high-water mark last rose, in Unix milliseconds; 0 if it never has.
     pub marked_ms: i64,
     pub server: Server,
     /// Its own latest rewind, combined with one in the hour before.
     pub rewind: Option<Rewind>,
-    /// Its epoch is that of the mark.
+    /// Its epoch is that of the high-water mark.
     pub repair: Repair,
     /// Its copy of the cluster's records.
     pub ledger: Ledger,
@@ -227,7 +227,7 @@ impl Timeline {
     #[must_use]
     pub fn new(server: Server, repair: Repair) -> Self {
         Self {
-            mark: Mark::first(repair.epoch),
+            mark: HighWaterMark::first(repair.epoch),
             marked_ms: 0,
             server,
             rewind: None,
@@ -258,7 +258,7 @@ impl Timeline {
 
     /// Returns whether the database may be used.
     #[must_use]
-    pub fn is_intact(&self, server: &Server, known: Mark) -> bool {
+    pub fn is_intact(&self, server: &Server, known: HighWaterMark) -> bool {
         self.server.id == server.id && self.mark >= known
     }
 
@@ -318,7 +318,7 @@ impl Timeline {
             next.switchover_until_ms = 0;
         }
         next.repair.completed = next.repair.completed.max(known.repair.completed);
-        next.mark = next.mark.max(Mark::first(next.repair.epoch));
+        next.mark = next.mark.max(HighWaterMark::first(next.repair.epoch));
         next
     }
 
@@ -327,7 +327,7 @@ impl Timeline {
         let left = known.ledger.unconfirmed().find(|record| {
             record.database == known.database
                 && record.rewind.cause != Cause::Return
-                && (Mark(1)..=self.mark).contains(&record.abandoned)
+                && (HighWaterMark(1)..=self.mark).contains(&record.abandoned)
                 && self.mark.epoch() < record.rewind.epoch
                 && self
                     .cause(server, record.abandoned, known, &Continuity::default())
@@ -368,14 +368,20 @@ impl Timeline {
     }
 
     /// Returns the evidence that the database lacks commits of the branch that has had `mark`.
-    fn cause(&self, server: &Server, mark: Mark, known: &Known, continuity: &Continuity) -> Option<Cause> {
+    fn cause(
+        &self,
+        server: &Server,
+        mark: HighWaterMark,
+        known: &Known,
+        continuity: &Continuity,
+    ) -> Option<Cause> {
         let is_same_server = self.server.id == server.id;
         // An empty database on the same server is new, or the DSN is wrong. Either way it has not gone back.
         let is_used = known.has_fences || (!is_same_server && (known.is_in_map || self.mark < mark));
         let copies = self.server.id.split_once(' ').zip(server.id.split_once(' '));
         // Without a known mark, this could be a copy from an earlier time at which all nodes were stopped.
         let is_proven = *continuity == Continuity::Proven
-            && (Mark(1)..=self.mark).contains(&mark)
+            && (HighWaterMark(1)..=self.mark).contains(&mark)
             && ![RESTORED, INCOMPLETE].contains(&self.server.id.as_str());
         if !is_used || is_proven {
             None
@@ -386,7 +392,7 @@ impl Timeline {
         } else {
             let has_waited = self.server.is_synchronous || known.now_ms < self.switchover_until_ms;
             // Without a known mark, this could be a point-in-time recovery.
-            let is_lossless = is_same_server || (has_waited && mark > Mark::default());
+            let is_lossless = is_same_server || (has_waited && mark > HighWaterMark::default());
             (!is_lossless).then_some(Cause::Failover)
         }
     }

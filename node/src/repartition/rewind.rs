@@ -74,7 +74,10 @@ pub(super) fn duty(store: &Store, state: &ControlState) -> Duty {
         .iter()
         .any(|name| summary.ledger.involves_after(name, began));
     // Key epochs must not go back when the range moves. A cancellation moves nothing.
-    let is_behind = !running.cancel && sides.iter().any(|name| store.mark_of(name).epoch() < epoch);
+    let is_behind = !running.cancel
+        && sides
+            .iter()
+            .any(|name| store.high_water_mark_of(name).epoch() < epoch);
     match summary.latest() {
         _ if began >= epoch => Duty::Coordinate,
         _ if is_involved || !store.features().enables(Feature::RewindRecords) => Duty::Recover,

@@ -89,7 +89,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
     );
     supervisor.run("journals", Arc::clone(&node.journal).run());
     supervisor.run("control", watchers::control(Arc::clone(node)));
-    supervisor.run("marks", rewind::exchange_marks(Arc::clone(node)));
+    supervisor.run("marks", rewind::exchange_high_water_marks(Arc::clone(node)));
     supervisor.run("rewind grace", rewind::confirm_after_grace(Arc::clone(node)));
     supervisor.run("rewinds", rewind::follow(Arc::clone(node)));
     supervisor.run("environment", watchers::environment(Arc::clone(node)));

@@ -13,7 +13,7 @@ use crate::column::Sealed;
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::schema::JOURNAL;
-use crate::sql::timeline::mark_column;
+use crate::sql::timeline::high_water_mark_column;
 use crate::statement::{KeyColumn, KeyRows, key_rows};
 use crate::store::Database;
 use crate::transaction::{Transaction, with_journal_place};
@@ -58,7 +58,7 @@ impl Transaction {
         let mut rows = Vec::new();
         for row in self.rows(JOURNAL.select(), &text, values).await? {
             match self.database.decode::<(u64, Option<i64>)>(&row)? {
-                (0, mark) => self.check_mark(mark)?,
+                (0, mark) => self.check_high_water_mark(mark)?,
                 _ => rows.push(self.database.journal_row(&row)?),
             }
         }
@@ -69,7 +69,7 @@ impl Transaction {
     }
 }
 
-/// Returns the statement for a query. An extra row with the ID 0 has the timeline's mark as its tag.
+/// Returns the statement for a query. An extra row with the ID 0 has the high-water mark as its tag.
 fn page_statement(engine: Engine, query: &Query) -> (String, Vec<Value>) {
     let mut values: Vec<Value> = query
         .from
@@ -99,7 +99,11 @@ fn page_statement(engine: Engine, query: &Query) -> (String, Vec<Value>) {
             " UNION ALL SELECT e.id, e.tag, e.step, e.sealed FROM {source}"
         );
     }
-    let _ = write!(text, " UNION ALL SELECT 0, {}, 0, NULL", mark_column(engine));
+    let _ = write!(
+        text,
+        " UNION ALL SELECT 0, {}, 0, NULL",
+        high_water_mark_column(engine)
+    );
     (text, values)
 }
 

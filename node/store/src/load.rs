@@ -115,7 +115,7 @@ impl Database {
         &self,
         conversations: &[(ConversationId, Epoch)],
     ) -> Result<Vec<Admitted<ConversationState>>, StoreError> {
-        let rewind_epoch = self.mark().epoch();
+        let rewind_epoch = self.high_water_mark().epoch();
         let states = self
             .read(async |transaction| transaction.states(conversations).await)
             .await?;

@@ -1,4 +1,4 @@
-//! Declares a rewind, advances the mark, and records the repair; see [`tim_core::rewind`].
+//! Declares a rewind, advances the high-water mark, and records the repair; see [`tim_core::rewind`].
 
 mod clone;
 mod proof;
@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName, Epoch, Slot};
 use tim_core::rewind::continuity::{Claims, Continuity};
-use tim_core::rewind::{COPIED, Known, Mark, Rewind, Server, Timeline};
+use tim_core::rewind::{COPIED, HighWaterMark, Known, Rewind, Server, Timeline};
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -66,7 +66,7 @@ impl Database {
                 return Ok(None);
             };
             let (mark, rewind_epoch, repair_since_ms): (u64, u64, i64) = self.decode(row)?;
-            let epoch = Mark(mark).epoch();
+            let epoch = HighWaterMark(mark).epoch();
             // Every other rewind has something to scan.
             let is_restored = epoch > 0 && rewind_epoch == epoch && repair_since_ms == i64::MAX;
             Ok(Some((epoch, is_restored)))
@@ -179,24 +179,26 @@ impl Database {
         Ok(())
     }
 
-    /// Raises the mark if this store has written to the database since the last call.
-    pub async fn advance_mark(&self) -> Result<(), StoreError> {
+    /// Raises the high-water mark if this store has written to the database since the last call.
+    pub async fn advance_high_water_mark(&self) -> Result<(), StoreError> {
         if !self.inner.timeline.has_writes.swap(false, Ordering::Relaxed) {
             return Ok(());
         }
-        self.raise_mark().await
+        self.raise_high_water_mark().await
     }
 
-    /// Raises the mark, which every existing copy of the database then lacks.
-    pub async fn raise_mark(&self) -> Result<(), StoreError> {
+    /// Raises the high-water mark, which every existing copy of the database then lacks.
+    pub async fn raise_high_water_mark(&self) -> Result<(), StoreError> {
         let seen = &self.inner.timeline;
         let began = seen.receipts().position();
-        let raised = self.transact(Access::Write, async |transaction| transaction.raise_mark().await);
+        let raised = self.transact(Access::Write, async |transaction| {
+            transaction.raise_high_water_mark().await
+        });
         let mark = raised
             .await
             .inspect_err(|_| seen.has_writes.store(true, Ordering::Relaxed))?;
         // Only a committed mark may become known, and only a known one may replace receipts.
-        self.adopt_mark(mark);
+        self.adopt_high_water_mark(mark);
         seen.receipts().cover(began, mark);
         self.load_timeline().await
     }
@@ -220,9 +222,9 @@ impl Database {
 }
 
 impl Transaction {
-    /// Returns the new mark.
+    /// Returns the new high-water mark.
     #[tim_macros::boxed]
-    async fn raise_mark(&mut self) -> Result<Mark, StoreError> {
+    async fn raise_high_water_mark(&mut self) -> Result<HighWaterMark, StoreError> {
         self.written.needs_no_receipt = true;
         self.check_timeline().await?;
         let text = "UPDATE tim_timeline SET mark = mark + 1, marked_ms = ? WHERE id = 1";
@@ -230,7 +232,8 @@ impl Transaction {
             .await?;
         let text = format!("SELECT mark {}", current_row(self.engine()));
         let mark: Option<u64> = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
-        mark.map(Mark).ok_or_else(|| self.database.damaged(TABLE))
+        mark.map(HighWaterMark)
+            .ok_or_else(|| self.database.damaged(TABLE))
     }
 
     /// Returns the database server's Unix time in milliseconds, or 0 if it has no clock of its own.

@@ -59,7 +59,7 @@ impl Snapshot {
         self.restore("");
     }
 
-    /// Writes the rows to a new file, which only its mark tells from the database.
+    /// Writes the rows to a new file, which only its high-water mark tells from the database.
     pub fn copy_to(&self, file: &Path) {
         std::fs::copy(self.copy(), file).unwrap();
     }
@@ -70,7 +70,7 @@ impl Snapshot {
         sqlite::query(file, "UPDATE tim_timeline SET server = 'standby'");
     }
 
-    /// Whether the database's mark has risen since the snapshot, which it does within seconds of a write.
+    /// Whether the database's high-water mark has risen since the snapshot, which it does within seconds of a write.
     pub fn has_lower_mark(&self) -> bool {
         let mark = |file: &Path| {
             let rows = sqlite::query(file, "SELECT mark FROM tim_timeline");

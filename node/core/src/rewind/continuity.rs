@@ -8,7 +8,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::{Mark, PROMOTION_TICKS};
+use super::{HighWaterMark, PROMOTION_TICKS};
 use crate::journal::RETENTION_MS;
 use crate::time::Moment;
 
@@ -48,8 +48,8 @@ pub struct Writer {
     /// A random number.
     pub process: u64,
     pub state: WriterState,
-    /// The mark to which the process raised the database when it last wrote this row.
-    pub mark: Mark,
+    /// The high-water mark to which the process raised the database when it last wrote this row.
+    pub mark: HighWaterMark,
 }
 
 /// The journal rows that one process requires of a database.
@@ -65,7 +65,7 @@ pub struct Claim {
 pub type Claims = Vec<(String, Option<Claim>)>;
 
 impl Continuity {
-    /// Decides from a database's writers and the claimed tags that it has. The caller compares the marks.
+    /// Decides from a database's writers and the claimed tags that it has. The caller compares the high-water marks.
     #[must_use]
     pub fn of(writers: &[Writer], claims: &Claims, found: &BTreeSet<u64>) -> Self {
         let has_all = |tags: &[u64]| tags.iter().all(|tag| found.contains(tag));
@@ -95,14 +95,14 @@ impl Continuity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Receipt {
     pub tag: u64,
-    /// The mark that its transaction read.
-    pub mark: Mark,
+    /// The high-water mark that its transaction read.
+    pub mark: HighWaterMark,
     pub at: Moment,
 }
 
 impl Receipt {
-    /// Returns whether `mark` is on the same server and in the same epoch. A change of either makes the mark jump.
-    fn is_near(&self, mark: Mark) -> bool {
+    /// Returns whether `mark` is on the same server and in the same epoch. A change of either makes the high-water mark jump.
+    fn is_near(&self, mark: HighWaterMark) -> bool {
         self.mark.0.abs_diff(mark.0) < PROMOTION_TICKS / 2
     }
 }
@@ -150,7 +150,7 @@ impl Receipts {
     }
 
     /// Drops the receipts that are covered by a commit that began at `began`, on the server that has `mark`.
-    pub fn cover(&mut self, began: Position, mark: Mark) {
+    pub fn cover(&mut self, began: Position, mark: HighWaterMark) {
         self.uncovered
             .retain(|(position, receipt)| *position >= began || !receipt.is_near(mark));
     }
@@ -176,9 +176,9 @@ impl Receipts {
         self.uncovered.first().map(|(_, receipt)| receipt.at)
     }
 
-    /// Returns the receipts from before the last jump of the mark. No later commit covers them, so they must be looked up.
+    /// Returns the receipts from before the last jump of the high-water mark. No later commit covers them, so they must be looked up.
     #[must_use]
-    pub fn before_jump(&self, mark: Mark) -> Vec<Receipt> {
+    pub fn before_jump(&self, mark: HighWaterMark) -> Vec<Receipt> {
         let all = self.uncovered.iter().map(|(_, receipt)| *receipt);
         all.filter(|receipt| !receipt.is_near(mark)).collect()
     }
@@ -199,7 +199,7 @@ impl Receipts {
 impl Claim {
     /// Leaves out the receipts below `floor`, whose loss a rewind has already declared.
     #[must_use]
-    pub fn new(process: u64, receipts: &[Receipt], floor: Mark, now: Moment) -> Self {
+    pub fn new(process: u64, receipts: &[Receipt], floor: HighWaterMark, now: Moment) -> Self {
         let mut claim = Self {
             process,
             ..Self::default()

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{Cause, Mark, Rewind};
+use super::{Cause, HighWaterMark, Rewind};
 use crate::id::{DatabaseName, Epoch};
 
 /// The newest records that are kept of one database, and of all.
@@ -44,7 +44,7 @@ pub struct Record {
     /// Whether [`Ledger::confirm`] has covered it. A restore from a backup is confirmed without that.
     pub is_acknowledged: bool,
     /// The highest known mark of the branch that was left; the default if an older node declared the rewind.
-    pub abandoned: Mark,
+    pub abandoned: HighWaterMark,
     /// Whether the new branch has taken users' writes.
     pub has_writes: bool,
     /// The databases that took over ranges which the new branch lacks, each with the highest epoch under which it did.
@@ -60,7 +60,7 @@ impl Record {
             rewind,
             state: State::Unconfirmed,
             is_acknowledged: false,
-            abandoned: Mark::default(),
+            abandoned: HighWaterMark::default(),
             has_writes: false,
             stand_ins: BTreeMap::new(),
         }
@@ -122,7 +122,7 @@ impl Record {
             database,
             rewind,
             state: states.into_iter().find(|known| known.name() == state)?,
-            abandoned: Mark(words.next()?.parse().ok()?),
+            abandoned: HighWaterMark(words.next()?.parse().ok()?),
             has_writes: words.next()?.parse().ok()?,
             is_acknowledged: words.clone().any(|word| word == ACKNOWLEDGED),
             stand_ins: words.filter_map(stand_in).collect(),
@@ -268,9 +268,11 @@ impl Ledger {
 
     /// Returns the lowest mark on a database's current branch.
     #[must_use]
-    pub fn floor(&self, database: &DatabaseName) -> Mark {
+    pub fn floor(&self, database: &DatabaseName) -> HighWaterMark {
         let latest = self.of(database).next_back();
-        latest.map_or_else(Mark::default, |record| Mark::first(record.rewind.epoch))
+        latest.map_or_else(HighWaterMark::default, |record| {
+            HighWaterMark::first(record.rewind.epoch)
+        })
     }
 
     /// Undoes a database's rewinds from an epoch on. Returns whether their branches may hold users' writes.

@@ -18,7 +18,7 @@ fn known(mark: u64) -> Known {
     Known {
         database: name(0),
         ledger: Ledger::default(),
-        mark: Mark(mark),
+        mark: HighWaterMark(mark),
         repair: Repair::default(),
         has_fences: true,
         is_in_map: true,
@@ -70,7 +70,7 @@ fn without_a_proof_only_a_synchronous_failover_with_its_mark_is_lossless() {
     ];
     for (stored, now, mark, cause) in cases {
         let row = Timeline {
-            mark: Mark(5),
+            mark: HighWaterMark(5),
             ..Timeline::new(stored, Repair::default())
         };
         let settled = row.settled(&server(now, false), &known(mark));
@@ -122,7 +122,7 @@ fn failover_soon_after_a_restore_still_shows_the_restore() {
 
 fn row_at(mark: u64) -> Timeline {
     Timeline {
-        mark: Mark(mark),
+        mark: HighWaterMark(mark),
         marked_ms: mark.cast_signed(),
         ..Timeline::new(server("7 1", false), Repair::default())
     }

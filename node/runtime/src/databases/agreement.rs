@@ -17,7 +17,7 @@ use tim_cluster::links::Links;
 use tim_cluster::membership::Members;
 use tim_core::id::{DatabaseName, NodeName};
 use tim_core::rewind::continuity::{Claim, Claims};
-use tim_core::rewind::{Ledger, Mark};
+use tim_core::rewind::{HighWaterMark, Ledger};
 use tim_proto::peer::v1::{CommitClaim, DatabaseUseReply, DatabaseUseRequest};
 use tim_store::connection::within;
 use tim_store::{Database, StoreError};
@@ -133,7 +133,7 @@ impl Databases {
         };
     }
 
-    /// Returns a peer that works with a database, if possible one that is not leaving. Adopts all peers' marks and records.
+    /// Returns a peer that works with a database, if possible one that is not leaving. Adopts all peers' high-water marks and records.
     pub(super) async fn other_user(&self, name: &DatabaseName) -> Option<User> {
         self.survey_users(name).await.0
     }
@@ -147,7 +147,7 @@ impl Databases {
         };
         let request = DatabaseUseRequest {
             database: name.to_string(),
-            mark: self.store.mark_of(name).0,
+            mark: self.store.high_water_mark_of(name).0,
             needs_connections: false,
         };
         let mut users = Vec::new();
@@ -160,7 +160,7 @@ impl Databases {
             });
             claims.push((node.to_string(), claim));
             self.store.adopt_ledger(&Ledger::parse(&reply.ledger));
-            self.store.expect_mark(name, Mark(reply.mark));
+            self.store.expect_high_water_mark(name, HighWaterMark(reply.mark));
             if !reply.host.is_empty() {
                 let (host, is_leaving) = (reply.host, reply.leaving);
                 users.push(User {
@@ -223,7 +223,8 @@ impl Databases {
             self.shrink_pools(&name);
             return reply;
         }
-        self.store.expect_mark(&name, Mark(request.mark));
+        self.store
+            .expect_high_water_mark(&name, HighWaterMark(request.mark));
         if self.is_open(&name)
             && let Ok(database) = self.store.database(&name)
         {
@@ -245,7 +246,7 @@ impl Databases {
             tags: claim.tags,
             old_tags: claim.old_tags,
         });
-        reply.mark = self.store.mark_of(&name).0;
+        reply.mark = self.store.high_water_mark_of(&name).0;
         reply.ledger = self.store.rewind_summary().ledger.to_string();
         reply
     }

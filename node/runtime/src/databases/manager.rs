@@ -429,7 +429,7 @@ impl Manager {
         let has_data = self.databases.should_hold_data(&self.name);
         if has_data {
             // Only the same database sees the new mark. This fails if the old DSN no longer works.
-            let _ = within(SILENCE_MAX, Box::pin(current.raise_mark())).await;
+            let _ = within(SILENCE_MAX, Box::pin(current.raise_high_water_mark())).await;
         }
         if candidate.is_intact(has_data).await? && (!has_data || candidate.check_all_receipts().await?) {
             return Ok(Replacement::Same);
@@ -523,6 +523,6 @@ pub(super) async fn keep(manager: Manager) {
         () = Box::pin(stats::analyze_outgrown(&manager.databases, &manager.name)) => {}
         () = Box::pin(monitoring) => {}
         () = Box::pin(manager.databases.keep_writers(&manager.name)) => {}
-        () = Box::pin(manager.databases.advance_marks(&manager.name)) => {}
+        () = Box::pin(manager.databases.advance_high_water_marks(&manager.name)) => {}
     }
 }

@@ -10,14 +10,14 @@ use tim_catalogue::storage::{CONTINUITY_ASSUMED, REWOUND};
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, DatabaseName, Slot};
 use tim_core::rewind::continuity::{Claims, Continuity};
-use tim_core::rewind::{Cause, Mark, SWITCHOVER_MAX};
+use tim_core::rewind::{Cause, HighWaterMark, SWITCHOVER_MAX};
 use tim_peer::envelope::Envelope;
 use tim_store::{Database, Engine, ScanPosition, ScannedPage, StoreError};
 use tokio::time::Instant;
 
-/// How often a database's mark rises while it is written.
+/// How often a database's high-water mark rises while it is written.
 const MARK_INTERVAL: Duration = Duration::from_secs(2);
-/// The same while a switchover is announced, when only the mark may show the loss of a failed node's commits.
+/// The same while a switchover is announced, when only the high-water mark may show the loss of a failed node's commits.
 const SWITCHOVER_MARK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often, and how many times, a node asks whether the leaving peers have released a database.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
@@ -102,7 +102,7 @@ impl Databases {
         Ok(until_ms)
     }
 
-    /// Waits until this node has checked a database's server, whose mark may then have jumped. For one caller.
+    /// Waits until this node has checked a database's server, whose high-water mark may then have jumped. For one caller.
     pub async fn until_settled(&self) {
         self.settled.notified().await;
     }
@@ -172,14 +172,17 @@ impl Databases {
             Continuity::Unknown(nodes) => Vec::from_iter(nodes.iter().map(String::as_str)).join(", "),
             Continuity::Proven | Continuity::Broken => String::new(),
         };
-        let epoch = database.mark().epoch();
+        let epoch = database.high_water_mark().epoch();
         match database.settle_with(self.is_in_map(name), claims).await? {
             None if continuity == Continuity::Proven => {
                 self.agreement.proven_changes.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(database = %name, host = database.host(), "the database's new server has every acknowledged commit");
             }
             // With a new epoch, a peer has declared the rewind first.
-            None if !unchecked.is_empty() && self.is_in_map(name) && database.mark().epoch() == epoch => {
+            None if !unchecked.is_empty()
+                && self.is_in_map(name)
+                && database.high_water_mark().epoch() == epoch =>
+            {
                 self.agreement.assumed_changes.fetch_add(1, Ordering::Relaxed);
                 let cause = &CONTINUITY_ASSUMED;
                 tracing::warn!(code = cause.code, database = %name, nodes = %unchecked, remedy = cause.remedy, "{}", cause.what);
@@ -203,27 +206,27 @@ impl Databases {
         Ok(())
     }
 
-    /// Advances a database's mark. Of the nodes that write, one is enough. Never returns.
-    pub(super) async fn advance_marks(&self, name: &DatabaseName) {
-        let (mut previous, mut interval) = (Mark::default(), MARK_INTERVAL);
+    /// Advances a database's high-water mark. Of the nodes that write, one is enough. Never returns.
+    pub(super) async fn advance_high_water_marks(&self, name: &DatabaseName) {
+        let (mut previous, mut interval) = (HighWaterMark::default(), MARK_INTERVAL);
         loop {
             tokio::time::sleep(interval).await;
             let Ok(database) = self.store.database(name) else {
                 continue;
             };
-            if (previous == Mark::default() || database.mark() == previous)
+            if (previous == HighWaterMark::default() || database.high_water_mark() == previous)
                 && self.error_at(name).is_none()
-                && let Err(error) = database.advance_mark().await
+                && let Err(error) = database.advance_high_water_mark().await
             {
                 tracing::debug!(database = %name, %error, "the mark cannot be advanced yet");
             }
             if database.has_old_receipts()
                 && self.error_at(name).is_none()
-                && let Err(error) = database.raise_mark().await
+                && let Err(error) = database.raise_high_water_mark().await
             {
                 tracing::debug!(database = %name, %error, "the mark cannot replace the receipts yet");
             }
-            previous = database.mark();
+            previous = database.high_water_mark();
             interval = match database.timeline() {
                 Some(row) if crate::clock::wall_ms() < row.switchover_until_ms => SWITCHOVER_MARK_INTERVAL,
                 _ => MARK_INTERVAL,

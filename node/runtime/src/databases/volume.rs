@@ -1,12 +1,12 @@
 //! The files in which a node keeps, for its next start, what it knows of each database.
 //!
-//! The mark of its writer's row tells the last dump from an earlier one. The DSN tells the database from a staging copy.
+//! The high-water mark of its writer's row tells the last dump from an earlier one. The DSN tells the database from a staging copy.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
-use tim_core::rewind::Mark;
+use tim_core::rewind::HighWaterMark;
 use tim_store::Database;
 
 const MARK: &str = "mark";
@@ -26,13 +26,16 @@ impl Volume {
         }
     }
 
-    pub(super) fn mark(&self, name: &DatabaseName) -> Option<Mark> {
+    pub(super) fn high_water_mark(&self, name: &DatabaseName) -> Option<HighWaterMark> {
         let text = std::fs::read_to_string(self.path(name, MARK)).ok()?;
         let (mark, cluster) = text.trim_end().split_once(' ')?;
-        mark.parse().ok().filter(|_| cluster == self.cluster).map(Mark)
+        mark.parse()
+            .ok()
+            .filter(|_| cluster == self.cluster)
+            .map(HighWaterMark)
     }
 
-    pub(super) async fn save_mark(&self, name: &DatabaseName, mark: Mark) {
+    pub(super) async fn save_high_water_mark(&self, name: &DatabaseName, mark: HighWaterMark) {
         let text = format!("{} {}\n", mark.0, self.cluster);
         self.save(name, MARK, text.into_bytes()).await;
     }

@@ -1,12 +1,12 @@
 //! Keeps each database's list of writers current; see [`tim_core::rewind::continuity`].
 //!
-//! The node's volume holds the mark of its own row. After all nodes have stopped, that tells their last dump from an earlier one.
+//! The node's volume holds the high-water mark of its own row. After all nodes have stopped, that tells their last dump from an earlier one.
 
 use super::Databases;
 use futures::future::join_all;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
-use tim_core::rewind::Mark;
+use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Writer, WriterState};
 use tim_store::connection::within;
 use tim_store::{Database, StoreError};
@@ -28,14 +28,19 @@ type Suspects = Vec<(Writer, Instant)>;
 impl Databases {
     /// Makes the node refuse a database that lacks the row of its previous process.
     pub(super) fn recall_writer(&self, name: &DatabaseName) {
-        if let Some(mark) = self.agreement.volume.get().and_then(|volume| volume.mark(name)) {
+        if let Some(mark) = self
+            .agreement
+            .volume
+            .get()
+            .and_then(|volume| volume.high_water_mark(name))
+        {
             self.store.expect_writer(name, mark);
         }
     }
 
-    async fn save_writer(&self, name: &DatabaseName, mark: Option<Mark>) {
+    async fn save_writer(&self, name: &DatabaseName, mark: Option<HighWaterMark>) {
         if let (Some(volume), Some(mark)) = (self.agreement.volume.get(), mark) {
-            volume.save_mark(name, mark).await;
+            volume.save_high_water_mark(name, mark).await;
         }
     }
 
@@ -49,7 +54,7 @@ impl Databases {
                 && self.error_at(name).is_none()
             {
                 // A rewind may have lost this node's row.
-                let epoch = database.mark().epoch();
+                let epoch = database.high_water_mark().epoch();
                 let mut result = database.check_earlier_receipts().await;
                 if result.is_ok()
                     && reviewed.is_none_or(|(then, at)| then != epoch || at.elapsed() >= REVIEW_INTERVAL)

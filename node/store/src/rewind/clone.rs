@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use tim_core::rewind::{Mark, RESTORED};
+use tim_core::rewind::{HighWaterMark, RESTORED};
 
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -85,7 +85,7 @@ impl Database {
                 return Ok(None);
             };
             let (mark, rewind_epoch, since_ms, group): (u64, u64, i64, Option<(u64, i64)>) = self.decode(row)?;
-            let epoch = Mark(mark).epoch();
+            let epoch = HighWaterMark(mark).epoch();
             Ok(Some(Ancestry { epoch, is_restored: rewind_epoch == epoch && since_ms == i64::MAX, group }))
         })
         .await

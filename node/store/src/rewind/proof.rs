@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use sea_orm::Value;
 use tim_core::id::DatabaseName;
 use tim_core::rewind::continuity::{Claim, Claims, Continuity, Receipt};
-use tim_core::rewind::{INCOMPLETE, Mark};
+use tim_core::rewind::{HighWaterMark, INCOMPLETE};
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -18,11 +18,11 @@ use crate::transaction::{Transaction, summary};
 /// Tags have no index, so a search reads backwards through at most this many IDs.
 const SEARCHED_IDS: u64 = 1_000_000;
 const TAGS_PER_SEARCH: usize = 4_096;
-/// A mark replaces a receipt of this age, so that its row stays near the journal's end.
+/// A high-water mark replaces a receipt of this age, so that its row stays near the journal's end.
 const RECEIPT_AGE_MAX_MS: u64 = 4_000;
 
 impl Store {
-    /// Returns what this process requires of a database, unless a commit is in flight. Read the mark afterwards, because it
+    /// Returns what this process requires of a database, unless a commit is in flight. Read the high-water mark afterwards, because it
     /// replaces receipts.
     #[must_use]
     pub fn claim(&self, name: &DatabaseName) -> Option<Claim> {
@@ -56,7 +56,7 @@ impl Database {
         .await
     }
 
-    /// Returns whether [`Self::raise_mark`] is due, even if other nodes raise the mark.
+    /// Returns whether [`Self::raise_high_water_mark`] is due, even if other nodes raise the mark.
     #[must_use]
     pub fn has_old_receipts(&self) -> bool {
         let oldest = self.inner.timeline.receipts().oldest();
@@ -68,7 +68,7 @@ impl Database {
     /// # Errors
     /// [`StoreError::ServerChanged`] if one is missing. Settling the database then declares the rewind.
     pub async fn check_earlier_receipts(&self) -> Result<(), StoreError> {
-        let receipts = self.inner.timeline.receipts().before_jump(self.mark());
+        let receipts = self.inner.timeline.receipts().before_jump(self.high_water_mark());
         let is_complete = self.require(&receipts).await?;
         self.inner.timeline.receipts().remove(&receipts);
         if is_complete {
@@ -122,7 +122,7 @@ impl Transaction {
     }
 
     /// Returns the lowest mark since the last rewind of an intact database.
-    pub(super) async fn branch_floor(&self) -> Result<Mark, StoreError> {
+    pub(super) async fn branch_floor(&self) -> Result<HighWaterMark, StoreError> {
         let (row, server) = self.timeline("").await?;
         if !row.is_intact(&server, self.mark) {
             return Err(self.database.server_changed());

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use sea_orm::Value;
 use tim_core::id::{DatabaseName, NodeName};
-use tim_core::rewind::Mark;
+use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Writer, WriterState};
 
 use crate::decode::from_columns;
@@ -16,7 +16,7 @@ use crate::store::{Database, Store};
 use crate::transaction::{Transaction, summary};
 
 const TABLE: &str = "tim_writer";
-/// A closed row is deleted once the mark has risen by this much, which takes about a month of writes.
+/// A closed row is deleted once the high-water mark has risen by this much, which takes about a month of writes.
 const CLOSED_TICKS: i64 = 1 << 20;
 
 from_columns! {
@@ -25,7 +25,7 @@ from_columns! {
         2 => WriterState::Closed,
         _ => WriterState::Active,
     };
-    Writer: |(node, process, state, mark)| as (String, u64, WriterState, u64) => Writer { node, process, state, mark: Mark(mark) };
+    Writer: |(node, process, state, mark)| as (String, u64, WriterState, u64) => Writer { node, process, state, mark: HighWaterMark(mark) };
 }
 
 impl Store {
@@ -34,9 +34,9 @@ impl Store {
         let _ = self.shared.timelines.writer.set((node.to_string(), new_tag()));
     }
 
-    /// Records the mark with which an earlier process of this node last wrote its row.
-    pub fn expect_writer(&self, name: &DatabaseName, mark: Mark) {
-        self.expect_mark(name, mark);
+    /// Records the high-water mark with which an earlier process of this node last wrote its row.
+    pub fn expect_writer(&self, name: &DatabaseName, mark: HighWaterMark) {
+        self.expect_high_water_mark(name, mark);
         self.shared
             .timelines
             .of(name)
@@ -52,11 +52,11 @@ impl Database {
             .await
     }
 
-    /// Lists this process as active, unless `writers` show that it is. Returns the mark for [`Store::expect_writer`].
+    /// Lists this process as active, unless `writers` show that it is. Returns the high-water mark for [`Store::expect_writer`].
     ///
     /// # Errors
     /// [`StoreError::ServerChanged`] also if the database lacks this node's last change of its row.
-    pub async fn register_writer(&self, writers: &[Writer]) -> Result<Option<Mark>, StoreError> {
+    pub async fn register_writer(&self, writers: &[Writer]) -> Result<Option<HighWaterMark>, StoreError> {
         let own = self
             .inner
             .shared
@@ -73,11 +73,11 @@ impl Database {
         self.write_own_row(WriterState::Active).await
     }
 
-    /// Refuses this process's further commits, and records that it has stopped. Returns the mark for [`Store::expect_writer`].
+    /// Refuses this process's further commits, and records that it has stopped. Returns the high-water mark for [`Store::expect_writer`].
     ///
     /// # Errors
     /// [`StoreError::Contention`] while a commit is in flight.
-    pub async fn close_writer(&self) -> Result<Option<Mark>, StoreError> {
+    pub async fn close_writer(&self) -> Result<Option<HighWaterMark>, StoreError> {
         self.inner.timeline.is_closed.store(true, Ordering::SeqCst);
         if self.inner.timeline.receipts().is_committing() {
             return Err(StoreError::Contention {
@@ -111,7 +111,7 @@ impl Database {
     }
 
     #[tim_macros::boxed]
-    async fn write_own_row(&self, state: WriterState) -> Result<Option<Mark>, StoreError> {
+    async fn write_own_row(&self, state: WriterState) -> Result<Option<HighWaterMark>, StoreError> {
         let Some((node, process)) = self
             .inner
             .shared
@@ -122,9 +122,9 @@ impl Database {
         else {
             return Ok(None);
         };
-        let previous = Mark(self.inner.timeline.writer_mark.load(Ordering::SeqCst));
+        let previous = HighWaterMark(self.inner.timeline.writer_mark.load(Ordering::SeqCst));
         let written = self.transact(Access::Write, async |transaction| {
-            let mark = transaction.raise_mark().await?;
+            let mark = transaction.raise_high_water_mark().await?;
             let floor = transaction.branch_floor().await?;
             let writers = transaction.writers().await?;
             if previous >= floor
@@ -144,12 +144,12 @@ impl Database {
             transaction.write_writer(&writer).await?;
             Ok(Some(mark))
         });
-        let written: Option<Mark> = written.await?;
+        let written: Option<HighWaterMark> = written.await?;
         self.inner
             .timeline
             .writer_mark
             .store(written.unwrap_or_default().0, Ordering::SeqCst);
-        self.adopt_mark(written.ok_or_else(|| self.server_changed())?);
+        self.adopt_high_water_mark(written.ok_or_else(|| self.server_changed())?);
         Ok(written)
     }
 }

@@ -63,9 +63,9 @@ pub(crate) struct Written {
     pub(crate) resets_readers: bool,
     /// Whether any statement may have changed a row.
     pub(crate) has_changes: AtomicBool,
-    /// The timeline's mark, or 0 until the transaction has checked it.
+    /// The high-water mark, or 0 until the transaction has checked it.
     pub(crate) checked_mark: AtomicU64,
-    /// Set if the mark shows the commit, or if its loss only repeats deliveries.
+    /// Set if the high-water mark shows the commit, or if its loss only repeats deliveries.
     pub(crate) needs_no_receipt: bool,
 }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use tim_core::feature::Feature;
-use tim_core::rewind::Mark;
+use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Position, Receipt, Receipts};
 use tim_core::time::Moment;
 
@@ -18,16 +18,16 @@ use crate::transaction::Transaction;
 pub(crate) struct PendingReceipt {
     database: Database,
     began: Position,
-    mark: Mark,
+    mark: HighWaterMark,
     /// The tag for one of its journal rows.
     pub(crate) tag: u64,
     is_in_doubt: bool,
 }
 
 impl PendingReceipt {
-    /// Called just before `COMMIT`, when a queued check has read the mark too.
+    /// Called just before `COMMIT`, when a queued check has read the high-water mark too.
     pub(crate) fn sent(mut self, transaction: &Transaction) -> Self {
-        let checked = Mark(transaction.written.checked_mark.load(Ordering::Relaxed));
+        let checked = HighWaterMark(transaction.written.checked_mark.load(Ordering::Relaxed));
         self.mark = self.mark.max(checked);
         self.is_in_doubt = true;
         self
@@ -103,14 +103,14 @@ impl Database {
 }
 
 impl Transaction {
-    /// Starts the receipt of a transaction that has checked the mark and changed a row. Called before the commit.
+    /// Starts the receipt of a transaction that has checked the high-water mark and changed a row. Called before the commit.
     pub(crate) fn begin_receipt(&self) -> Result<Option<PendingReceipt>, StoreError> {
         let database = &self.database;
         let mark = match self.written.checked_mark.load(Ordering::Relaxed) {
             0 if self.fences.is_empty() => return Ok(None),
             // The check of its assumed fences is still queued.
             0 => self.mark,
-            mark => Mark(mark),
+            mark => HighWaterMark(mark),
         };
         let has_changes = || self.written.has_changes.load(Ordering::Relaxed) || database.is_in_doubt();
         if self.written.needs_no_receipt || !database.keeps_receipts() || !has_changes() {

@@ -8,7 +8,7 @@ use sea_orm::Value;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::rewind::continuity::Receipts;
 use tim_core::rewind::{
-    COPIED, Cause, INCOMPLETE, Ledger, Mark, RESTORED, Repair, Rewind, Server, Summary, Timeline,
+    COPIED, Cause, HighWaterMark, INCOMPLETE, Ledger, RESTORED, Repair, Rewind, Server, Summary, Timeline,
 };
 use tokio::sync::watch;
 
@@ -56,7 +56,7 @@ fn server_id(engine: Engine) -> &'static str {
 
 /// Returns the clause that selects the only row.
 ///
-/// An open snapshot makes PostgreSQL keep all versions of the row, and a search by ID visits each. The mark only rises, so the
+/// An open snapshot makes PostgreSQL keep all versions of the row, and a search by ID visits each. The high-water mark only rises, so the
 /// current version comes first in a descending scan of `tim_timeline_mark`.
 pub(crate) fn current_row(engine: Engine) -> &'static str {
     match engine {
@@ -65,8 +65,8 @@ pub(crate) fn current_row(engine: Engine) -> &'static str {
     }
 }
 
-/// Returns a column for the fence query: the mark, or null on another server.
-pub(crate) fn mark_column(engine: Engine) -> String {
+/// Returns a column for the fence query: the high-water mark, or null on another server.
+pub(crate) fn high_water_mark_column(engine: Engine) -> String {
     format!(
         "(SELECT CASE WHEN {} = {} THEN mark END {})",
         recorded_server(engine),
@@ -100,7 +100,7 @@ pub(crate) struct Seen {
     /// Whether the last probe found an intact row that needs an update.
     pub(crate) is_outdated: AtomicBool,
     pub(super) receipts: Mutex<Receipts>,
-    /// The mark with which this node last wrote its row of `tim_writer`.
+    /// The high-water mark with which this node last wrote its row of `tim_writer`.
     pub(crate) writer_mark: AtomicU64,
     /// Set when this process stops writing for good.
     pub(crate) is_closed: AtomicBool,
@@ -112,7 +112,7 @@ impl Timelines {
         Arc::clone(seen.entry(name.clone()).or_default())
     }
 
-    fn raise(&self, seen: &Seen, mark: Mark) {
+    fn raise(&self, seen: &Seen, mark: HighWaterMark) {
         // The epoch comes first, so that no transaction runs under a later one than sessions can see.
         if self.epoch.fetch_max(mark.epoch(), Ordering::SeqCst) < mark.epoch() {
             self.changes
@@ -134,7 +134,7 @@ impl Timelines {
             *ledger != before
         });
         for (record, seen) in seen {
-            self.raise(&seen, Mark::first(record.rewind.epoch));
+            self.raise(&seen, HighWaterMark::first(record.rewind.epoch));
         }
     }
 
@@ -210,14 +210,14 @@ impl Store {
         self.shared.timelines.adopt_ledger(ledger);
     }
 
-    /// Returns [`Database::mark`], also of a database that is not open.
+    /// Returns [`Database::high_water_mark`], also of a database that is not open.
     #[must_use]
-    pub fn mark_of(&self, name: &DatabaseName) -> Mark {
-        Mark(self.shared.timelines.of(name).mark.load(Ordering::SeqCst))
+    pub fn high_water_mark_of(&self, name: &DatabaseName) -> HighWaterMark {
+        HighWaterMark(self.shared.timelines.of(name).mark.load(Ordering::SeqCst))
     }
 
-    /// Records a mark that a database has had, according to another node or an earlier process.
-    pub fn expect_mark(&self, name: &DatabaseName, mark: Mark) {
+    /// Records a high-water mark that a database has had, according to another node or an earlier process.
+    pub fn expect_high_water_mark(&self, name: &DatabaseName, mark: HighWaterMark) {
         let timelines = &self.shared.timelines;
         timelines.raise(&timelines.of(name), mark);
     }
@@ -226,8 +226,8 @@ impl Store {
 impl Database {
     /// Returns the highest mark that the database is known to have had.
     #[must_use]
-    pub fn mark(&self) -> Mark {
-        Mark(self.inner.timeline.mark.load(Ordering::SeqCst))
+    pub fn high_water_mark(&self) -> HighWaterMark {
+        HighWaterMark(self.inner.timeline.mark.load(Ordering::SeqCst))
     }
 
     /// Returns its row as of the last probe that found it intact.
@@ -250,8 +250,8 @@ impl Database {
         self.inner.shared.timelines.raise(seen, mark);
     }
 
-    /// Records a committed mark.
-    pub(crate) fn adopt_mark(&self, mark: Mark) {
+    /// Records a committed high-water mark.
+    pub(crate) fn adopt_high_water_mark(&self, mark: HighWaterMark) {
         self.inner.shared.timelines.raise(&self.inner.timeline, mark);
     }
 
@@ -262,7 +262,7 @@ impl Database {
 
     /// Reads the row, and adopts it if it is intact. Creates a missing one.
     pub(crate) async fn load_timeline(&self) -> Result<(), StoreError> {
-        let known = self.mark();
+        let known = self.high_water_mark();
         let read = || self.read_once(async |transaction| transaction.find_timeline().await);
         let mut found = read().await?;
         if found.is_none() {
@@ -285,7 +285,7 @@ impl Transaction {
         self.mark.epoch()
     }
 
-    /// Makes the mark rise, and records the first write of a user on each branch. Called before the commit.
+    /// Makes the high-water mark rise, and records the first write of a user on each branch. Called before the commit.
     pub(crate) fn note_writes(&self) {
         let (inner, epoch) = (&self.database.inner, self.rewind_epoch());
         inner.timeline.has_writes.store(true, Ordering::Relaxed);
@@ -307,11 +307,11 @@ impl Transaction {
         }
     }
 
-    /// Checks the column of [`mark_column`].
-    pub(crate) fn check_mark(&self, mark: Option<i64>) -> Result<(), StoreError> {
+    /// Checks the column of [`high_water_mark_column`].
+    pub(crate) fn check_high_water_mark(&self, mark: Option<i64>) -> Result<(), StoreError> {
         let database = &self.database;
         let mark = mark
-            .map(|mark| Mark(mark.unsigned_abs()))
+            .map(|mark| HighWaterMark(mark.unsigned_abs()))
             .filter(|mark| *mark >= self.mark && !database.inner.is_unchecked.load(Ordering::Relaxed));
         let mark = mark.ok_or_else(|| database.server_changed())?;
         self.written.checked_mark.store(mark.0, Ordering::Relaxed);
@@ -332,11 +332,11 @@ impl Transaction {
         }
     }
 
-    /// [`Self::check_mark`] for a transaction that reads fences without taking them.
+    /// [`Self::check_high_water_mark`] for a transaction that reads fences without taking them.
     pub(crate) async fn check_timeline(&self) -> Result<(), StoreError> {
-        let text = format!("SELECT {}", mark_column(self.engine()));
+        let text = format!("SELECT {}", high_water_mark_column(self.engine()));
         let mark = self.first(summary("SELECT", TABLE), &text, Vec::new()).await?;
-        mark.map_or(Ok(()), |mark| self.check_mark(mark))
+        mark.map_or(Ok(()), |mark| self.check_high_water_mark(mark))
     }
 
     /// Fails unless the database is intact, and the repair after the latest rewind is complete.
@@ -391,7 +391,7 @@ impl Transaction {
     }
 
     pub(crate) fn decode_timeline(&self, row: TimelineColumns) -> (Timeline, Server) {
-        let mark = Mark(row.mark);
+        let mark = HighWaterMark(row.mark);
         let mut timeline = Timeline {
             server: row.recorded_server,
             mark,

@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering;
 use futures::future::BoxFuture;
 use sea_orm::{DbErr, QueryResult, Statement, Value};
 use tim_core::id::Slot;
-use tim_core::rewind::Mark;
+use tim_core::rewind::HighWaterMark;
 use tokio::sync::Mutex;
 use tracing::Instrument;
 
@@ -45,7 +45,7 @@ use crate::store::Database;
 pub(crate) struct Summary {
     pub(crate) operation: &'static str,
     pub(crate) table: &'static str,
-    /// The write from which the journal's marks are derived.
+    /// The write from which the journal's invalidations are derived.
     pub(super) write: Option<(&'static Table, Write)>,
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct Transaction {
     /// The generation of the key that writes use, as read with the fences.
     pub(crate) active_key: u32,
     /// The database's highest known mark before the transaction began. A lower one shows a rewind.
-    pub(crate) mark: Mark,
+    pub(crate) mark: HighWaterMark,
     /// The highest written version by key of the change table, in the ranges that are being copied.
     changes: BTreeMap<Row, i64>,
     pub(crate) written: Written,
@@ -482,7 +482,7 @@ impl Database {
             Some(lease) => {
                 self.count_statement();
                 let inner = Inner::Server(Mutex::new(lease.deferred()));
-                self.transaction(inner, permit, self.mark(), access)
+                self.transaction(inner, permit, self.high_water_mark(), access)
             }
             None => self.begin_permitted(permit, access, Isolation::Session).await?,
         };
@@ -498,7 +498,7 @@ impl Database {
         isolation: Isolation,
     ) -> Result<Transaction, StoreError> {
         self.count_statement();
-        let mark = self.mark();
+        let mark = self.high_water_mark();
         let span = self.statement_span(summary("BEGIN", ""));
         let inner = match &self.inner.connections {
             Connections::Server(pool) => {
@@ -526,7 +526,13 @@ impl Database {
         }
     }
 
-    fn transaction(&self, mut inner: Inner, mut permit: Permit, mark: Mark, access: Access) -> Transaction {
+    fn transaction(
+        &self,
+        mut inner: Inner,
+        mut permit: Permit,
+        mark: HighWaterMark,
+        access: Access,
+    ) -> Transaction {
         permit.acquired(match &mut inner {
             Inner::Server(lease) => lease.get_mut().acquired,
             Inner::Sqlite(_) => tokio::time::Instant::now(),

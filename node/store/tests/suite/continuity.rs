@@ -60,11 +60,11 @@ async fn last_commit_decides_even_if_no_cache_depends_on_it(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (store, database) = writer(&fresh, "n0").await;
     Pair::new("alice", "bob").befriend(&database).await;
-    let before = database.mark();
-    for raised in join_all((0..4).map(|_| database.raise_mark())).await {
+    let before = database.high_water_mark();
+    for raised in join_all((0..4).map(|_| database.raise_high_water_mark())).await {
         raised.unwrap();
     }
-    assert_eq!(database.mark().0, before.0 + 4);
+    assert_eq!(database.high_water_mark().0, before.0 + 4);
     assert!(store.claim(database.name()).unwrap().tags.is_empty());
 
     join_all((0..4).map(|token| write(&database, token))).await;

@@ -8,7 +8,7 @@ use tim_core::conversation::{ConversationOutcome, Entry, Operation, Refusal, Roo
 use tim_core::id::{AccountId, DeviceClass, Epoch, Seq, Slot};
 use tim_core::mailbox::MailboxId;
 use tim_core::placement::{self, SLOT_COUNT};
-use tim_core::rewind::{Cause, Mark, RESTORED};
+use tim_core::rewind::{Cause, HighWaterMark, RESTORED};
 use tim_store::repartition::Standbys;
 use tim_store::{
     ADDRESS_CREDENTIAL, Account, Advanced, Changed, Created, CursorAdvance, Database, EntriesAfter,
@@ -119,7 +119,7 @@ async fn operate(database: &Database, pair: &Pair) -> Vec<(&'static str, Option<
         )+};
     }
     run! {
-        record_repair(database.mark().epoch(), None);
+        record_repair(database.high_water_mark().epoch(), None);
         append(&batches, NOW_NS);
         open_conversations(&[(pair.id, EPOCH)]);
         entries_after(entries);
@@ -153,7 +153,7 @@ async fn operations_are_refused_until_the_timeline_is_settled(engine: Engine) {
         for (operation, code) in Box::pin(operate(&database, &pair)).await {
             assert_eq!(code, Some("TIM-S172"), "{cause:?}: {operation}");
         }
-        assert_server_changed(database.advance_mark().await);
+        assert_server_changed(database.advance_high_water_mark().await);
         assert_eq!(back_up(&store).await, Err("TIM-S172"));
 
         let rewind = database.settle_timeline(true).await.unwrap().unwrap();
@@ -212,12 +212,12 @@ async fn concurrent_nodes_declare_one_rewind(engine: Engine) {
 async fn new_process_finds_lost_commits_only_through_a_saved_mark(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
-    let first = database.mark();
+    let first = database.high_water_mark();
     Pair::new("alice", "bob").befriend(&database).await;
     // The second call follows no write.
     for _ in 0..2 {
-        database.advance_mark().await.unwrap();
-        assert_eq!(database.mark(), Mark(first.0 + 1));
+        database.advance_high_water_mark().await.unwrap();
+        assert_eq!(database.high_water_mark(), HighWaterMark(first.0 + 1));
     }
     let marked_ms = database.timeline().unwrap().marked_ms;
     assert!(marked_ms > 0);
@@ -225,7 +225,7 @@ async fn new_process_finds_lost_commits_only_through_a_saved_mark(engine: Engine
     fresh.sql(LOSE_COMMITS).await;
     let (store, restarted) = node(&fresh).await;
     restarted.probe().await.unwrap();
-    store.expect_mark(database.name(), database.mark());
+    store.expect_high_water_mark(database.name(), database.high_water_mark());
     assert_server_changed(restarted.probe().await);
     let rewind = restarted.settle_timeline(true).await.unwrap().unwrap();
     assert_eq!((rewind.cause, rewind.intact_ms), (Cause::LostCommits, marked_ms));
@@ -311,7 +311,7 @@ async fn new_accounts_and_backups_wait_for_the_repair(engine: Engine) {
     intact.probe().await.unwrap();
     assert!(intact.is_timeline_outdated());
     assert_eq!(intact.settle_timeline(true).await.unwrap(), None);
-    assert_eq!(intact.mark().epoch(), epoch);
+    assert_eq!(intact.high_water_mark().epoch(), epoch);
 
     intact.record_repair(epoch, Some(HALF)).await.unwrap();
     assert_eq!(store.rewind_summary().repair.scanned, HALF);

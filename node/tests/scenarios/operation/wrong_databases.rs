@@ -305,7 +305,7 @@ async fn rewind_is_confirmed_when_its_grace_period_ends() {
 async fn restored_backup_is_refused_until_every_dsn_leads_to_it() {
     let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let (epoch, mark) = (1_000, tim_core::rewind::Mark::first(1_000).0);
+    let (epoch, mark) = (1_000, tim_core::rewind::HighWaterMark::first(1_000).0);
     let restore = format!(
         "UPDATE tim_timeline SET mark = {mark}, rewind_epoch = {epoch}, rewind_cause = 1, repaired_epoch = {epoch}"
     );

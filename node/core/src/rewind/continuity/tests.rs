@@ -4,7 +4,7 @@ use super::*;
 
 const NODES: usize = 3;
 const CONNECTIONS: usize = 3;
-const MARK: Mark = Mark(1);
+const MARK: HighWaterMark = HighWaterMark(1);
 const NOW: Moment = Moment(0);
 
 #[derive(Clone, Copy)]
@@ -14,7 +14,7 @@ enum Connection {
     Committed(Position, u64),
 }
 
-fn receipt(tag: u64, mark: Mark) -> Receipt {
+fn receipt(tag: u64, mark: HighWaterMark) -> Receipt {
     Receipt { tag, mark, at: NOW }
 }
 
@@ -94,7 +94,7 @@ fn proof_needs_every_open_writer_and_every_live_node() {
     assert_eq!(lacking(MARK, NOW), Continuity::Broken);
     assert_eq!(lacking(MARK, Moment(RETENTION_MS)), unknown, "it may be trimmed");
     assert_eq!(
-        lacking(Mark::first(1), NOW),
+        lacking(HighWaterMark::first(1), NOW),
         Continuity::Proven,
         "its loss is declared"
     );
@@ -106,7 +106,7 @@ fn proof_needs_every_open_writer_and_every_live_node() {
 
 #[test]
 fn commit_on_the_next_server_covers_nothing_of_the_previous_one() {
-    let promoted = Mark(MARK.0 + PROMOTION_TICKS);
+    let promoted = HighWaterMark(MARK.0 + PROMOTION_TICKS);
     let mut receipts = Receipts::default();
     for (tag, mark) in [(1, MARK), (2, promoted), (3, promoted)] {
         receipts.add(receipts.position(), receipt(tag, mark));

@@ -8,13 +8,13 @@ use super::Driver;
 /// How to recognise the server that the cluster uses.
 #[derive(Debug, Clone)]
 pub(crate) struct Lineage {
-    /// Returns two numbers as text: the database's mark, and 1 if this server has written it.
+    /// Returns two numbers as text: the database's high-water mark, and 1 if this server has written it.
     pub(crate) query: String,
     /// The highest known mark.
     pub(crate) mark: Arc<AtomicU64>,
 }
 
-/// What a host holds. The greatest is the best, and the default stands for a database without a mark.
+/// What a host holds. The greatest is the best, and the default stands for a database without a high-water mark.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Standing {
     mark: u64,

@@ -13,7 +13,7 @@ use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::queries::Query;
 use crate::sql::key_state::FENCE_COLUMNS;
-use crate::sql::timeline::mark_column;
+use crate::sql::timeline::high_water_mark_column;
 use crate::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::store::Layout;
 use crate::transaction::{Transaction, summary};
@@ -77,7 +77,7 @@ impl Transaction {
             return Ok((Vec::new(), self.active_key));
         };
         let (_, required, active, mark): (Skip<Fence>, _, _, _) = self.database.decode(row)?;
-        self.check_mark(mark)?;
+        self.check_high_water_mark(mark)?;
         let (_, active_key) = self.database.adopt_key(required, active)?;
         let fences: Vec<Fence> = self.database.decode_all(rows)?;
         self.database.cache_fences(&fences);
@@ -173,11 +173,11 @@ impl Transaction {
     pub(crate) async fn current_fences(&self) -> Result<Vec<Fence>, StoreError> {
         let text = format!(
             "SELECT {COLUMNS}, {} FROM tim_fence ORDER BY from_slot",
-            mark_column(self.engine())
+            high_water_mark_column(self.engine())
         );
         let rows = self.rows(summary("SELECT", FENCE), &text, Vec::new()).await?;
         match rows.first() {
-            Some(row) => self.check_mark(self.database.decode::<(Skip<Fence>, _)>(row)?.1)?,
+            Some(row) => self.check_high_water_mark(self.database.decode::<(Skip<Fence>, _)>(row)?.1)?,
             None => self.check_timeline().await?,
         }
         self.database.decode_all(&rows)
@@ -238,7 +238,7 @@ impl Transaction {
     pub(crate) fn fence_query(&self, starts: &[Slot]) -> Option<Query> {
         let engine = self.engine();
         if let (Engine::Postgres, [start]) = (engine, starts) {
-            let mark = mark_column(engine);
+            let mark = high_water_mark_column(engine);
             let text =
                 format!("SELECT {COLUMNS}, {FENCE_COLUMNS}, {mark} FROM tim_fence WHERE from_slot = ?");
             return Some(Query::new(
@@ -259,7 +259,7 @@ impl Transaction {
         Query::over(keys, summary("SELECT", FENCE), || {
             format!(
                 "SELECT {COLUMNS}, {FENCE_COLUMNS}, {mark} FROM {keys} {join} tim_fence ON from_slot = k.start{suffix}",
-                mark = mark_column(engine),
+                mark = high_water_mark_column(engine),
                 keys = key_rows(engine, &[KeyColumn::Number("start")]),
                 join = join(engine),
             )

@@ -38,7 +38,7 @@ impl Database {
     async fn read_work<T>(&self, work: Box<dyn Work<T> + '_>, is_single: bool) -> Result<T, StoreError> {
         let mut permit = self.connection_permit(Access::Read).await?;
         if let Some(inner) = self.unlocked(is_single).await? {
-            let mut transaction = self.transaction(inner, permit, self.mark(), Access::Read);
+            let mut transaction = self.transaction(inner, permit, self.high_water_mark(), Access::Read);
             transaction.is_unlocked = self.engine() != Engine::Sqlite;
             let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
             let unknown_before = unknown_keys();
@@ -60,7 +60,7 @@ impl Database {
     pub(crate) async fn begin_unlocked(&self) -> Result<Option<Transaction>, StoreError> {
         let permit = self.connection_permit(Access::Read).await?;
         let inner = self.unlocked(true).await?;
-        Ok(inner.map(|inner| self.transaction(inner, permit, self.mark(), Access::Read)))
+        Ok(inner.map(|inner| self.transaction(inner, permit, self.high_water_mark(), Access::Read)))
     }
 
     async fn unlocked(&self, is_single: bool) -> Result<Option<Inner>, StoreError> {

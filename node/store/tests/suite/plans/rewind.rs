@@ -7,7 +7,7 @@ use tim_store::{Database, ScanPosition};
 use crate::support::{EPOCH, account};
 
 pub(crate) async fn repair(database: &Database) {
-    database.advance_mark().await.unwrap();
+    database.advance_high_water_mark().await.unwrap();
     database.settle_timeline(true).await.unwrap();
     database.record_repair(0, Some(Slot(0))).await.unwrap();
     database.reserve_lost(EPOCH, &account("lost")).await.unwrap();

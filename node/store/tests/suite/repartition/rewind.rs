@@ -59,7 +59,7 @@ impl Copied {
 async fn clean(database: &Database) {
     let leftovers = database.leftovers().await.unwrap();
     assert_eq!(leftovers.len(), 1, "{leftovers:?}");
-    let epoch = database.mark().epoch();
+    let epoch = database.high_water_mark().epoch();
     database.record_repair(epoch, None).await.unwrap();
     let refused = database.clean_leftover(&leftovers[0]).await.unwrap_err();
     assert_eq!(refused.cause().code, "TIM-S175");
