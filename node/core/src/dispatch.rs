@@ -161,8 +161,11 @@ impl Dispatcher {
                 self.waiting.push_back((self.ticks, head.clone()));
             }
         }
-        let marks = record.marks.iter().filter(|mark| mark.kind == Kind::Entries);
-        let slots = marks.map(|mark| match mark.target {
+        let invalidations = record
+            .invalidations
+            .iter()
+            .filter(|invalidation| invalidation.kind == Kind::Entries);
+        let slots = invalidations.map(|invalidation| match invalidation.target {
             Target::Key(hash) => placement::slot_of_hash(hash),
             Target::Slot(slot) => slot,
         });

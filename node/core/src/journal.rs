@@ -17,7 +17,7 @@ use crate::id::{ConversationId, Seq, Slot};
 pub use index::{Index, Stamp, member_key};
 pub use reader::{PAGE_ROWS, Query, RETENTION_MS, Reader, Row, START_ROWS};
 
-/// The rows that a [`Mark`] stands for.
+/// The rows that an [`Invalidation`] stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Kind {
     /// Anything that a conversation's [`Summary`](crate::inbox::Summary) covers.
@@ -32,7 +32,7 @@ pub enum Kind {
     Mailbox,
 }
 
-/// The conversations, accounts or mailboxes that a [`Mark`] applies to.
+/// The conversations, accounts or mailboxes that an [`Invalidation`] applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Target {
     /// The ID with this [hash](crate::placement::hash).
@@ -43,7 +43,7 @@ pub enum Target {
 
 /// A change to some rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Mark {
+pub struct Invalidation {
     pub kind: Kind,
     pub target: Target,
 }
@@ -75,7 +75,7 @@ pub struct Queue {
 /// What one or more commits have changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
-    pub marks: Vec<Mark>,
+    pub invalidations: Vec<Invalidation>,
     pub heads: Vec<Head>,
     /// The earliest time of the rows that each queue has gained, in that queue's unit. Complete from feature level 5 on.
     pub queued: BTreeMap<Queue, i64>,

@@ -36,7 +36,7 @@ impl Changes<'_> {
     }
 }
 
-/// A bounded cache of rows, each of which the membership mark of one ID invalidates.
+/// A bounded cache of rows, each of which a change to the membership of one ID invalidates.
 #[derive(Debug)]
 pub(crate) struct RowCache<K, V>(ExpiringCache<K, (Stamp, u32, V)>);
 

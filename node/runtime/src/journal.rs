@@ -193,7 +193,7 @@ impl Journal {
         if !Arc::ptr_eq(map, &previous) && map.has_new_slots(name, &previous) {
             notify(&Update::Reset);
         }
-        Ok(if record.marks.is_empty() && record.heads.is_empty() {
+        Ok(if record.invalidations.is_empty() && record.heads.is_empty() {
             "unchanged"
         } else {
             "changed"

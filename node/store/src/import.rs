@@ -26,7 +26,7 @@ use crate::keys::RowKey;
 use crate::member_state::MemberStateId;
 use crate::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::index_row::IndexRow;
-use crate::sql::marks::CONVERSATION_KINDS;
+use crate::sql::invalidations::CONVERSATION_KINDS;
 use crate::statement::KeyRows;
 use crate::store::{Database, Store};
 use crate::transaction::Transaction;
@@ -328,7 +328,7 @@ impl Writes {
 /// Only accounts with unread messages, and a room's new and former members, get a head.
 fn report(record: &mut Record, conversation: ConversationId, decision: &Decision) {
     if decision.state.is_some() || !decision.readers.is_empty() {
-        record.add_mark(Kind::Activity, &conversation.0);
+        record.invalidate(Kind::Activity, &conversation.0);
     }
     for (account, state) in &decision.readers {
         let unread = state.unread_import;
@@ -339,7 +339,7 @@ fn report(record: &mut Record, conversation: ConversationId, decision: &Decision
         );
     }
     if let Some(state) = &decision.state {
-        record.add_mark(Kind::Membership, &conversation.0);
+        record.invalidate(Kind::Membership, &conversation.0);
         let accounts = decision.members.iter().map(|member| &member.account);
         record.add_head(
             conversation,

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 /// The values of `tim.sync.scope`.
 pub const SCOPES: [&str; 3] = ["none", "changed", "all"];
-/// Within this time, a node has read the marks of all earlier commits.
+/// Within this time, a node has read the invalidations of all earlier commits.
 pub const JOURNALS_READ_WITHIN: Duration = Duration::from_millis(1_100);
 
 /// A conversation list and its sync token.

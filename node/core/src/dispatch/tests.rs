@@ -4,7 +4,7 @@ use super::sweep::{PAUSE_FACTOR, SESSIONS_PER_TICK};
 use super::*;
 use crate::fixture::account;
 use crate::id::{DeviceClass, MessageKey};
-use crate::journal::Mark;
+use crate::journal::Invalidation;
 
 const CHAT: ConversationId = ConversationId([1; 16]);
 const A: SessionId = SessionId(1);
@@ -233,19 +233,19 @@ fn searches_are_paced_and_only_a_reset_skips_the_pause() {
     for number in 0..SESSIONS_PER_TICK as u64 {
         rig.0.open(SessionId(10 + number), account("c"));
     }
-    let mark = |kind| Record {
-        marks: vec![Mark {
+    let invalidation = |kind| Record {
+        invalidations: vec![Invalidation {
             kind,
             target: Target::Key(placement::hash(&CHAT.0)),
         }],
         ..Record::default()
     };
     let sweep = |rig: &mut Rig| [(); 2].map(|()| rig.wait(1).len());
-    rig.0.changed(&mark(Kind::Activity));
+    rig.0.changed(&invalidation(Kind::Activity));
     assert_eq!(sweep(&mut rig), [0, 0]);
-    rig.0.changed(&mark(Kind::Entries));
+    rig.0.changed(&invalidation(Kind::Entries));
     assert_eq!(sweep(&mut rig), [SESSIONS_PER_TICK, 2]);
-    rig.0.changed(&mark(Kind::Entries));
+    rig.0.changed(&invalidation(Kind::Entries));
     assert_eq!(rig.wait(2 * PAUSE_FACTOR - 1), NONE);
     assert_eq!(sweep(&mut rig), [SESSIONS_PER_TICK, 2]);
     rig.0.reset(&Slots::all());

@@ -1,7 +1,7 @@
 //! Lets a node use cached rows without ever seeing stale ones.
 //!
 //! A cached value carries a [`Stamp`] from before it was read. It is current for a request if a read of its database's journal
-//! has begun after the request did, and no mark of the value has arrived since the stamp.
+//! has begun after the request did, and no invalidation of the value has arrived since the stamp.
 
 #[cfg(test)]
 mod tests;
@@ -16,8 +16,8 @@ use crate::placement::{self, SLOT_COUNT};
 
 /// The bits of a hash below those of its slot.
 const SLOT_SHIFT: u32 = u64::BITS - SLOT_COUNT.ilog2();
-/// Distinct marks in each of a kind's two generations, which then takes 18 MB.
-const GENERATION_MARKS: usize = 900_000;
+/// Distinct invalidations in each of a kind's two generations, which then takes 18 MB.
+const GENERATION_SIZE: usize = 900_000;
 
 /// Returns the key for changes in a conversation that only one account's summary covers. It is in the conversation's slot.
 #[must_use]
@@ -40,18 +40,18 @@ struct Generation {
     newest: Stamp,
 }
 
-/// When the recent marks of one kind last arrived.
+/// When the recent invalidations of one kind last arrived.
 #[derive(Debug, Default)]
-struct Marks {
+struct Invalidations {
     young: Generation,
     old: Generation,
-    /// The newest mark that has been evicted.
+    /// The newest invalidation that has been evicted.
     floor: Stamp,
 }
 
-impl Marks {
-    fn insert(&mut self, target: Target, stamp: Stamp, generation_marks: usize) {
-        if self.young.keys.len() + self.young.slots.len() >= generation_marks {
+impl Invalidations {
+    fn insert(&mut self, target: Target, stamp: Stamp, generation_size: usize) {
+        if self.young.keys.len() + self.young.slots.len() >= generation_size {
             self.floor = self.old.newest;
             self.old = std::mem::take(&mut self.young);
         }
@@ -63,8 +63,13 @@ impl Marks {
     }
 
     fn has_arrived(&self, key: u64, since: Stamp) -> bool {
-        [&self.young, &self.old].into_iter().any(|marks| {
-            marks.newest > since && marks.keys.get(&key).max(marks.slots.get(&slot_of(key).0)) > Some(&since)
+        [&self.young, &self.old].into_iter().any(|invalidations| {
+            invalidations.newest > since
+                && invalidations
+                    .keys
+                    .get(&key)
+                    .max(invalidations.slots.get(&slot_of(key).0))
+                    > Some(&since)
         })
     }
 }
@@ -85,9 +90,9 @@ pub struct Index {
     map: Arc<PartitionMap>,
     rewind_epoch: u64,
     sources: BTreeMap<DatabaseName, Source>,
-    activity: Marks,
-    membership: Marks,
-    generation_marks: usize,
+    activity: Invalidations,
+    membership: Invalidations,
+    generation_size: usize,
 }
 
 impl Index {
@@ -98,9 +103,9 @@ impl Index {
             map,
             rewind_epoch: 0,
             sources: BTreeMap::new(),
-            activity: Marks::default(),
-            membership: Marks::default(),
-            generation_marks: GENERATION_MARKS,
+            activity: Invalidations::default(),
+            membership: Invalidations::default(),
+            generation_size: GENERATION_SIZE,
         }
     }
 
@@ -110,7 +115,7 @@ impl Index {
         if is_rewound || !Arc::ptr_eq(map, &self.map) {
             self.now.0 += 1;
             for (database, source) in &mut self.sources {
-                // The last marks of the slots that it has gained are in another journal.
+                // The last invalidations of the slots that it has gained are in another journal.
                 if is_rewound || map.has_new_slots(database, &self.map) {
                     source.reset = self.now;
                 }
@@ -138,15 +143,15 @@ impl Index {
         };
         for head in &record.heads {
             let target = Target::Key(placement::hash(&head.conversation.0));
-            self.activity.insert(target, self.now, self.generation_marks);
+            self.activity.insert(target, self.now, self.generation_size);
         }
-        for mark in &record.marks {
-            let marks = match mark.kind {
+        for invalidation in &record.invalidations {
+            let invalidations = match invalidation.kind {
                 Kind::Activity | Kind::Entries => &mut self.activity,
                 Kind::Membership => &mut self.membership,
                 _ => continue,
             };
-            marks.insert(mark.target, self.now, self.generation_marks);
+            invalidations.insert(invalidation.target, self.now, self.generation_size);
         }
     }
 
@@ -154,13 +159,13 @@ impl Index {
     /// Later changes may count too.
     #[must_use]
     pub fn has_changed(&self, kind: Kind, key: u64, since: Stamp, request: Stamp) -> Option<bool> {
-        let marks = match kind {
+        let invalidations = match kind {
             Kind::Activity => &self.activity,
             Kind::Membership => &self.membership,
             _ => return None,
         };
         let source = self.sources.get(&self.map.range_of(slot_of(key)).database)?;
-        let is_known = source.read > request && source.reset.max(marks.floor) <= since;
-        is_known.then(|| marks.has_arrived(key, since))
+        let is_known = source.read > request && source.reset.max(invalidations.floor) <= since;
+        is_known.then(|| invalidations.has_arrived(key, since))
     }
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::{Head, Kind, Mark, Queue, Recipients, Record, Target};
+use super::{Head, Invalidation, Kind, Queue, Recipients, Record, Target};
 use crate::conversation::{ConversationBatch, Operation, RoomMove, Verdict};
 use crate::id::{AccountId, ConversationId, Seq};
 use crate::placement::{self, SLOT_COUNT};
 
-/// The most marks, heads, recipients and queues in one row, which then has less than 32 KiB.
+/// The most invalidations, heads, recipients and queues in one row, which then has less than 32 KiB.
 const ROW_ITEMS_MAX: usize = 1_024;
 
 impl Head {
@@ -20,10 +20,10 @@ impl Head {
 }
 
 impl Record {
-    /// Adds a mark for one ID.
-    pub fn add_mark(&mut self, kind: Kind, id: &[u8]) {
+    /// Adds an invalidation for one ID.
+    pub fn invalidate(&mut self, kind: Kind, id: &[u8]) {
         let target = Target::Key(placement::hash(id));
-        self.marks.push(Mark { kind, target });
+        self.invalidations.push(Invalidation { kind, target });
     }
 
     /// Adds a head for some accounts, if there are any.
@@ -48,7 +48,7 @@ impl Record {
     }
 
     /// Adds the heads of a stored batch: for the accounts that receive an entry, and for each account that joins or leaves.
-    /// A batch without recipients gets a mark instead.
+    /// A batch without recipients gets an invalidation instead.
     pub fn add_entries(&mut self, batch: &ConversationBatch, verdicts: &[Verdict]) {
         let (conversation, heads_before) = (batch.conversation, self.heads.len());
         let direct = batch
@@ -65,7 +65,7 @@ impl Record {
                 newest_for_all = newest_for_all.max(Some(entry.seq));
             }
             if moves.is_some() {
-                self.add_mark(Kind::Membership, &conversation.0);
+                self.invalidate(Kind::Membership, &conversation.0);
             }
             let moved = moves
                 .iter()
@@ -91,7 +91,7 @@ impl Record {
             (None, _) => {}
         }
         if self.heads.len() == heads_before {
-            self.add_mark(Kind::Activity, &conversation.0);
+            self.invalidate(Kind::Activity, &conversation.0);
         }
     }
 
@@ -102,7 +102,7 @@ impl Record {
     }
 
     pub fn append(&mut self, mut other: Self) {
-        self.marks.append(&mut other.marks);
+        self.invalidations.append(&mut other.invalidations);
         self.heads.append(&mut other.heads);
         for (queue, time) in other.queued {
             self.add_queued(queue, time);
@@ -110,17 +110,17 @@ impl Record {
     }
 
     pub(super) fn items(&self) -> usize {
-        self.marks.len() + self.queued.len() + self.heads.iter().map(Head::items).sum::<usize>()
+        self.invalidations.len() + self.queued.len() + self.heads.iter().map(Head::items).sum::<usize>()
     }
 
     /// Encodes it as rows of limited size: usually one, and none if it is empty.
     #[must_use]
     pub fn encode(&self) -> Vec<Vec<u8>> {
-        let (mut marks, mut heads, mut rows) = (&self.marks[..], &self.heads[..], Vec::new());
+        let (mut invalidations, mut heads, mut rows) = (&self.invalidations[..], &self.heads[..], Vec::new());
         let mut queued = self.queued.iter();
-        while !marks.is_empty() || !heads.is_empty() || queued.len() > 0 {
-            let n_marks = marks.len().min(ROW_ITEMS_MAX);
-            let mut items = n_marks;
+        while !invalidations.is_empty() || !heads.is_empty() || queued.len() > 0 {
+            let n_invalidations = invalidations.len().min(ROW_ITEMS_MAX);
+            let mut items = n_invalidations;
             let fitting = heads.iter().take_while(|head| {
                 let is_first = items == 0;
                 items += head.items();
@@ -128,13 +128,14 @@ impl Record {
             });
             let n_heads = fitting.count();
             // These types always serialise, and an empty row would reset its readers.
-            let mut row = postcard::to_stdvec(&(&marks[..n_marks], &heads[..n_heads])).unwrap_or_default();
+            let mut row = postcard::to_stdvec(&(&invalidations[..n_invalidations], &heads[..n_heads]))
+                .unwrap_or_default();
             let queues = BTreeMap::from_iter(queued.by_ref().take(ROW_ITEMS_MAX.saturating_sub(items)));
             if !queues.is_empty() {
                 row.extend(postcard::to_stdvec(&queues).unwrap_or_default());
             }
             rows.push(row);
-            marks = &marks[n_marks..];
+            invalidations = &invalidations[n_invalidations..];
             heads = &heads[n_heads..];
         }
         rows
@@ -143,21 +144,25 @@ impl Record {
     /// Returns a row that reports no change.
     #[must_use]
     pub fn empty_row() -> Vec<u8> {
-        postcard::to_stdvec(&(Vec::<Mark>::new(), Vec::<Head>::new())).unwrap_or_default()
+        postcard::to_stdvec(&(Vec::<Invalidation>::new(), Vec::<Head>::new())).unwrap_or_default()
     }
 
     /// Decodes one row. A later feature level may append fields.
     #[must_use]
     pub fn decode(row: &[u8]) -> Option<Self> {
-        let ((marks, heads), rest) = postcard::take_from_bytes(row).ok()?;
+        let ((invalidations, heads), rest) = postcard::take_from_bytes(row).ok()?;
         let queued = if rest.is_empty() {
             BTreeMap::new()
         } else {
             postcard::from_bytes(rest).ok()?
         };
-        let record = Self { marks, heads, queued };
-        let is_valid = |mark: &Mark| !matches!(mark.target, Target::Slot(slot) if slot.0 >= SLOT_COUNT);
-        (record.items() <= ROW_ITEMS_MAX && record.marks.iter().all(is_valid)).then_some(record)
+        let record = Self {
+            invalidations,
+            heads,
+            queued,
+        };
+        let is_valid = |invalidation: &Invalidation| !matches!(invalidation.target, Target::Slot(slot) if slot.0 >= SLOT_COUNT);
+        (record.items() <= ROW_ITEMS_MAX && record.invalidations.iter().all(is_valid)).then_some(record)
     }
 }
 
@@ -182,16 +187,24 @@ mod tests {
             recipients,
         };
         let mut record = Record {
-            marks: kinds.map(|kind| Mark { kind, target }).into(),
+            invalidations: kinds.map(|kind| Invalidation { kind, target }).into(),
             heads: vec![
                 head(Recipients::Members),
                 head(Recipients::Accounts([5, 6].into())),
             ],
             ..Record::default()
         };
-        record.marks[4].target = Target::Slot(Slot(8));
-        let marks = [5, 0, 0, 9, 1, 0, 9, 2, 0, 9, 3, 0, 9, 4, 1, 8];
-        let row = [&marks[..], &[2], &[7; 16], &[3, 0], &[7; 16], &[3, 1, 2, 5, 6]].concat();
+        record.invalidations[4].target = Target::Slot(Slot(8));
+        let invalidations = [5, 0, 0, 9, 1, 0, 9, 2, 0, 9, 3, 0, 9, 4, 1, 8];
+        let row = [
+            &invalidations[..],
+            &[2],
+            &[7; 16],
+            &[3, 0],
+            &[7; 16],
+            &[3, 1, 2, 5, 6],
+        ]
+        .concat();
         assert_eq!(Record::decode(&row).as_ref(), Some(&record));
         assert_eq!(record.encode(), std::slice::from_ref(&row));
         // Nodes of 0.5.0 ignore what follows the heads.
@@ -199,7 +212,7 @@ mod tests {
             record.add_queued(Queue { table: 40, number: 1 }, time);
         }
         assert_eq!(record.encode(), [[row, vec![1, 80, 2, 6]].concat()]);
-        record.marks[4].target = Target::Slot(Slot(SLOT_COUNT));
+        record.invalidations[4].target = Target::Slot(Slot(SLOT_COUNT));
         assert_eq!(Record::decode(&record.encode()[0]), None);
     }
 
@@ -211,7 +224,7 @@ mod tests {
         record.add_head(ConversationId([1; 16]), Seq(1), &accounts);
         for (number, account) in (0..).zip(&accounts) {
             record.add_queued(Queue { table: 40, number }, i64::MAX);
-            record.add_mark(Kind::Account, account.as_bytes());
+            record.invalidate(Kind::Account, account.as_bytes());
             record.add_head(ConversationId([2; 16]), Seq(u64::MAX), [account]);
         }
         for row in record.encode() {

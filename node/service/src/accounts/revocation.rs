@@ -2,13 +2,13 @@
 //!
 //! A password change, a forced logout and a block all raise the account's [`SecurityStamp`] and then notify every node. Tokens
 //! are checked against the stamp when they are presented. For nodes that missed the notification, a session is checked
-//! after its login and after the journal has marked its account.
+//! after its login and after the journal has invalidated its account.
 
 use super::grants::Grant;
 use super::online::{self, LoggedOut};
 use crate::accounts::Accounts;
 use crate::error::Error;
-use crate::marks::AccountMarks;
+use crate::invalidations::AccountInvalidations;
 use crate::withdrawal;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -92,7 +92,7 @@ pub async fn follow(accounts: Arc<Accounts>) {
     let mut rewinds = accounts.runtime.databases.store().rewinds();
     // Set until a check after a rewind has covered every session.
     let mut is_rewound = false;
-    let marks = AccountMarks::listen(&accounts.runtime);
+    let invalidations = AccountInvalidations::listen(&accounts.runtime);
     for round in 1_u64.. {
         let wait_ms = random::jittered_ms(if is_rewound {
             REWOUND_RETRY_MS
@@ -109,12 +109,12 @@ pub async fn follow(accounts: Arc<Accounts>) {
             accounts.forget_all();
             is_rewound = true;
         }
-        let mut marked = marks.take(&accounts.runtime);
-        marked.is_all |= is_rewound || round.is_multiple_of(FULL_CHECK_EVERY);
+        let mut invalidated = invalidations.take(&accounts.runtime);
+        invalidated.is_all |= is_rewound || round.is_multiple_of(FULL_CHECK_EVERY);
         // An address also depends on its host row and its owner.
         let mut sessions = accounts
             .grants
-            .take_due(|account| marked.contains(account.as_bytes()) || accounts.is_address(account));
+            .take_due(|account| invalidated.contains(account.as_bytes()) || accounts.is_address(account));
         // In slot order a batch rarely spans databases, so an outage of one delays few sessions of the others.
         sessions.sort_by_cached_key(|(_, account)| tim_core::placement::slot(account.as_bytes()));
         let mut has_failed = false;

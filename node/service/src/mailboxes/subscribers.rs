@@ -2,7 +2,7 @@
 
 use super::Mailboxes;
 use crate::error::Error;
-use crate::marks::marked;
+use crate::invalidations::invalidated;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
@@ -34,7 +34,7 @@ fn key(id: MailboxId) -> Key {
 #[derive(Debug, Default)]
 struct Subscribed {
     inboxes: Vec<Arc<Inbox>>,
-    /// Whether a change has been announced since the journal's last mark.
+    /// Whether a change has been announced since the journal's last invalidation.
     is_announced: bool,
 }
 
@@ -104,11 +104,11 @@ impl Subscribers {
         true
     }
 
-    /// Wakes the subscribers of all marked mailboxes: an announcement may have been that of another change. After a reset they wait
+    /// Wakes the subscribers of all invalidated mailboxes: an announcement may have been that of another change. After a reset they wait
     /// for their next check, which spreads the reads.
     pub(super) fn repair(&self, update: &Update) {
-        // Several commits may have the same mark.
-        for hashes in marked(update, Kind::Mailbox).collect::<HashSet<_>>() {
+        // Several commits may have the same invalidation.
+        for hashes in invalidated(update, Kind::Mailbox).collect::<HashSet<_>>() {
             let keys = (*hashes.start(), MailboxId([0; 32]))..=(*hashes.end(), MailboxId([u8::MAX; 32]));
             for ((_, id), subscribed) in self.subscribed.lock().range_mut(keys) {
                 if matches!(update, Update::Reset) {

@@ -18,7 +18,7 @@ use crate::push::NoticeWrites;
 use crate::read;
 use crate::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::index_row::IndexRow;
-use crate::sql::marks::CONVERSATION_KINDS;
+use crate::sql::invalidations::CONVERSATION_KINDS;
 use crate::sql::state_cache::Cached;
 use crate::store::Database;
 use crate::transaction::Transaction;
@@ -60,7 +60,8 @@ impl Writes {
     ) -> Result<(), StoreError> {
         self.journal.add_entries(one.batch, verdicts);
         if state.relations != before.map(|before| before.relations).unwrap_or_default() {
-            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
+            self.journal
+                .invalidate(Kind::Membership, &one.batch.conversation.0);
         }
         let rows = match before {
             None => &mut self.first,
@@ -132,7 +133,8 @@ impl Writes {
                 room,
                 version,
             ));
-            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
+            self.journal
+                .invalidate(Kind::Membership, &one.batch.conversation.0);
         }
         Ok(())
     }
@@ -149,7 +151,8 @@ impl Writes {
         for member in members {
             let row = database.member_row(one.slot, &one.conversation, member, version)?;
             self.members.push(row);
-            self.journal.add_mark(Kind::Membership, &one.batch.conversation.0);
+            self.journal
+                .invalidate(Kind::Membership, &one.batch.conversation.0);
         }
         Ok(())
     }

@@ -125,7 +125,7 @@ impl Transaction {
         let record = self.written.report(&[Kind::Mailbox]);
         for (((id, operation), _), outcome) in changes.iter().zip(&outcomes) {
             if operation.wakes_readers() && matches!(outcome, Ok(Ok(_))) {
-                record.add_mark(Kind::Mailbox, &id.0);
+                record.invalidate(Kind::Mailbox, &id.0);
             }
         }
         Ok(outcomes)

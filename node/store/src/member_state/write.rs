@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use tim_core::conversation::{MemberState, MemberStateChange, Replica, VersionVector};
 use tim_core::feature::Feature;
 use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
-use tim_core::journal::{Kind, Mark, Target, member_key};
+use tim_core::journal::{Invalidation, Kind, Target, member_key};
 use tim_core::placement;
 
 use super::MemberStateId;
@@ -116,12 +116,12 @@ struct Item<'a> {
 
 impl Item<'_> {
     /// In a room, no other member's summary covers the state.
-    fn mark(&self, newest: Option<Newest>) -> Mark {
+    fn invalidation(&self, newest: Option<Newest>) -> Invalidation {
         let mut key = placement::hash(&self.id.conversation.0);
         if newest.is_some_and(|newest| newest.is_room) {
             key = member_key(key, placement::hash(self.id.account.as_bytes()));
         }
-        Mark {
+        Invalidation {
             kind: Kind::Activity,
             target: Target::Key(key),
         }
@@ -232,8 +232,8 @@ impl Transaction {
                 *state = *after;
                 self.written
                     .report(&[Kind::Activity])
-                    .marks
-                    .push(item.mark(newest));
+                    .invalidations
+                    .push(item.invalidation(newest));
                 changed.insert(item.wanted.keys, (item, (*after, *version)));
                 if receipt.is_some() {
                     let position = self.read_position(&item.wanted.keys[0], after, replica).await?;

@@ -15,7 +15,7 @@ use crate::column::{Field, KeyedId, RowSlot};
 use crate::model::{Cells, Model, entities};
 use crate::schema::Over::{All, AtSqliteWhere, Where};
 use crate::schema::{Layout, Table, UniqueIndex};
-use crate::sql::marks::Invalidates::{Always, Nothing, OnInsert, UncachedUserData};
+use crate::sql::invalidations::Invalidates::{Always, Nothing, OnInsert, UncachedUserData};
 use crate::statement::Row;
 
 entities! {

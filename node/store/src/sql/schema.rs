@@ -11,7 +11,7 @@
 #[cfg(test)]
 use crate::dsn::Engine;
 use crate::entity::MOVING;
-use crate::sql::marks::Invalidates;
+use crate::sql::invalidations::Invalidates;
 use crate::statement::KeyColumn;
 
 /// The length of a keyed ID (see [`crate::keys`]).

@@ -13,7 +13,7 @@ use crate::entity::{BOT_WEBHOOK, INVITATION_CODE};
 use crate::statement::{Cell, OnConflict};
 use crate::{replication::rows::place, schema::Table};
 
-/// The ID that places the webhooks. The journal marks a change under it, like that of an account.
+/// The ID that places the webhooks. The journal records a change under it, like that of an account.
 pub const BOT_WEBHOOKS_ID: &[u8] = b"bot webhooks";
 
 /// Returns the ID that places a tenant's codes, or with `None` the cluster's.
@@ -99,7 +99,7 @@ impl Database {
             let before = [packed.clone(), items(&rows)].concat();
             let after = change(before.clone());
             if after != before {
-                transaction.written.report(&[]).add_mark(Kind::Account, id);
+                transaction.written.report(&[]).invalidate(Kind::Account, id);
             }
             // Another node may have seen the feature level first.
             let has_rows = self.features().enables(Feature::ListRows) || !rows.is_empty();

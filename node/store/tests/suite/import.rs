@@ -152,7 +152,7 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
             journal::head(pair.id, 42, &["bob"])
         ]
     );
-    let kinds = Vec::from_iter(record.marks.iter().map(|mark| mark.kind));
+    let kinds = Vec::from_iter(record.invalidations.iter().map(|invalidation| invalidation.kind));
     assert_eq!(kinds, [[Kind::Activity; 2], [Kind::Membership; 2]].concat());
 
     let late = append_one(&database, pair.batch(2, vec![pair.message(b"late")])).await;

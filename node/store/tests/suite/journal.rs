@@ -1,4 +1,4 @@
-//! Writing, reading and trimming the change journal. `marks` tests that its records are complete.
+//! Writing, reading and trimming the change journal. `invalidations` tests that its records are complete.
 
 use bytes::Bytes;
 use tim_core::conversation::RoomOperation;
@@ -78,8 +78,8 @@ async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
     writer.sweep_expired(1).await.unwrap();
     let mut expected = Record::default();
     expected.heads.push(head(pair.id, 4, &["alice", "bob"]));
-    expected.add_mark(Kind::Account, b"carol");
-    expected.add_mark(Kind::Mailbox, &[7; 32]);
+    expected.invalidate(Kind::Account, b"carol");
+    expected.invalidate(Kind::Mailbox, &[7; 32]);
     assert_eq!(changes(&peer, reader).await, expected);
 
     let to = |seq, name| head(room.conversation, seq, &[name]);

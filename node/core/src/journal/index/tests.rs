@@ -1,6 +1,6 @@
 use super::*;
 use crate::id::{ConversationId, Epoch, Seq};
-use crate::journal::{Head, Mark, Recipients, Record};
+use crate::journal::{Head, Invalidation, Recipients, Record};
 use crate::map::HomePlacement;
 
 /// A key of each database.
@@ -10,9 +10,12 @@ fn name(number: usize) -> DatabaseName {
     DatabaseName::new(format!("d{number}")).unwrap()
 }
 
-fn marked(kind: Kind, targets: impl IntoIterator<Item = Target>) -> Update {
+fn invalidated(kind: Kind, targets: impl IntoIterator<Item = Target>) -> Update {
     Update::Changed(Record {
-        marks: targets.into_iter().map(|target| Mark { kind, target }).collect(),
+        invalidations: targets
+            .into_iter()
+            .map(|target| Invalidation { kind, target })
+            .collect(),
         ..Record::default()
     })
 }
@@ -37,14 +40,14 @@ impl Index {
     /// Checks the activity of keys for a new request.
     fn check<const N: usize>(&mut self, keys: [u64; N], since: Stamp) -> [Option<bool>; N] {
         let request = self.now;
-        self.read_both(&marked(Kind::Activity, []));
+        self.read_both(&invalidated(Kind::Activity, []));
         keys.map(|key| self.has_changed(Kind::Activity, key, since, request))
     }
 }
 
 #[test]
 fn request_needs_a_read_of_its_own_database_that_began_after_it() {
-    let (mut index, nothing) = (Index::of_two_databases(), marked(Kind::Activity, []));
+    let (mut index, nothing) = (Index::of_two_databases(), invalidated(Kind::Activity, []));
     let (since, began) = (index.now, index.begin_read());
     let request = index.now;
     let found = |index: &Index| KEYS.map(|key| index.has_changed(Kind::Activity, key, since, request));
@@ -55,7 +58,7 @@ fn request_needs_a_read_of_its_own_database_that_began_after_it() {
 }
 
 #[test]
-fn mark_applies_to_its_kind_and_its_key_or_slot() {
+fn invalidation_applies_to_its_kind_and_its_key_or_slot() {
     let (mut index, conversation) = (Index::of_two_databases(), ConversationId([1; 16]));
     let key = placement::hash(&conversation.0);
     let keys = [key, member_key(key, u64::MAX), member_key(key, 2), KEYS[0]];
@@ -69,11 +72,11 @@ fn mark_applies_to_its_kind_and_its_key_or_slot() {
     for (update, expected) in [
         (Update::Changed(appended), [true, false, false, false]),
         (
-            marked(Kind::Activity, [Target::Key(keys[1])]),
+            invalidated(Kind::Activity, [Target::Key(keys[1])]),
             [false, true, false, false],
         ),
-        (marked(Kind::Activity, [slot]), [true, true, true, false]),
-        (marked(Kind::Membership, [slot]), [false; 4]),
+        (invalidated(Kind::Activity, [slot]), [true, true, true, false]),
+        (invalidated(Kind::Membership, [slot]), [false; 4]),
     ] {
         let since = index.now;
         index.read_both(&update);
@@ -106,12 +109,12 @@ fn reset_cutover_and_rewind_discard_what_they_affect() {
 fn eviction_bounds_memory_and_hides_no_change() {
     const GENERATION: u64 = 8;
     let (mut index, mut stamps) = (Index::of_two_databases(), Vec::new());
-    index.generation_marks = GENERATION as usize;
+    index.generation_size = GENERATION as usize;
     for newest in 0..50 {
         stamps.push(index.now);
-        index.read(0, &marked(Kind::Activity, [Target::Key(newest)]));
-        let Marks { young, old, .. } = &index.activity;
-        assert!(young.keys.len() + old.keys.len() <= 2 * index.generation_marks);
+        index.read(0, &invalidated(Kind::Activity, [Target::Key(newest)]));
+        let Invalidations { young, old, .. } = &index.activity;
+        assert!(young.keys.len() + old.keys.len() <= 2 * index.generation_size);
         for (key, since) in (0..).zip(&stamps) {
             let found = index.check([key, 100], *since);
             let is_evicted = newest - key > GENERATION && found == [None; 2];

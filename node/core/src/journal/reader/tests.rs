@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::journal::{Kind, Mark, Target};
+use crate::journal::{Invalidation, Kind, Target};
 
 /// A database and one reader.
 #[derive(Default)]
@@ -16,7 +16,7 @@ struct World {
     skipped: u64,
     in_flight: Vec<Row>,
     committed: BTreeMap<u64, Row>,
-    unreported: Vec<Mark>,
+    unreported: Vec<Invalidation>,
 }
 
 impl World {
@@ -29,7 +29,7 @@ impl World {
     fn begin(&mut self) {
         self.last_id += self.skipped + 1;
         self.last_tag += 1;
-        let marks = vec![Mark {
+        let invalidations = vec![Invalidation {
             kind: Kind::Activity,
             target: Target::Key(self.last_tag),
         }];
@@ -38,7 +38,7 @@ impl World {
             tag: self.last_tag,
             step: self.skipped + 1,
             record: Some(Record {
-                marks,
+                invalidations,
                 ..Record::default()
             }),
         });
@@ -46,7 +46,8 @@ impl World {
 
     fn commit(&mut self, index: usize) {
         let row = self.in_flight.remove(index);
-        self.unreported.extend(&row.record.as_ref().unwrap().marks);
+        self.unreported
+            .extend(&row.record.as_ref().unwrap().invalidations);
         self.committed.insert(row.id, row);
     }
 
@@ -70,8 +71,8 @@ impl World {
         let mut expected = std::mem::take(&mut self.unreported);
         if let Update::Changed(record) = &mut update {
             expected.sort_unstable();
-            record.marks.sort_unstable();
-            assert_eq!(record.marks, expected, "wrong commits");
+            record.invalidations.sort_unstable();
+            assert_eq!(record.invalidations, expected, "wrong commits");
         }
         Some(update)
     }
@@ -155,7 +156,7 @@ fn each_kind_of_loss_resets_once() {
         |world| world.committed.get_mut(&2).unwrap().record = None,
         |world| {
             let record = world.committed.get_mut(&2).unwrap().record.as_mut().unwrap();
-            record.marks = record.marks.repeat(UPDATE_ITEMS_MAX + 1);
+            record.invalidations = record.invalidations.repeat(UPDATE_ITEMS_MAX + 1);
         },
     ];
     for lose in losses {

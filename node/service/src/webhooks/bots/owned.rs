@@ -2,7 +2,7 @@
 
 use super::remove;
 use crate::accounts::bots::is_bot;
-use crate::marks::AccountMarks;
+use crate::invalidations::AccountInvalidations;
 use std::collections::HashMap;
 use tim_catalogue::Report;
 use tim_core::duty::Duty;
@@ -16,7 +16,7 @@ use tim_store::token::BOT_WEBHOOKS_ID;
 const BOTS_PER_READ: usize = 256;
 
 pub(super) struct Owned {
-    marks: AccountMarks,
+    invalidations: AccountInvalidations,
     /// Those of the whole cluster, or `None` if they must be read.
     all: Option<BotWebhooks>,
     /// The bots that are known to exist, with the end of their block in Unix milliseconds, or 0.
@@ -40,7 +40,7 @@ pub(super) fn owns(runtime: &Runtime, bot: &AccountId) -> bool {
 impl Owned {
     pub(super) fn new(runtime: &Runtime) -> Self {
         Self {
-            marks: AccountMarks::listen(runtime),
+            invalidations: AccountInvalidations::listen(runtime),
             all: None,
             blocked_until_ms: HashMap::new(),
         }
@@ -49,10 +49,10 @@ impl Owned {
     /// Returns the webhooks of this node's bots that are not blocked, and removes those of deleted bots.
     #[crate::boxed]
     pub(super) async fn active(&mut self, runtime: &Runtime) -> Result<BotWebhooks, Report> {
-        let marked = self.marks.take(runtime);
+        let invalidated = self.invalidations.take(runtime);
         self.blocked_until_ms
-            .retain(|bot, _| !marked.contains(bot.as_bytes()));
-        self.all.take_if(|_| marked.contains(BOT_WEBHOOKS_ID));
+            .retain(|bot, _| !invalidated.contains(bot.as_bytes()));
+        self.all.take_if(|_| invalidated.contains(BOT_WEBHOOKS_ID));
         if self.all.is_none() && runtime.takes_logins() && (runtime.journal.is_active() || owns_all(runtime))
         {
             self.all = Some(runtime.databases.bot_webhooks().await?);

@@ -1,6 +1,6 @@
 //! Finds in the journal which conversations of this node's bots have changed.
 
-use crate::marks::marked;
+use crate::invalidations::invalidated;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::RangeInclusive;
@@ -59,8 +59,8 @@ impl Watches {
         if index.is_empty() {
             return;
         }
-        marked(update, Kind::Entries).for_each(|hashes| wake(hashes, false));
-        marked(update, Kind::Membership).for_each(|hashes| wake(hashes, true));
+        invalidated(update, Kind::Entries).for_each(|hashes| wake(hashes, false));
+        invalidated(update, Kind::Membership).for_each(|hashes| wake(hashes, true));
         if let Update::Changed(record) = update {
             for head in &record.heads {
                 let hash = placement::hash(&head.conversation.0);
@@ -179,7 +179,7 @@ mod tests {
     use tim_core::journal::Record;
 
     #[test]
-    fn only_new_and_marked_conversations_become_due() {
+    fn only_new_and_invalidated_conversations_become_due() {
         let (all, bot) = (Arc::<Watches>::default(), AccountId::new("bot").unwrap());
         let list = ["alice", "bob", "carol"].map(|name| {
             let peer = AccountId::new(name).unwrap();
@@ -193,9 +193,9 @@ mod tests {
         watch.due = Due::default();
 
         let mut record = Record::default();
-        record.add_mark(Kind::Activity, &list[0].conversation.0);
-        record.add_mark(Kind::Entries, &list[1].conversation.0);
-        record.add_mark(Kind::Membership, bot.as_bytes());
+        record.invalidate(Kind::Activity, &list[0].conversation.0);
+        record.invalidate(Kind::Entries, &list[1].conversation.0);
+        record.invalidate(Kind::Membership, bot.as_bytes());
         all.apply(&Update::Changed(record));
         watch.collect();
         assert!(watch.due.list);

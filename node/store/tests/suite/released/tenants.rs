@@ -297,7 +297,7 @@ impl Released {
             let Update::Changed(record) = database.read_journal(&mut reader).await.unwrap() else {
                 panic!("the journal of {} is unreadable", database.name());
             };
-            assert!(!record.marks.is_empty());
+            assert!(!record.invalidations.is_empty());
             heads.extend(record.heads);
         }
         heads.retain(|head| head.conversation == self.conversation("ann ben"));

@@ -1,13 +1,13 @@
 //! Derives a transaction's record for the [journal](tim_core::journal).
 //!
 //! No operation has to remember this. A transaction changes served rows only in slots whose fence it has taken, and every statement
-//! belongs to an [entity](crate::entity). By default, its marks are all those slots, with the kinds of change that the written
+//! belongs to an [entity](crate::entity). By default, its invalidations are all those slots, with the kinds of change that the written
 //! entities declare. Frequent operations are more exact.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
 use tim_core::id::Slot;
-use tim_core::journal::{Kind, Mark, Queue, Record, Target};
+use tim_core::journal::{Invalidation, Kind, Queue, Record, Target};
 use tim_core::placement;
 
 use crate::entity::{OUTBOX, PUSH};
@@ -55,7 +55,7 @@ pub(crate) struct Written {
     /// The slots that it has taken, each with the hash of its ID if that is known.
     taken: Vec<(Slot, Option<u64>)>,
     kinds: AtomicU8,
-    has_unmarked_data: AtomicBool,
+    has_uncached_data: AtomicBool,
     /// The kinds that `record` covers completely.
     reported: u8,
     record: Record,
@@ -82,11 +82,15 @@ impl Written {
     /// themselves, do not count.
     pub(crate) fn has_user_data(&self) -> bool {
         self.kinds.load(Ordering::Relaxed) & !bits(&[Kind::Membership]) != 0
-            || self.has_unmarked_data.load(Ordering::Relaxed)
-            || self.record.marks.iter().any(|mark| mark.kind == Kind::Account)
+            || self.has_uncached_data.load(Ordering::Relaxed)
+            || self
+                .record
+                .invalidations
+                .iter()
+                .any(|invalidation| invalidation.kind == Kind::Account)
     }
 
-    /// Names the IDs whose slots were taken last, in the same order. No other ID in those slots is then marked.
+    /// Names the IDs whose slots were taken last, in the same order. No other ID in those slots is then invalidated.
     pub(crate) fn narrow<'a>(&mut self, ids: impl DoubleEndedIterator<Item = &'a [u8]>) {
         for ((slot, hash), id) in self.taken.iter_mut().rev().zip(ids.rev()) {
             if *slot == placement::slot(id) {
@@ -116,7 +120,7 @@ impl Written {
                 self.kinds.fetch_or(bits(kinds), Ordering::Relaxed);
             }
             (Invalidates::UncachedUserData, Write::Insert | Write::Update) => {
-                self.has_unmarked_data.store(true, Ordering::Relaxed);
+                self.has_uncached_data.store(true, Ordering::Relaxed);
             }
             _ => {}
         }
@@ -138,13 +142,13 @@ impl Written {
         }
     }
 
-    /// Stops deriving marks of some kinds. The caller adds all the transaction's changes of those kinds to the result.
+    /// Stops deriving invalidations of some kinds. The caller adds all the transaction's changes of those kinds to the result.
     pub(crate) fn report(&mut self, kinds: &[Kind]) -> &mut Record {
         self.reported |= bits(kinds);
         &mut self.record
     }
 
-    /// Derives no marks, for a transaction whose writes no read can notice.
+    /// Derives no invalidations, for a transaction whose writes no read can notice.
     pub(crate) fn report_nothing(&mut self) {
         self.report(&KINDS);
     }
@@ -159,12 +163,12 @@ impl Written {
                     .any(|fence| fence.covers(*slot) && fence.is_serving())
                 {
                     let target = hash.map_or(Target::Slot(*slot), Target::Key);
-                    record.marks.push(Mark { kind, target });
+                    record.invalidations.push(Invalidation { kind, target });
                 }
             }
         }
-        record.marks.sort_unstable();
-        record.marks.dedup();
+        record.invalidations.sort_unstable();
+        record.invalidations.dedup();
         record
     }
 }

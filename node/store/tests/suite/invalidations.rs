@@ -1,4 +1,4 @@
-//! The change journal: every commit that changes a cached row records that row's mark.
+//! The change journal: every commit that changes a cached row records that row's invalidation.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use tim_core::conversation::{
     MemberState, Operation, RoomBody, RoomConfiguration, RoomMute, RoomOperation, SentMessages, Submission,
 };
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Seq};
-use tim_core::journal::{Head, Kind, Mark, Recipients, Record, Target, member_key};
+use tim_core::journal::{Head, Invalidation, Kind, Recipients, Record, Target, member_key};
 use tim_core::placement;
 use tim_store::{
     CursorAdvance, DeletedId, Deletion, Keep, ListEntry, Listed, ListedConversation, Removal, Retention,
@@ -22,7 +22,7 @@ use crate::replication::site::{Site, now_ns};
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, Pair, on_every_engine, submission, whole};
 
-on_every_engine!(every_change_is_marked_and_messages_mark_only_activity);
+on_every_engine!(every_change_invalidates_and_messages_only_invalidate_activity);
 
 /// The index of an account.
 type Who = usize;
@@ -139,8 +139,8 @@ impl World<'_> {
         self.room.submission(sender, target, operation, body)
     }
 
-    /// Returns all that nodes cache, each value with the marks that invalidate it.
-    async fn observe(&self) -> Vec<(Vec<Mark>, String)> {
+    /// Returns all that nodes cache, each value with the invalidations that apply to it.
+    async fn observe(&self) -> Vec<(Vec<Invalidation>, String)> {
         let (database, ids) = (&self.site.database, [self.pair.id, self.room.conversation]);
         let (keys, mut values) = (ids.map(|id| (database.inbox_key(id), EPOCH)), Vec::new());
         for account in [&self.pair.one, &self.pair.other] {
@@ -151,9 +151,9 @@ impl World<'_> {
             ));
             let summaries = database.inbox_summaries(account, &keys).await.unwrap();
             for (id, summary) in ids.iter().zip(summaries) {
-                let mut marks = covering(Kind::Activity, &id.0);
-                marks.push(member_mark(*id, account));
-                values.push((marks, format!("{:?}", summary.unwrap())));
+                let mut invalidations = covering(Kind::Activity, &id.0);
+                invalidations.push(member_invalidation(*id, account));
+                values.push((invalidations, format!("{:?}", summary.unwrap())));
             }
         }
         let wanted = ids.map(|id| (id, EPOCH));
@@ -263,9 +263,9 @@ impl World<'_> {
         }
     }
 
-    /// Returns the only marks that a frequent step may record. `None` allows any.
-    fn allowed_marks(&self, step: Step) -> Option<Vec<Mark>> {
-        let activity = |which| mark(Kind::Activity, &self.conversation(which).0);
+    /// Returns the only invalidations that a frequent step may record. `None` allows any.
+    fn allowed_invalidations(&self, step: Step) -> Option<Vec<Invalidation>> {
+        let activity = |which| invalidation(Kind::Activity, &self.conversation(which).0);
         Some(match step {
             Step::Confirm(..) => Vec::new(),
             Step::Direct(_, Operation::Message | Operation::Application) => vec![activity(DIRECT)],
@@ -273,13 +273,13 @@ impl World<'_> {
             Step::Together(_) => vec![
                 activity(DIRECT),
                 activity(ROOM),
-                mark(Kind::Membership, &self.pair.id.0),
+                invalidation(Kind::Membership, &self.pair.id.0),
             ],
-            Step::List(who, _) => vec![mark(Kind::Membership, self.account(who).as_bytes())],
+            Step::List(who, _) => vec![invalidation(Kind::Membership, self.account(who).as_bytes())],
             Step::Pin(who, which) | Step::MergePin(who, which) => {
                 vec![
                     activity(which),
-                    member_mark(self.conversation(which), self.account(who)),
+                    member_invalidation(self.conversation(which), self.account(who)),
                 ]
             }
             _ => return None,
@@ -302,7 +302,7 @@ impl World<'_> {
 }
 
 /// The first history has the order of [`STEPS`], and the others are shuffled.
-async fn every_change_is_marked_and_messages_mark_only_activity(engine: Engine) {
+async fn every_change_invalidates_and_messages_only_invalidate_activity(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let site = Site::of(&fresh.raw_node().0, "d0", EPOCH, 1);
     site.database.prepare().await.unwrap();
@@ -324,18 +324,26 @@ async fn every_change_is_marked_and_messages_mark_only_activity(engine: Engine) 
             Box::pin(world.run(step)).await;
             let after = Box::pin(world.observe()).await;
             let record = changes(&site.database, &mut reader).await;
-            let marks = marks_of(&record);
-            let context = format!("seed {seed}, {step:?}, {marks:?}");
+            let invalidations = invalidations_of(&record);
+            let context = format!("seed {seed}, {step:?}, {invalidations:?}");
             for ((wanted, old), (_, new)) in before.iter().zip(&after) {
-                let is_covered = old == new || wanted.iter().any(|mark| marks.contains(mark));
+                let is_covered = old == new
+                    || wanted
+                        .iter()
+                        .any(|invalidation| invalidations.contains(invalidation));
                 assert!(is_covered, "{context}: none of {wanted:?} for {old} -> {new}");
             }
             for moved in &members ^ &world.members().await {
                 let names = |head: &Head| matches!(&head.recipients, Recipients::Accounts(all) if all.contains(&moved));
                 assert!(record.heads.iter().any(names), "{context}: a member has no head");
             }
-            if let Some(allowed) = world.allowed_marks(step) {
-                assert!(marks.iter().all(|mark| allowed.contains(mark)), "{context}");
+            if let Some(allowed) = world.allowed_invalidations(step) {
+                assert!(
+                    invalidations
+                        .iter()
+                        .all(|invalidation| allowed.contains(invalidation)),
+                    "{context}"
+                );
             }
             let may_change_nothing = seed > 0 || matches!(step, Step::Confirm(..));
             assert!(may_change_nothing || before != after, "{context}: no effect");
@@ -344,32 +352,32 @@ async fn every_change_is_marked_and_messages_mark_only_activity(engine: Engine) 
     }
 }
 
-fn mark(kind: Kind, id: &[u8]) -> Mark {
+fn invalidation(kind: Kind, id: &[u8]) -> Invalidation {
     let target = Target::Key(placement::hash(id));
-    Mark { kind, target }
+    Invalidation { kind, target }
 }
 
-/// Returns the marks of a record, with those that its heads imply.
-fn marks_of(record: &Record) -> Vec<Mark> {
+/// Returns the invalidations of a record, with those that its heads imply.
+fn invalidations_of(record: &Record) -> Vec<Invalidation> {
     let implied = record
         .heads
         .iter()
-        .map(|head| mark(Kind::Activity, &head.conversation.0));
-    implied.chain(record.marks.iter().copied()).collect()
+        .map(|head| invalidation(Kind::Activity, &head.conversation.0));
+    implied.chain(record.invalidations.iter().copied()).collect()
 }
 
-/// Returns the marks that apply to an ID.
-fn covering(kind: Kind, id: &[u8]) -> Vec<Mark> {
+/// Returns the invalidations that apply to an ID.
+fn covering(kind: Kind, id: &[u8]) -> Vec<Invalidation> {
     let target = Target::Slot(placement::slot(id));
-    vec![mark(kind, id), Mark { kind, target }]
+    vec![invalidation(kind, id), Invalidation { kind, target }]
 }
 
-fn member_mark(conversation: ConversationId, account: &AccountId) -> Mark {
+fn member_invalidation(conversation: ConversationId, account: &AccountId) -> Invalidation {
     let key = member_key(
         placement::hash(&conversation.0),
         placement::hash(account.as_bytes()),
     );
-    Mark {
+    Invalidation {
         kind: Kind::Activity,
         target: Target::Key(key),
     }
