@@ -11,7 +11,7 @@ pub struct Mutations {
     pub ask_other_replica: bool,
     /// A journal's reader never asks for the IDs that it has skipped.
     #[cfg(debug_assertions)]
-    pub ignore_holes: bool,
+    pub ignore_gaps: bool,
     /// The home caches offline results for a while.
     #[cfg(debug_assertions)]
     pub cache_nobody: bool,
@@ -71,7 +71,7 @@ macro_rules! switches {
 switches!(
     retry_in_home,
     ask_other_replica,
-    ignore_holes,
+    ignore_gaps,
     cache_nobody,
     trust_locations,
     ignore_cursor,

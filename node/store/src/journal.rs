@@ -92,8 +92,8 @@ fn page_statement(engine: Engine, query: &Query) -> (String, Vec<Value>) {
         Engine::Sqlite => format!("SELECT * FROM ({page}) AS page"),
         Engine::Postgres | Engine::MySql => format!("({page})"),
     };
-    if !query.holes.is_empty() {
-        let source = holes_source(engine, query, &mut values);
+    if !query.gaps.is_empty() {
+        let source = gaps_source(engine, query, &mut values);
         let _ = write!(
             text,
             " UNION ALL SELECT e.id, e.tag, e.step, e.sealed FROM {source}"
@@ -107,27 +107,27 @@ fn page_statement(engine: Engine, query: &Query) -> (String, Vec<Value>) {
     (text, values)
 }
 
-/// Returns the FROM item `e` with the rows in the holes, and appends its parameters.
-fn holes_source(engine: Engine, query: &Query, values: &mut Vec<Value>) -> String {
-    let holes = query
-        .holes
+/// Returns the FROM item `e` with the rows in the gaps, and appends its parameters.
+fn gaps_source(engine: Engine, query: &Query, values: &mut Vec<Value>) -> String {
+    let gaps = query
+        .gaps
         .iter()
-        .map(|hole| [hole.start.cast_signed(), hole.end.cast_signed()]);
+        .map(|gap| [gap.start.cast_signed(), gap.end.cast_signed()]);
     if engine == Engine::MySql {
         // It searches an index only for constant ranges. Repeating some keeps the number of texts low.
-        let count = holes.len().next_power_of_two();
-        values.extend(holes.cycle().take(count).flatten().map(Value::from));
+        let count = gaps.len().next_power_of_two();
+        values.extend(gaps.cycle().take(count).flatten().map(Value::from));
         let ranges = vec!["e.id >= ? AND e.id < ?"; count].join(" OR ");
         return format!("tim_journal e FORCE INDEX (PRIMARY) WHERE {ranges}");
     }
     let mut keys = KeyRows::new();
-    for [low, high] in holes {
+    for [low, high] in gaps {
         keys.row().number(low).number(high);
     }
     values.push(keys.finish());
     let keys = key_rows(engine, &[KeyColumn::Number("low"), KeyColumn::Number("high")]);
     match engine {
-        // `OFFSET` keeps it an index search per hole, whatever the statistics.
+        // `OFFSET` keeps it an index search per gap, whatever the statistics.
         Engine::Postgres => {
             format!(
                 "{keys}, LATERAL (SELECT * FROM tim_journal WHERE id >= k.low AND id < k.high OFFSET 0) AS e"

@@ -1,7 +1,7 @@
 //! A node's position in one journal.
 //!
 //! A row gets its ID before it commits, so a lower ID can appear after a higher one, or never. The reader therefore keeps
-//! asking for the *holes* below its highest ID.
+//! asking for the *gaps* below its highest ID.
 
 #[cfg(test)]
 mod tests;
@@ -19,16 +19,16 @@ pub const RETENTION_MS: u64 = 10 * 60_000;
 /// The most rows from [`Query::from`] on in one page.
 pub const PAGE_ROWS: usize = 256;
 
-/// The number of rows among which a new reader looks for holes.
+/// The number of rows among which a new reader looks for gaps.
 pub const START_ROWS: usize = 16_384;
 
-/// Far more than a database has commits in flight. Beyond it, the oldest holes count as aborted.
-const HOLES_MAX: usize = 1_024;
+/// Far more than a database has commits in flight. Beyond it, the oldest gaps count as aborted.
+const GAPS_MAX: usize = 1_024;
 
 /// The most invalidations, heads and recipients in one update. A reader that is further behind starts over.
 const UPDATE_ITEMS_MAX: usize = 1 << 19;
 
-/// The most that a pause between commits ages a hole. While a synchronous standby is missing, all commits wait.
+/// The most that a pause between commits ages a gap. While a synchronous standby is missing, all commits wait.
 const PAUSE_MS_MAX: u64 = RETENTION_MS / 10;
 
 /// A row of the journal.
@@ -51,7 +51,7 @@ pub struct Query {
     /// [`START_ROWS`] rows, without records.
     pub from: Option<u64>,
     /// Also selects all rows with these IDs.
-    pub holes: Vec<Range<u64>>,
+    pub gaps: Vec<Range<u64>>,
     began: Moment,
 }
 
@@ -62,7 +62,7 @@ impl Query {
         let Some(from) = self.from else {
             return journal.values().rev().take(START_ROWS).cloned().collect();
         };
-        let late = self.holes.iter().flat_map(|hole| journal.range(hole.clone()));
+        let late = self.gaps.iter().flat_map(|gap| journal.range(gap.clone()));
         let rows = late.chain(journal.range(from..).take(PAGE_ROWS));
         rows.map(|(_, row)| row.clone()).collect()
     }
@@ -84,14 +84,14 @@ impl From<&Row> for Seen {
 
 /// The IDs between two rows.
 #[derive(Debug, Clone, Copy)]
-struct Hole {
+struct Gap {
     below: Seen,
     above: Seen,
     /// [`Position::active_ms`] when it was found.
     found_ms: u64,
 }
 
-impl Hole {
+impl Gap {
     fn ids(&self) -> Range<u64> {
         self.below.id + 1..self.above.id
     }
@@ -107,7 +107,7 @@ struct Position {
     rewind_epoch: u64,
     last: Seen,
     /// In ascending order.
-    holes: Vec<Hole>,
+    gaps: Vec<Gap>,
     /// When the last query began.
     read_at: Moment,
     /// When `last` changed.
@@ -124,7 +124,7 @@ impl Position {
         let mut position = Self {
             rewind_epoch,
             last: oldest.map(Seen::from).unwrap_or_default(),
-            holes: Vec::new(),
+            gaps: Vec::new(),
             read_at: began,
             grown_at: began,
             active_ms: 0,
@@ -133,7 +133,7 @@ impl Position {
         for row in rows {
             position.pass(row.into());
         }
-        position.expire_holes();
+        position.expire_gaps();
         position
     }
 
@@ -144,7 +144,7 @@ impl Position {
         if self.last.id == 0 {
             return !was_away || rows.first().is_none_or(|row| row.id == 1);
         }
-        (!was_away || self.holes.is_empty()) && rows.iter().any(|row| Seen::from(row) == self.last)
+        (!was_away || self.gaps.is_empty()) && rows.iter().any(|row| Seen::from(row) == self.last)
     }
 
     /// Returns `None` if the changes cannot be reported.
@@ -159,35 +159,35 @@ impl Position {
                 self.unreported.append(row.record?);
             }
         }
-        self.expire_holes();
+        self.expire_gaps();
         (self.unreported.items() <= UPDATE_ITEMS_MAX).then_some(self)
     }
 
     /// Records a row as read. Returns whether it is new.
     fn pass(&mut self, row: Seen) -> bool {
         if row.id > self.last.id {
-            let hole = Hole {
+            let gap = Gap {
                 below: std::mem::replace(&mut self.last, row),
                 above: row,
                 found_ms: self.active_ms,
             };
-            self.holes.extend(Some(hole).filter(Hole::is_open));
+            self.gaps.extend(Some(gap).filter(Gap::is_open));
             return true;
         }
-        let Some(index) = self.holes.iter().position(|hole| hole.ids().contains(&row.id)) else {
+        let Some(index) = self.gaps.iter().position(|gap| gap.ids().contains(&row.id)) else {
             return false;
         };
-        let hole = self.holes[index];
-        let parts = [Hole { above: row, ..hole }, Hole { below: row, ..hole }];
-        self.holes
-            .splice(index..=index, parts.into_iter().filter(Hole::is_open));
+        let gap = self.gaps[index];
+        let parts = [Gap { above: row, ..gap }, Gap { below: row, ..gap }];
+        self.gaps
+            .splice(index..=index, parts.into_iter().filter(Gap::is_open));
         true
     }
 
-    fn expire_holes(&mut self) {
-        self.holes
-            .retain(|hole| self.active_ms - hole.found_ms < RETENTION_MS);
-        self.holes.drain(..self.holes.len().saturating_sub(HOLES_MAX));
+    fn expire_gaps(&mut self) {
+        self.gaps
+            .retain(|gap| self.active_ms - gap.found_ms < RETENTION_MS);
+        self.gaps.drain(..self.gaps.len().saturating_sub(GAPS_MAX));
     }
 }
 
@@ -214,12 +214,10 @@ impl Reader {
     #[must_use]
     pub fn query(&self, now: Moment) -> Query {
         let position = self.position.as_ref();
-        let holes = position.filter(|_| !self.mutations.ignore_holes());
+        let gaps = position.filter(|_| !self.mutations.ignore_gaps());
         Query {
             from: position.map(|position| position.last.id),
-            holes: holes.map_or_else(Vec::new, |position| {
-                position.holes.iter().map(Hole::ids).collect()
-            }),
+            gaps: gaps.map_or_else(Vec::new, |position| position.gaps.iter().map(Gap::ids).collect()),
             began: now,
         }
     }

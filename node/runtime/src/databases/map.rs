@@ -108,23 +108,23 @@ impl Seen {
     fn map(&self, fallback: &PartitionMap, guess: bool) -> Result<PartitionMap, Slot> {
         let mut fences = self.fences.clone();
         loop {
-            let hole = match assemble(&fences) {
+            let gap = match assemble(&fences) {
                 Ok(map) => return Ok(map),
-                Err(hole) => hole,
+                Err(gap) => gap,
             };
-            fences.push(self.patch(hole, fallback, guess).ok_or(hole)?);
+            fences.push(self.patch(gap, fallback, guess).ok_or(gap)?);
         }
     }
 
-    /// Returns a substitute for an unreadable fence, from `hole` to the next known range.
+    /// Returns a substitute for an unreadable fence, from `gap` to the next known range.
     fn patch(
         &self,
-        hole: Slot,
+        gap: Slot,
         fallback: &PartitionMap,
         guess: bool,
     ) -> Option<(DatabaseName, HomePlacement, Fence)> {
-        let range = fallback.range_of(hole);
-        let moved = newest_moved(&self.fences, hole).and_then(|(_, fence)| match &fence.state {
+        let range = fallback.range_of(gap);
+        let moved = newest_moved(&self.fences, gap).and_then(|(_, fence)| match &fence.state {
             FenceState::Moved(target) if fence.epoch >= range.epoch && self.is_silent(target) => {
                 Some((target.clone(), fence.epoch, fence.to))
             }
@@ -134,7 +134,7 @@ impl Seen {
             Some(moved) => moved,
             None if self.is_silent(&range.database) => {
                 let epoch = if guess { Epoch(0) } else { range.epoch };
-                (range.database.clone(), epoch, fallback.end_of(hole))
+                (range.database.clone(), epoch, fallback.end_of(gap))
             }
             None => return None,
         };
@@ -143,10 +143,10 @@ impl Seen {
             .iter()
             .filter(|(_, _, fence)| matches!(fence.state, FenceState::Open | FenceState::Closing(_)))
             .map(|(_, _, fence)| fence.from)
-            .filter(|from| *from > hole)
+            .filter(|from| *from > gap)
             .min();
         let fence = Fence {
-            from: hole,
+            from: gap,
             to: known_from.map_or(to, |known| known.min(to)),
             epoch,
             state: FenceState::Open,
@@ -214,10 +214,10 @@ pub(super) async fn founding_map(
 ) -> Result<PartitionMap, StoreError> {
     let mut seen = read_fences(store, names).await;
     // All nodes may have stopped between the two commits of a cutover.
-    if let Err(hole) = assemble(&seen.fences)
-        && let Some((source, _)) = newest_moved(&seen.fences, hole)
+    if let Err(gap) = assemble(&seen.fences)
+        && let Some((source, _)) = newest_moved(&seen.fences, gap)
     {
-        store.finish_move(source, hole).await?;
+        store.finish_move(source, gap).await?;
         seen = read_fences(store, names).await;
     }
     if let Ok(map) = assemble(&seen.fences) {

@@ -196,7 +196,7 @@ async fn commit_fails_without_its_row(engine: Engine) {
 #[ignore = "needs a database server"]
 async fn reader_continues_after_a_crash_and_with_stepped_ids() {
     // PostgreSQL skips some IDs once. MariaDB continues with 4, 7, 10 and 13.
-    for (kind, holes) in [(database::Kind::Postgres, 1), (database::Kind::MariaDb, 0)] {
+    for (kind, gaps) in [(database::Kind::Postgres, 1), (database::Kind::MariaDb, 0)] {
         let mut server = Server::start(kind).unwrap();
         let dsn = server.dsn(&server.create_database().unwrap());
         let (database, pair) = with_friends(&dsn, Limits::default()).await;
@@ -213,6 +213,6 @@ async fn reader_continues_after_a_crash_and_with_stepped_ids() {
             pair.send(&database, version).await.unwrap();
         }
         assert_eq!(seqs(&database, reader).await, [3, 4, 5, 6, 7]);
-        assert_eq!(reader.query(Moment(0)).holes.len(), holes);
+        assert_eq!(reader.query(Moment(0)).gaps.len(), gaps);
     }
 }

@@ -185,7 +185,7 @@ pub(crate) struct Database {
     waiting: VecDeque<Waiting>,
     locked: BTreeSet<ConversationId>,
     last_transaction: u64,
-    /// The committed rows. A row's ID is its transaction's number, so they commit out of order and leave holes.
+    /// The committed rows. A row's ID is its transaction's number, so they commit out of order and leave gaps.
     journal: BTreeMap<u64, journal::Row>,
     pub(crate) down: bool,
     pub(crate) slowness: u64,

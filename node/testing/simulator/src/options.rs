@@ -25,7 +25,7 @@ pub enum Mutation {
     /// No lookup follows a delivery to cached sessions.
     LocationsTrusted,
     /// A journal's reader does not ask again for the IDs that it has skipped.
-    IgnoredHoles,
+    IgnoredGaps,
     /// A commit's journal row lacks its last head.
     MissingHead,
     /// A node passes a large room's entries to a removed member.
@@ -114,7 +114,7 @@ impl Mutation {
         Self::OtherReplica,
         Self::NobodyCached,
         Self::LocationsTrusted,
-        Self::IgnoredHoles,
+        Self::IgnoredGaps,
         Self::MissingHead,
         Self::IgnoredRemovals,
         Self::CursorWithoutBase,
@@ -158,7 +158,7 @@ impl Mutation {
             Self::OtherReplica => "other-replica",
             Self::NobodyCached => "nobody-cached",
             Self::LocationsTrusted => "locations-trusted",
-            Self::IgnoredHoles => "ignored-holes",
+            Self::IgnoredGaps => "ignored-gaps",
             Self::MissingHead => "missing-head",
             Self::IgnoredRemovals => "ignored-removals",
             Self::CursorWithoutBase => "cursor-without-base",
@@ -257,7 +257,7 @@ impl Options {
             ask_other_replica: self.mutation == Some(Mutation::OtherReplica),
             cache_nobody: self.mutation == Some(Mutation::NobodyCached),
             trust_locations: self.mutation == Some(Mutation::LocationsTrusted),
-            ignore_holes: self.mutation == Some(Mutation::IgnoredHoles),
+            ignore_gaps: self.mutation == Some(Mutation::IgnoredGaps),
             ignore_removals: self.mutation == Some(Mutation::IgnoredRemovals),
             ignore_cursor: self.mutation == Some(Mutation::CursorWithoutBase),
             live_before_backlog: self.mutation == Some(Mutation::LiveBeforeBacklog),
@@ -321,7 +321,7 @@ impl Options {
     /// login or fault repairs a lost delivery before the journal or a periodic check has to.
     pub(crate) fn has_idle_times(&self) -> bool {
         self.mutation.map_or(self.seed % 10 == 9, |mutation| {
-            matches!(mutation, Mutation::IgnoredHoles | Mutation::MissingHead)
+            matches!(mutation, Mutation::IgnoredGaps | Mutation::MissingHead)
         })
     }
 
@@ -336,7 +336,7 @@ impl Options {
     pub(crate) fn journal_from(&self) -> u64 {
         match self.mutation {
             None if self.seed % 3 == 1 => self.end() / 3,
-            None | Some(Mutation::IgnoredHoles | Mutation::MissingHead | Mutation::IgnoredRemovals) => 0,
+            None | Some(Mutation::IgnoredGaps | Mutation::MissingHead | Mutation::IgnoredRemovals) => 0,
             Some(_) => u64::MAX,
         }
     }

@@ -81,8 +81,8 @@ impl World {
         (0..100).find_map(|_| self.page()).unwrap() == Update::Reset
     }
 
-    fn holes(&self) -> usize {
-        self.reader.query(Moment(0)).holes.len()
+    fn gaps(&self) -> usize {
+        self.reader.query(Moment(0)).gaps.len()
     }
 }
 
@@ -126,9 +126,9 @@ proptest! {
 #[test]
 #[cfg(debug_assertions)]
 #[should_panic(expected = "wrong commits")]
-fn model_finds_a_reader_that_ignores_holes() {
+fn model_finds_a_reader_that_ignores_gaps() {
     let mut world = World::started();
-    world.reader.mutations.ignore_holes = true;
+    world.reader.mutations.ignore_gaps = true;
     world.begin();
     world.write(1);
     world.page();
@@ -172,33 +172,33 @@ fn each_kind_of_loss_resets_once() {
 }
 
 #[test]
-fn hole_expires_only_while_others_commit() {
+fn gap_expires_only_while_others_commit() {
     let mut world = World::started();
     world.begin();
     world.write(1);
-    for (rows, holes) in [(0, 1), (1, 0)] {
+    for (rows, gaps) in [(0, 1), (1, 0)] {
         for _ in 0..12 {
             world.now_ms += PAUSE_MS_MAX;
             world.write(rows);
             assert!(!world.read_resets());
         }
-        assert_eq!(world.holes(), holes);
+        assert_eq!(world.gaps(), gaps);
     }
 }
 
 #[test]
-fn steps_leave_no_holes_and_aborts_a_bounded_number() {
+fn steps_leave_no_gaps_and_aborts_a_bounded_number() {
     let mut world = World {
         skipped: 2,
         ..World::default()
     };
     world.write(START_ROWS + 1);
     assert!(world.read_resets());
-    assert_eq!(world.holes(), 0);
-    for _ in 0..=HOLES_MAX {
+    assert_eq!(world.gaps(), 0);
+    for _ in 0..=GAPS_MAX {
         world.begin();
         world.write(1);
     }
     assert!(!world.read_resets());
-    assert_eq!(world.holes(), HOLES_MAX);
+    assert_eq!(world.gaps(), GAPS_MAX);
 }

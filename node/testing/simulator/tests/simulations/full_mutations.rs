@@ -59,8 +59,8 @@ fn trusting_cached_sessions_is_found() {
 
 #[test]
 #[ignore = "slow"]
-fn ignoring_holes_in_the_journal_is_found() {
-    is_found(Mutation::IgnoredHoles, &["I2", "I4"]);
+fn ignoring_gaps_in_the_journal_is_found() {
+    is_found(Mutation::IgnoredGaps, &["I2", "I4"]);
 }
 
 #[test]
