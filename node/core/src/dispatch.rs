@@ -1,7 +1,7 @@
 //! The receiving side of delivery: routes pushes to a node's sessions, and repairs lost ones from the [journal](crate::journal).
 //!
 //! A session is indexed by its account from its login, and by a room from before it reads its position there. An entry is
-//! therefore either found by that read, or its journal head finds the session.
+//! therefore either found by that read, or its delivery record finds the session.
 //!
 //! Time is counted in calls of [`Dispatcher::tick`], so the grace period of a stalled node does not run out.
 
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use crate::conversation::{Entry, EntryKind, Windows};
 use crate::delivery::{Addressee, Push, Removals};
 use crate::id::{AccountId, ConversationId, Seq, SessionId};
-use crate::journal::{Head, Kind, Recipients, Record, Target};
+use crate::journal::{DeliveryRecord, Kind, Recipients, Record, Target};
 use crate::mutation::Mutations;
 use crate::placement;
 use crate::session::Event;
@@ -28,7 +28,7 @@ use sweep::Sweep;
 
 /// The interval between calls of [`Dispatcher::tick`], in milliseconds.
 pub const TICK_MS: u64 = 200;
-/// Beyond this many waiting heads, the oldest lose their grace period.
+/// Beyond this many waiting delivery records, the oldest lose their grace period.
 const WAITING_MAX: usize = 1 << 18;
 
 /// Events for sessions, in order.
@@ -41,8 +41,8 @@ pub struct Dispatcher {
     ticks: u64,
     index: Index,
     recent: Recent,
-    /// Heads in their grace period, with the tick of their arrival.
-    waiting: VecDeque<(u64, Head)>,
+    /// Delivery records in their grace period, with the tick of their arrival.
+    waiting: VecDeque<(u64, DeliveryRecord)>,
     sweep: Sweep,
 }
 
@@ -98,7 +98,7 @@ impl Dispatcher {
             return;
         };
         if known.is_none() {
-            // An older read has removed the session meanwhile, so it may have missed a head.
+            // An older read has removed the session meanwhile, so it may have missed a delivery record.
             posts.push((session, head_event(conversation, head.next())));
         }
         if let Some(follower) = self.index.follow(session, conversation) {
@@ -151,14 +151,15 @@ impl Dispatcher {
 
     /// Takes the commits that a journal has reported.
     pub fn changed(&mut self, record: &Record) {
-        for head in &record.heads {
-            let is_missing = self.lacking(head).next().is_some();
+        for delivery in &record.deliveries {
+            let is_missing = self.lacking(delivery).next().is_some();
             if is_missing {
-                self.recent.expect(self.ticks, head.conversation, head.seq);
+                self.recent
+                    .expect(self.ticks, delivery.conversation, delivery.seq);
             }
             // A new member may begin to follow the room during the grace period.
-            if is_missing || head.recipients == Recipients::Members {
-                self.waiting.push_back((self.ticks, head.clone()));
+            if is_missing || delivery.recipients == Recipients::Members {
+                self.waiting.push_back((self.ticks, delivery.clone()));
             }
         }
         let invalidations = record
@@ -190,7 +191,7 @@ impl Dispatcher {
         self.search(slots);
     }
 
-    /// Gives out the heads whose grace period is over, and continues the searches.
+    /// Gives out the delivery records whose grace period is over, and continues the searches.
     pub fn tick(&mut self, posts: &mut Posts) {
         self.ticks += 1;
         self.recent.tick(self.ticks);
@@ -200,10 +201,10 @@ impl Dispatcher {
             .partition_point(|(arrived, _)| arrived + grace < ticks);
         let due = due.max(self.waiting.len().saturating_sub(WAITING_MAX));
         let mut missed: BTreeMap<(ConversationId, SessionId), Seq> = BTreeMap::new();
-        for (_, head) in self.waiting.range(..due) {
-            for session in self.lacking(head) {
-                let seq = missed.entry((head.conversation, session)).or_default();
-                *seq = head.seq.max(*seq);
+        for (_, delivery) in self.waiting.range(..due) {
+            for session in self.lacking(delivery) {
+                let seq = missed.entry((delivery.conversation, session)).or_default();
+                *seq = delivery.seq.max(*seq);
             }
         }
         self.waiting.drain(..due);
@@ -213,10 +214,10 @@ impl Dispatcher {
         self.sweep.tick(|| self.index.sessions(), posts);
     }
 
-    /// Returns the recipients of a head to which its entry has not been posted.
-    fn lacking<'a>(&'a self, head: &'a Head) -> impl Iterator<Item = SessionId> + 'a {
-        let conversation = head.conversation;
-        let (followers, hashes) = match &head.recipients {
+    /// Returns the recipients of a delivery record to which its entry has not been posted.
+    fn lacking<'a>(&'a self, delivery: &'a DeliveryRecord) -> impl Iterator<Item = SessionId> + 'a {
+        let conversation = delivery.conversation;
+        let (followers, hashes) = match &delivery.recipients {
             Recipients::Members => (Some(self.index.followers(conversation)), &[][..]),
             Recipients::Accounts(hashes) => (None, &hashes[..]),
         };
@@ -229,7 +230,7 @@ impl Dispatcher {
         let all = followers
             .map(|(session, one)| (session, Some(one.posted)))
             .chain(named);
-        all.filter_map(move |(session, posted)| (posted < Some(head.seq)).then_some(session))
+        all.filter_map(move |(session, posted)| (posted < Some(delivery.seq)).then_some(session))
     }
 
     fn posted(&mut self, session: SessionId, conversation: ConversationId, entry: &Entry) {

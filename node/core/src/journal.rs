@@ -24,7 +24,7 @@ pub enum Kind {
     Activity,
     /// The relations of a direct conversation, a room or its members, or which conversations an account has.
     Membership,
-    /// New entries that no [`Head`] reports.
+    /// New entries that no [`DeliveryRecord`] reports.
     Entries,
     /// An account's row, which holds its ban and its credentials.
     Account,
@@ -59,7 +59,7 @@ pub enum Recipients {
 
 /// The newest entry of a commit for some recipients. It implies [`Kind::Activity`] for its conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct DeliveryRecord {
     pub conversation: ConversationId,
     pub seq: Seq,
     pub recipients: Recipients,
@@ -76,7 +76,7 @@ pub struct Queue {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
     pub invalidations: Vec<Invalidation>,
-    pub heads: Vec<Head>,
+    pub deliveries: Vec<DeliveryRecord>,
     /// The earliest time of the rows that each queue has gained, in that queue's unit. Complete from feature level 5 on.
     pub queued: BTreeMap<Queue, i64>,
 }

@@ -193,10 +193,12 @@ impl Journal {
         if !Arc::ptr_eq(map, &previous) && map.has_new_slots(name, &previous) {
             notify(&Update::Reset);
         }
-        Ok(if record.invalidations.is_empty() && record.heads.is_empty() {
-            "unchanged"
-        } else {
-            "changed"
-        })
+        Ok(
+            if record.invalidations.is_empty() && record.deliveries.is_empty() {
+                "unchanged"
+            } else {
+                "changed"
+            },
+        )
     }
 }

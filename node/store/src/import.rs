@@ -332,7 +332,7 @@ fn report(record: &mut Record, conversation: ConversationId, decision: &Decision
     }
     for (account, state) in &decision.readers {
         let unread = state.unread_import;
-        record.add_head(
+        record.add_delivery(
             conversation,
             unread.until,
             (unread.after < unread.until).then_some(account),
@@ -341,7 +341,7 @@ fn report(record: &mut Record, conversation: ConversationId, decision: &Decision
     if let Some(state) = &decision.state {
         record.invalidate(Kind::Membership, &conversation.0);
         let accounts = decision.members.iter().map(|member| &member.account);
-        record.add_head(
+        record.add_delivery(
             conversation,
             state.head,
             accounts.filter(|account| **account != AccountId::system()),

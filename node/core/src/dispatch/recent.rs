@@ -1,6 +1,6 @@
 //! What has recently been posted outside rooms, and how far pushes lag behind the journal.
 //!
-//! An evicted record is harmless: a session that gets a head for an entry that it has does nothing.
+//! An eviction is harmless: a session that gets a delivery record for an entry that it has does nothing.
 
 use std::collections::HashMap;
 
@@ -21,9 +21,9 @@ const RECORDS_MAX: usize = 100_000;
 pub(super) struct Recent {
     /// Like the other fields, the newer generation first.
     posted: [HashMap<(SessionId, ConversationId), Seq>; 2],
-    /// The oldest head of each conversation that has arrived before its push, and its tick.
+    /// The oldest delivery record of each conversation that has arrived before its push, and its tick.
     expected: [HashMap<ConversationId, (Seq, u64)>; 2],
-    /// The longest time between such a head and its push.
+    /// The longest time between such a delivery record and its push.
     lag_ticks: [u64; 2],
 }
 
@@ -66,7 +66,7 @@ impl Recent {
         }
     }
 
-    /// Returns how long a head waits for its push.
+    /// Returns how long a delivery record waits for its push.
     pub(super) fn grace_ticks(&self) -> u64 {
         (2 * self.lag_ticks[0].max(self.lag_ticks[1])).clamp(GRACE_MIN_TICKS, GRACE_MAX_TICKS)
     }

@@ -10,7 +10,7 @@ const CHAT: ConversationId = ConversationId([1; 16]);
 const A: SessionId = SessionId(1);
 const B: SessionId = SessionId(2);
 const NONE: [&str; 0] = [];
-/// The ticks after which a head is given out.
+/// The ticks after which a delivery record is given out.
 const GRACE: u64 = 6;
 
 fn entry(seq: u64, kind: EntryKind) -> Arc<Entry> {
@@ -99,7 +99,7 @@ impl Rig {
         self.route(room(since, removed), entries.collect())
     }
 
-    /// Journals a head for these accounts, or for the members if there are none.
+    /// Journals a delivery record for these accounts, or for the members if there are none.
     fn journal(&mut self, seq: u64, accounts: &[&str]) {
         let recipients = match accounts {
             [] => Recipients::Members,
@@ -111,7 +111,7 @@ impl Rig {
             ),
         };
         let (conversation, seq, mut record) = (CHAT, Seq(seq), Record::default());
-        record.heads.push(Head {
+        record.deliveries.push(DeliveryRecord {
             conversation,
             seq,
             recipients,

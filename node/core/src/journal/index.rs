@@ -141,8 +141,8 @@ impl Index {
             source.reset = self.now;
             return;
         };
-        for head in &record.heads {
-            let target = Target::Key(placement::hash(&head.conversation.0));
+        for delivery in &record.deliveries {
+            let target = Target::Key(placement::hash(&delivery.conversation.0));
             self.activity.insert(target, self.now, self.generation_size);
         }
         for invalidation in &record.invalidations {

@@ -25,7 +25,7 @@ pub const START_ROWS: usize = 16_384;
 /// Far more than a database has commits in flight. Beyond it, the oldest gaps count as aborted.
 const GAPS_MAX: usize = 1_024;
 
-/// The most invalidations, heads and recipients in one update. A reader that is further behind starts over.
+/// The most invalidations, delivery records and recipients in one update. A reader that is further behind starts over.
 const UPDATE_ITEMS_MAX: usize = 1 << 19;
 
 /// The most that a pause between commits ages a gap. While a synchronous standby is missing, all commits wait.

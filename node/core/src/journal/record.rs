@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Head, Invalidation, Kind, Queue, Recipients, Record, Target};
+use super::{DeliveryRecord, Invalidation, Kind, Queue, Recipients, Record, Target};
 use crate::conversation::{ConversationBatch, Operation, RoomMove, Verdict};
 use crate::id::{AccountId, ConversationId, Seq};
 use crate::placement::{self, SLOT_COUNT};
 
-/// The most invalidations, heads, recipients and queues in one row, which then has less than 32 KiB.
+/// The most invalidations, delivery records, recipients and queues in one row, which then has less than 32 KiB.
 const ROW_ITEMS_MAX: usize = 1_024;
 
-impl Head {
+impl DeliveryRecord {
     fn items(&self) -> usize {
         match &self.recipients {
             Recipients::Members => 1,
@@ -26,8 +26,8 @@ impl Record {
         self.invalidations.push(Invalidation { kind, target });
     }
 
-    /// Adds a head for some accounts, if there are any.
-    pub fn add_head<'a>(
+    /// Adds a delivery record for some accounts, if there are any.
+    pub fn add_delivery<'a>(
         &mut self,
         conversation: ConversationId,
         seq: Seq,
@@ -39,18 +39,18 @@ impl Record {
         let mut hashes: smallvec::SmallVec<[u64; 2]> = hashes.collect();
         hashes.sort_unstable();
         hashes.dedup();
-        self.heads
-            .extend(hashes.chunks(ROW_ITEMS_MAX - 1).map(|hashes| Head {
+        self.deliveries
+            .extend(hashes.chunks(ROW_ITEMS_MAX - 1).map(|hashes| DeliveryRecord {
                 conversation,
                 seq,
                 recipients: Recipients::Accounts(hashes.into()),
             }));
     }
 
-    /// Adds the heads of a stored batch: for the accounts that receive an entry, and for each account that joins or leaves.
+    /// Adds the delivery records of a stored batch: for the accounts that receive an entry, and for each account that joins or leaves.
     /// A batch without recipients gets an invalidation instead.
     pub fn add_entries(&mut self, batch: &ConversationBatch, verdicts: &[Verdict]) {
-        let (conversation, heads_before) = (batch.conversation, self.heads.len());
+        let (conversation, deliveries_before) = (batch.conversation, self.deliveries.len());
         let direct = batch
             .submissions
             .first()
@@ -71,7 +71,7 @@ impl Record {
                 .iter()
                 .map(|(RoomMove::Joined(account) | RoomMove::Left(account))| account);
             let audience = entry.audience.iter().filter(|_| is_quiet);
-            self.add_head(conversation, entry.seq, audience.chain(moved));
+            self.add_delivery(conversation, entry.seq, audience.chain(moved));
         }
         match (newest_for_all, direct) {
             (Some(seq), Some(first)) => {
@@ -81,16 +81,16 @@ impl Record {
                         |verdict| matches!(verdict, Verdict::Store { entry, .. } if entry.shown_to(account)),
                     )
                 };
-                self.add_head(conversation, seq, first.recipients().iter().filter(receives_any));
+                self.add_delivery(conversation, seq, first.recipients().iter().filter(receives_any));
             }
-            (Some(seq), None) => self.heads.push(Head {
+            (Some(seq), None) => self.deliveries.push(DeliveryRecord {
                 conversation,
                 seq,
                 recipients: Recipients::Members,
             }),
             (None, _) => {}
         }
-        if self.heads.len() == heads_before {
+        if self.deliveries.len() == deliveries_before {
             self.invalidate(Kind::Activity, &conversation.0);
         }
     }
@@ -103,40 +103,44 @@ impl Record {
 
     pub fn append(&mut self, mut other: Self) {
         self.invalidations.append(&mut other.invalidations);
-        self.heads.append(&mut other.heads);
+        self.deliveries.append(&mut other.deliveries);
         for (queue, time) in other.queued {
             self.add_queued(queue, time);
         }
     }
 
     pub(super) fn items(&self) -> usize {
-        self.invalidations.len() + self.queued.len() + self.heads.iter().map(Head::items).sum::<usize>()
+        self.invalidations.len()
+            + self.queued.len()
+            + self.deliveries.iter().map(DeliveryRecord::items).sum::<usize>()
     }
 
     /// Encodes it as rows of limited size: usually one, and none if it is empty.
     #[must_use]
     pub fn encode(&self) -> Vec<Vec<u8>> {
-        let (mut invalidations, mut heads, mut rows) = (&self.invalidations[..], &self.heads[..], Vec::new());
+        let (mut invalidations, mut deliveries, mut rows) =
+            (&self.invalidations[..], &self.deliveries[..], Vec::new());
         let mut queued = self.queued.iter();
-        while !invalidations.is_empty() || !heads.is_empty() || queued.len() > 0 {
+        while !invalidations.is_empty() || !deliveries.is_empty() || queued.len() > 0 {
             let n_invalidations = invalidations.len().min(ROW_ITEMS_MAX);
             let mut items = n_invalidations;
-            let fitting = heads.iter().take_while(|head| {
+            let fitting = deliveries.iter().take_while(|delivery| {
                 let is_first = items == 0;
-                items += head.items();
+                items += delivery.items();
                 is_first || items <= ROW_ITEMS_MAX
             });
-            let n_heads = fitting.count();
+            let n_deliveries = fitting.count();
             // These types always serialise, and an empty row would reset its readers.
-            let mut row = postcard::to_stdvec(&(&invalidations[..n_invalidations], &heads[..n_heads]))
-                .unwrap_or_default();
+            let mut row =
+                postcard::to_stdvec(&(&invalidations[..n_invalidations], &deliveries[..n_deliveries]))
+                    .unwrap_or_default();
             let queues = BTreeMap::from_iter(queued.by_ref().take(ROW_ITEMS_MAX.saturating_sub(items)));
             if !queues.is_empty() {
                 row.extend(postcard::to_stdvec(&queues).unwrap_or_default());
             }
             rows.push(row);
             invalidations = &invalidations[n_invalidations..];
-            heads = &heads[n_heads..];
+            deliveries = &deliveries[n_deliveries..];
         }
         rows
     }
@@ -144,13 +148,13 @@ impl Record {
     /// Returns a row that reports no change.
     #[must_use]
     pub fn empty_row() -> Vec<u8> {
-        postcard::to_stdvec(&(Vec::<Invalidation>::new(), Vec::<Head>::new())).unwrap_or_default()
+        postcard::to_stdvec(&(Vec::<Invalidation>::new(), Vec::<DeliveryRecord>::new())).unwrap_or_default()
     }
 
     /// Decodes one row. A later feature level may append fields.
     #[must_use]
     pub fn decode(row: &[u8]) -> Option<Self> {
-        let ((invalidations, heads), rest) = postcard::take_from_bytes(row).ok()?;
+        let ((invalidations, deliveries), rest) = postcard::take_from_bytes(row).ok()?;
         let queued = if rest.is_empty() {
             BTreeMap::new()
         } else {
@@ -158,7 +162,7 @@ impl Record {
         };
         let record = Self {
             invalidations,
-            heads,
+            deliveries,
             queued,
         };
         let is_valid = |invalidation: &Invalidation| !matches!(invalidation.target, Target::Slot(slot) if slot.0 >= SLOT_COUNT);
@@ -181,16 +185,16 @@ mod tests {
             Kind::Mailbox,
         ];
         let target = Target::Key(9);
-        let head = |recipients| Head {
+        let delivery = |recipients| DeliveryRecord {
             conversation: ConversationId([7; 16]),
             seq: Seq(3),
             recipients,
         };
         let mut record = Record {
             invalidations: kinds.map(|kind| Invalidation { kind, target }).into(),
-            heads: vec![
-                head(Recipients::Members),
-                head(Recipients::Accounts([5, 6].into())),
+            deliveries: vec![
+                delivery(Recipients::Members),
+                delivery(Recipients::Accounts([5, 6].into())),
             ],
             ..Record::default()
         };
@@ -207,7 +211,7 @@ mod tests {
         .concat();
         assert_eq!(Record::decode(&row).as_ref(), Some(&record));
         assert_eq!(record.encode(), std::slice::from_ref(&row));
-        // Nodes of 0.5.0 ignore what follows the heads.
+        // Nodes of 0.5.0 ignore what follows the delivery records.
         for time in [4, 3, 5] {
             record.add_queued(Queue { table: 40, number: 1 }, time);
         }
@@ -221,11 +225,11 @@ mod tests {
         let accounts = Vec::from_iter((0..2_500).map(|number| AccountId::new(format!("a{number}")).unwrap()));
         let (mut record, mut decoded) = (Record::default(), Record::default());
         assert!(record.encode().is_empty());
-        record.add_head(ConversationId([1; 16]), Seq(1), &accounts);
+        record.add_delivery(ConversationId([1; 16]), Seq(1), &accounts);
         for (number, account) in (0..).zip(&accounts) {
             record.add_queued(Queue { table: 40, number }, i64::MAX);
             record.invalidate(Kind::Account, account.as_bytes());
-            record.add_head(ConversationId([2; 16]), Seq(u64::MAX), [account]);
+            record.add_delivery(ConversationId([2; 16]), Seq(u64::MAX), [account]);
         }
         for row in record.encode() {
             assert!(row.len() < 32 << 10);

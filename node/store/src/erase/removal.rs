@@ -55,7 +55,7 @@ impl Database {
                     transaction
                         .written
                         .report(&[])
-                        .add_head(*conversation, Seq(0), [account]);
+                        .add_delivery(*conversation, Seq(0), [account]);
                 }
             }
             Ok(Removal::Done)

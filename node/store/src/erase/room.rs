@@ -201,7 +201,7 @@ impl Transaction {
             .await?;
         self.written
             .report(&[])
-            .add_head(*id, state.head, was_member.then_some(account));
+            .add_delivery(*id, state.head, was_member.then_some(account));
         let nothing = row.map(|_| RoomMember::stranger(account.clone()));
         let heir = members
             .iter()

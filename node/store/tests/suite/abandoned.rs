@@ -118,7 +118,12 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
     .await;
     record.append(changes(&database, &mut reader).await);
     for conversation in doubts.take() {
-        assert!(record.heads.iter().any(|head| head.conversation == conversation));
+        assert!(
+            record
+                .deliveries
+                .iter()
+                .any(|delivery| delivery.conversation == conversation)
+        );
     }
 }
 

@@ -137,7 +137,7 @@ mod sequence {
                 assert_eq!(database.read_journal(reader).await.unwrap(), Update::Reset);
                 pair.send(&database, 2).await.unwrap();
                 let update = database.read_journal(reader).await.unwrap();
-                assert!(matches!(update, Update::Changed(record) if record.heads.len() == 1));
+                assert!(matches!(update, Update::Changed(record) if record.deliveries.len() == 1));
             }
         }
 

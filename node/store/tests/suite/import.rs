@@ -144,12 +144,12 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
     both.sort_by_key(|verdicts| verdicts[0] != Verdict::Created);
     assert_eq!(both, [[Verdict::Created; 44], [Verdict::Unchanged; 44]]);
     let mut record = journal::changes(&database, &mut reader).await;
-    record.heads.sort_by_key(|head| head.seq);
+    record.deliveries.sort_by_key(|delivery| delivery.seq);
     assert_eq!(
-        record.heads,
+        record.deliveries,
         [
-            journal::head(room, 1, &["alice", "bob"]),
-            journal::head(pair.id, 42, &["bob"])
+            journal::delivery(room, 1, &["alice", "bob"]),
+            journal::delivery(pair.id, 42, &["bob"])
         ]
     );
     let kinds = Vec::from_iter(record.invalidations.iter().map(|invalidation| invalidation.kind));

@@ -10,7 +10,7 @@ use tim_core::conversation::{
     MemberState, Operation, RoomBody, RoomConfiguration, RoomMute, RoomOperation, SentMessages, Submission,
 };
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Seq};
-use tim_core::journal::{Head, Invalidation, Kind, Recipients, Record, Target, member_key};
+use tim_core::journal::{DeliveryRecord, Invalidation, Kind, Recipients, Record, Target, member_key};
 use tim_core::placement;
 use tim_store::{
     CursorAdvance, DeletedId, Deletion, Keep, ListEntry, Listed, ListedConversation, Removal, Retention,
@@ -334,8 +334,11 @@ async fn every_change_invalidates_and_messages_only_invalidate_activity(engine: 
                 assert!(is_covered, "{context}: none of {wanted:?} for {old} -> {new}");
             }
             for moved in &members ^ &world.members().await {
-                let names = |head: &Head| matches!(&head.recipients, Recipients::Accounts(all) if all.contains(&moved));
-                assert!(record.heads.iter().any(names), "{context}: a member has no head");
+                let names = |delivery: &DeliveryRecord| matches!(&delivery.recipients, Recipients::Accounts(all) if all.contains(&moved));
+                assert!(
+                    record.deliveries.iter().any(names),
+                    "{context}: a member has no delivery record"
+                );
             }
             if let Some(allowed) = world.allowed_invalidations(step) {
                 assert!(
@@ -357,12 +360,12 @@ fn invalidation(kind: Kind, id: &[u8]) -> Invalidation {
     Invalidation { kind, target }
 }
 
-/// Returns the invalidations of a record, with those that its heads imply.
+/// Returns the invalidations of a record, with those that its delivery records imply.
 fn invalidations_of(record: &Record) -> Vec<Invalidation> {
     let implied = record
-        .heads
+        .deliveries
         .iter()
-        .map(|head| invalidation(Kind::Activity, &head.conversation.0));
+        .map(|delivery| invalidation(Kind::Activity, &delivery.conversation.0));
     implied.chain(record.invalidations.iter().copied()).collect()
 }
 

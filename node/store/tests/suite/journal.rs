@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tim_core::conversation::RoomOperation;
 use tim_core::id::{ConversationId, Seq};
-use tim_core::journal::{Head, Kind, PAGE_ROWS, RETENTION_MS, Reader, Recipients, Record, Update};
+use tim_core::journal::{DeliveryRecord, Kind, PAGE_ROWS, RETENTION_MS, Reader, Recipients, Record, Update};
 use tim_core::mailbox::MailboxId;
 use tim_core::time::Moment;
 use tim_store::rotation::RotationStep;
@@ -45,17 +45,17 @@ pub(crate) async fn changes(database: &Database, reader: &mut Reader) -> Record 
 }
 
 async fn seqs(database: &Database, reader: &mut Reader) -> Vec<u64> {
-    let heads = changes(database, reader).await.heads;
-    heads.iter().map(|head| head.seq.0).collect()
+    let deliveries = changes(database, reader).await.deliveries;
+    deliveries.iter().map(|delivery| delivery.seq.0).collect()
 }
 
-pub(crate) fn head(conversation: ConversationId, seq: u64, names: &[&str]) -> Head {
+pub(crate) fn delivery(conversation: ConversationId, seq: u64, names: &[&str]) -> DeliveryRecord {
     let (mut record, accounts) = (
         Record::default(),
         Vec::from_iter(names.iter().copied().map(account)),
     );
-    record.add_head(conversation, Seq(seq), &accounts);
-    record.heads.remove(0)
+    record.add_delivery(conversation, Seq(seq), &accounts);
+    record.deliveries.remove(0)
 }
 
 /// The writer is at the base level, like a node that has not yet heard of a higher one.
@@ -77,13 +77,13 @@ async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
     writer.change_mailboxes(&creation, &CONTEXT, None).await.unwrap();
     writer.sweep_expired(1).await.unwrap();
     let mut expected = Record::default();
-    expected.heads.push(head(pair.id, 4, &["alice", "bob"]));
+    expected.deliveries.push(delivery(pair.id, 4, &["alice", "bob"]));
     expected.invalidate(Kind::Account, b"carol");
     expected.invalidate(Kind::Mailbox, &[7; 32]);
     assert_eq!(changes(&peer, reader).await, expected);
 
-    let to = |seq, name| head(room.conversation, seq, &[name]);
-    let to_members = Head {
+    let to = |seq, name| delivery(room.conversation, seq, &[name]);
+    let to_members = DeliveryRecord {
         recipients: Recipients::Members,
         ..to(3, "bob")
     };
@@ -96,7 +96,11 @@ async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
     ] {
         site.submit(vec![room.submission(&pair.one, &pair.other, operation, body)])
             .await;
-        assert_eq!(changes(&peer, reader).await.heads, [expected], "{operation:?}");
+        assert_eq!(
+            changes(&peer, reader).await.deliveries,
+            [expected],
+            "{operation:?}"
+        );
     }
 }
 

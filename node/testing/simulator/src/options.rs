@@ -26,7 +26,7 @@ pub enum Mutation {
     LocationsTrusted,
     /// A journal's reader does not ask again for the IDs that it has skipped.
     IgnoredGaps,
-    /// A commit's journal row lacks its last head.
+    /// A commit's journal row lacks its last delivery record.
     MissingHead,
     /// A node passes a large room's entries to a removed member.
     IgnoredRemovals,

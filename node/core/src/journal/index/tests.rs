@@ -1,6 +1,6 @@
 use super::*;
 use crate::id::{ConversationId, Epoch, Seq};
-use crate::journal::{Head, Invalidation, Recipients, Record};
+use crate::journal::{DeliveryRecord, Invalidation, Recipients, Record};
 use crate::map::HomePlacement;
 
 /// A key of each database.
@@ -63,7 +63,7 @@ fn invalidation_applies_to_its_kind_and_its_key_or_slot() {
     let key = placement::hash(&conversation.0);
     let keys = [key, member_key(key, u64::MAX), member_key(key, 2), KEYS[0]];
     let mut appended = Record::default();
-    appended.heads.push(Head {
+    appended.deliveries.push(DeliveryRecord {
         conversation,
         seq: Seq(1),
         recipients: Recipients::Members,

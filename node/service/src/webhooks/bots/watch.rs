@@ -62,8 +62,8 @@ impl Watches {
         invalidated(update, Kind::Entries).for_each(|hashes| wake(hashes, false));
         invalidated(update, Kind::Membership).for_each(|hashes| wake(hashes, true));
         if let Update::Changed(record) = update {
-            for head in &record.heads {
-                let hash = placement::hash(&head.conversation.0);
+            for delivery in &record.deliveries {
+                let hash = placement::hash(&delivery.conversation.0);
                 wake(hash..=hash, false);
             }
         }

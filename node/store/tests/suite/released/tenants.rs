@@ -275,7 +275,7 @@ impl Released {
 
     /// Reads each journal from its first row. An unreadable row would be a reset.
     async fn check_journal(&self) {
-        let mut heads = Vec::new();
+        let mut deliveries = Vec::new();
         for ((side, store), database) in self.sides.iter().zip(&self.stores).zip(&self.databases) {
             let oldest = async |column: &str| {
                 let text = format!("SELECT {column} FROM tim_journal ORDER BY id LIMIT 1");
@@ -298,9 +298,9 @@ impl Released {
                 panic!("the journal of {} is unreadable", database.name());
             };
             assert!(!record.invalidations.is_empty());
-            heads.extend(record.heads);
+            deliveries.extend(record.deliveries);
         }
-        heads.retain(|head| head.conversation == self.conversation("ann ben"));
-        assert_eq!(heads.iter().map(|head| head.seq.0).max(), Some(5));
+        deliveries.retain(|delivery| delivery.conversation == self.conversation("ann ben"));
+        assert_eq!(deliveries.iter().map(|delivery| delivery.seq.0).max(), Some(5));
     }
 }

@@ -322,7 +322,7 @@ impl World {
             }
         }
         if self.options.mutation == Some(Mutation::MissingHead) {
-            record.heads.pop();
+            record.deliveries.pop();
         }
         let row = Row {
             id: transaction,
