@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 use crate::id::{ConversationId, Seq, Slot};
 
-pub use index::{Index, Stamp, member_key};
+pub use index::{CacheVersion, Index, member_key};
 pub use reader::{PAGE_ROWS, Query, RETENTION_MS, Reader, Row, START_ROWS};
 
 /// The rows that an [`Invalidation`] stands for.

@@ -5,7 +5,7 @@ use crate::expiring::ExpiringCache;
 use parking_lot::RwLock;
 use std::hash::Hash;
 use std::time::Duration;
-use tim_core::journal::{Index, Kind, Stamp};
+use tim_core::journal::{CacheVersion, Index, Kind};
 use tim_core::placement;
 
 /// A cached value is evicted this long after it was stored.
@@ -14,31 +14,31 @@ pub const CACHED_FOR: Duration = Duration::from_mins(20);
 /// What one request knows about the changes that were committed before it began. The default knows nothing, and bypasses all caches.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Changes<'a>(
-    /// With the stamps of the request's start, and of the end of its journal reads.
-    pub(crate) Option<(&'a RwLock<Index>, Stamp, Stamp)>,
+    /// With the cache versions of the request's start, and of the end of its journal reads.
+    pub(crate) Option<(&'a RwLock<Index>, CacheVersion, CacheVersion)>,
 );
 
 impl Changes<'_> {
-    /// Returns the stamp for the rows that the request reads from now on, if they may be cached.
-    pub fn stamp(&self) -> Option<Stamp> {
-        self.0.map(|(_, _, stamp)| stamp)
+    /// Returns the cache version for the rows that the request reads from now on, if they may be cached.
+    pub fn cache_version(&self) -> Option<CacheVersion> {
+        self.0.map(|(_, _, cache_version)| cache_version)
     }
 
     /// See [`Index::has_changed`].
-    pub fn has_changed(&self, kind: Kind, key: u64, since: Stamp) -> Option<bool> {
+    pub fn has_changed(&self, kind: Kind, key: u64, since: CacheVersion) -> Option<bool> {
         let (index, request, _) = self.0?;
         index.read().has_changed(kind, key, since, request)
     }
 
     /// Returns whether the [`Kind::Membership`] rows of a conversation or an account are as they were at `since`.
-    pub fn has_same_membership(&self, id: &[u8], since: Stamp) -> bool {
+    pub fn has_same_membership(&self, id: &[u8], since: CacheVersion) -> bool {
         self.has_changed(Kind::Membership, placement::hash(id), since) == Some(false)
     }
 }
 
 /// A bounded cache of rows, each of which a change to the membership of one ID invalidates.
 #[derive(Debug)]
-pub(crate) struct RowCache<K, V>(ExpiringCache<K, (Stamp, u32, V)>);
+pub(crate) struct RowCache<K, V>(ExpiringCache<K, (CacheVersion, u32, V)>);
 
 impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> RowCache<K, V> {
     pub(crate) fn new(bytes_max: u64) -> Self {
@@ -50,18 +50,18 @@ impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Row
     }
 
     pub(crate) fn get(&self, changes: Changes<'_>, key: &K, id: &[u8]) -> Option<V> {
-        changes.stamp()?;
-        let (stamp, _, value) = self.0.get(key)?;
-        changes.has_same_membership(id, stamp).then_some(value)
+        changes.cache_version()?;
+        let (cache_version, _, value) = self.0.get(key)?;
+        changes.has_same_membership(id, cache_version).then_some(value)
     }
 
     /// Caches a value that was read after `changes` were, and that holds `bytes` besides its own size.
     pub(crate) fn insert(&self, changes: Changes<'_>, key: K, value: &V, bytes: usize) {
         /// The cache's own memory per entry.
         const ENTRY_BYTES: usize = 256;
-        if let Some(stamp) = changes.stamp() {
+        if let Some(cache_version) = changes.cache_version() {
             let bytes = u32::try_from(ENTRY_BYTES + size_of::<V>() + bytes).unwrap_or(u32::MAX);
-            self.0.insert(key, (stamp, bytes, value.clone()));
+            self.0.insert(key, (cache_version, bytes, value.clone()));
         }
     }
 }

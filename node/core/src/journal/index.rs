@@ -1,7 +1,7 @@
 //! Lets a node use cached rows without ever seeing stale ones.
 //!
-//! A cached value carries a [`Stamp`] from before it was read. It is current for a request if a read of its database's journal
-//! has begun after the request did, and no invalidation of the value has arrived since the stamp.
+//! A cached value carries a [`CacheVersion`] from before it was read. It is current for a request if a read of its database's journal
+//! has begun after the request did, and no invalidation of the value has arrived since the cache version.
 
 #[cfg(test)]
 mod tests;
@@ -31,13 +31,13 @@ fn slot_of(key: u64) -> Slot {
 
 /// A point in the history of one [`Index`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Stamp(u64);
+pub struct CacheVersion(u64);
 
 #[derive(Debug, Default)]
 struct Generation {
-    keys: HashMap<u64, Stamp>,
-    slots: HashMap<u32, Stamp>,
-    newest: Stamp,
+    keys: HashMap<u64, CacheVersion>,
+    slots: HashMap<u32, CacheVersion>,
+    newest: CacheVersion,
 }
 
 /// When the recent invalidations of one kind last arrived.
@@ -46,23 +46,23 @@ struct Invalidations {
     young: Generation,
     old: Generation,
     /// The newest invalidation that has been evicted.
-    floor: Stamp,
+    floor: CacheVersion,
 }
 
 impl Invalidations {
-    fn insert(&mut self, target: Target, stamp: Stamp, generation_size: usize) {
+    fn insert(&mut self, target: Target, cache_version: CacheVersion, generation_size: usize) {
         if self.young.keys.len() + self.young.slots.len() >= generation_size {
             self.floor = self.old.newest;
             self.old = std::mem::take(&mut self.young);
         }
-        self.young.newest = stamp;
+        self.young.newest = cache_version;
         match target {
-            Target::Key(key) => self.young.keys.insert(key, stamp),
-            Target::Slot(slot) => self.young.slots.insert(slot.0, stamp),
+            Target::Key(key) => self.young.keys.insert(key, cache_version),
+            Target::Slot(slot) => self.young.slots.insert(slot.0, cache_version),
         };
     }
 
-    fn has_arrived(&self, key: u64, since: Stamp) -> bool {
+    fn has_arrived(&self, key: u64, since: CacheVersion) -> bool {
         [&self.young, &self.old].into_iter().any(|invalidations| {
             invalidations.newest > since
                 && invalidations
@@ -78,15 +78,15 @@ impl Invalidations {
 #[derive(Debug, Default)]
 struct Source {
     /// When the last successful read began.
-    read: Stamp,
+    read: CacheVersion,
     /// When anything may last have changed.
-    reset: Stamp,
+    reset: CacheVersion,
 }
 
 /// What a node has learnt from the journals, for [`Kind::Activity`] and [`Kind::Membership`].
 #[derive(Debug)]
 pub struct Index {
-    now: Stamp,
+    now: CacheVersion,
     map: Arc<PartitionMap>,
     rewind_epoch: u64,
     sources: BTreeMap<DatabaseName, Source>,
@@ -99,7 +99,7 @@ impl Index {
     #[must_use]
     pub fn new(map: Arc<PartitionMap>) -> Self {
         Self {
-            now: Stamp::default(),
+            now: CacheVersion::default(),
             map,
             rewind_epoch: 0,
             sources: BTreeMap::new(),
@@ -109,8 +109,8 @@ impl Index {
         }
     }
 
-    /// Returns the stamp for a request that begins now, or for rows that are read from now on with this map or a later one.
-    pub fn stamp(&mut self, map: &Arc<PartitionMap>, rewind_epoch: u64) -> Stamp {
+    /// Returns the cache version for a request that begins now, or for rows that are read from now on with this map or a later one.
+    pub fn cache_version(&mut self, map: &Arc<PartitionMap>, rewind_epoch: u64) -> CacheVersion {
         let is_rewound = rewind_epoch != self.rewind_epoch;
         if is_rewound || !Arc::ptr_eq(map, &self.map) {
             self.now.0 += 1;
@@ -127,13 +127,13 @@ impl Index {
     }
 
     /// Call it before reading a journal, and pass the result to [`Self::apply`].
-    pub fn begin_read(&mut self) -> Stamp {
+    pub fn begin_read(&mut self) -> CacheVersion {
         self.now.0 += 1;
         self.now
     }
 
     /// Records the result of a read. Reads of one journal must not overlap.
-    pub fn apply(&mut self, database: &DatabaseName, began: Stamp, update: &Update) {
+    pub fn apply(&mut self, database: &DatabaseName, began: CacheVersion, update: &Update) {
         self.now.0 += 1;
         let source = self.sources.entry(database.clone()).or_default();
         source.read = began;
@@ -158,7 +158,13 @@ impl Index {
     /// Returns whether a key's rows have changed between `since` and the start of a `request`, or `None` if that is unknown.
     /// Later changes may count too.
     #[must_use]
-    pub fn has_changed(&self, kind: Kind, key: u64, since: Stamp, request: Stamp) -> Option<bool> {
+    pub fn has_changed(
+        &self,
+        kind: Kind,
+        key: u64,
+        since: CacheVersion,
+        request: CacheVersion,
+    ) -> Option<bool> {
         let invalidations = match kind {
             Kind::Activity => &self.activity,
             Kind::Membership => &self.membership,

@@ -1,34 +1,34 @@
-//! The stamps of cached rows, and the timing of a busy node's batches.
+//! The cache versions of cached rows, and the timing of a busy node's batches.
 
 use super::Databases;
 use crate::change_feed::Changes;
 use std::time::Duration;
 use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
-use tim_core::journal::Stamp;
+use tim_core::journal::CacheVersion;
 
 /// Expedited requests also wait for a batch to gather.
 const GATHER_MAX: Duration = Duration::from_millis(25);
 
 impl Databases {
-    /// Returns the stamp for rows that are read from now on, or `None` while the caches are off.
-    pub(crate) fn stamp(&self) -> Option<Stamp> {
+    /// Returns the cache version for rows that are read from now on, or `None` while the caches are off.
+    pub(crate) fn cache_version(&self) -> Option<CacheVersion> {
         self.store.features().enables(Feature::Journal).then(|| {
             // Locked first, so that the index never goes back to an older map.
             let mut index = self.index.write();
-            index.stamp(&self.map(), self.rewind_epoch())
+            index.cache_version(&self.map(), self.rewind_epoch())
         })
     }
 
     /// Returns what the journals have shown since a request began.
-    pub(crate) fn changes_before(&self, request: Option<Stamp>) -> Changes<'_> {
-        let stamps = request.zip(self.stamp());
-        Changes(stamps.map(|(request, stamp)| (&self.index, request, stamp)))
+    pub(crate) fn changes_before(&self, request: Option<CacheVersion>) -> Changes<'_> {
+        let cache_versions = request.zip(self.cache_version());
+        Changes(cache_versions.map(|(request, cache_version)| (&self.index, request, cache_version)))
     }
 
     /// Returns the changes for a request that fills caches, but reads no journal to use them.
     pub fn unread_changes(&self) -> Changes<'_> {
-        self.changes_before(self.stamp())
+        self.changes_before(self.cache_version())
     }
 
     /// Returns the databases that hold any of these IDs.

@@ -144,9 +144,11 @@ impl ListSync<'_> {
         response.partial = (remainder.is_partial || !is_list_current).then_some(true);
         // No journal has the changes to an external user database.
         let is_tracked = self.external.friends.is_none() && self.external.rooms.is_none();
-        if let (true, Some(stamp), Some(token)) = (is_tracked, self.changes.stamp(), &response.token) {
+        if let (true, Some(cache_version), Some(token)) =
+            (is_tracked, self.changes.cache_version(), &response.token)
+        {
             let point = SyncPoint {
-                stamp,
+                cache_version,
                 list,
                 is_list_current,
                 missing: remainder.missing.into(),
@@ -167,7 +169,9 @@ impl ListSync<'_> {
         let (runtime, account) = (&self.lists.runtime, &self.principal.account);
         let (databases, id) = (&runtime.databases, account.as_bytes());
         match &self.point {
-            Some(point) if point.is_list_current && self.changes.has_same_membership(id, point.stamp) => {
+            Some(point)
+                if point.is_list_current && self.changes.has_same_membership(id, point.cache_version) =>
+            {
                 return Ok((Arc::clone(&point.list), true));
             }
             Some(point) if self.query.allows_partial => {
@@ -179,8 +183,11 @@ impl ListSync<'_> {
             }
             Some(_) => {}
             None => {
-                if let Some((list, stamp)) = databases.recent_inbox_list(account).await
-                    && runtime.changes_now([id]).await.has_same_membership(id, stamp)
+                if let Some((list, cache_version)) = databases.recent_inbox_list(account).await
+                    && runtime
+                        .changes_now([id])
+                        .await
+                        .has_same_membership(id, cache_version)
                 {
                     return Ok((list, true));
                 }

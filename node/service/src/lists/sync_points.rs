@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_core::inbox::{Key, Summary};
-use tim_core::journal::{Kind, Stamp, member_key};
+use tim_core::journal::{CacheVersion, Kind, member_key};
 use tim_core::placement;
 use tim_core::time::Moment;
 use tim_node_runtime::capacity::cache_bytes;
@@ -24,9 +24,9 @@ const FULL_CHECK_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The state of the databases that a token is known to match.
 #[derive(Debug, Clone)]
 pub(super) struct SyncPoint {
-    pub(super) stamp: Stamp,
+    pub(super) cache_version: CacheVersion,
     pub(super) list: Arc<InboxList>,
-    /// Whether `list` was current at `stamp`. If its database failed, it is older.
+    /// Whether `list` was current at `cache_version`. If its database failed, it is older.
     pub(super) is_list_current: bool,
     /// The sorted conversations that were skipped, or left for the next page.
     pub(super) missing: Box<[Key]>,
@@ -52,7 +52,7 @@ impl SyncPoint {
     /// Returns whether the changes in an ID's database are known since this point.
     pub(super) fn is_tracked(&self, changes: Changes<'_>, id: &[u8]) -> bool {
         changes
-            .has_changed(Kind::Activity, placement::hash(id), self.stamp)
+            .has_changed(Kind::Activity, placement::hash(id), self.cache_version)
             .is_some()
     }
 
@@ -86,7 +86,7 @@ impl SyncPoint {
 
     fn is_unchanged(&self, changes: Changes<'_>, account: &AccountId, key: &InboxKey) -> bool {
         let conversation = placement::hash(&key.conversation.0);
-        let is_unchanged = |key| changes.has_changed(Kind::Activity, key, self.stamp) == Some(false);
+        let is_unchanged = |key| changes.has_changed(Kind::Activity, key, self.cache_version) == Some(false);
         is_unchanged(conversation)
             && is_unchanged(member_key(conversation, placement::hash(account.as_bytes())))
     }

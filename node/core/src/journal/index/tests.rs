@@ -38,7 +38,7 @@ impl Index {
     }
 
     /// Checks the activity of keys for a new request.
-    fn check<const N: usize>(&mut self, keys: [u64; N], since: Stamp) -> [Option<bool>; N] {
+    fn check<const N: usize>(&mut self, keys: [u64; N], since: CacheVersion) -> [Option<bool>; N] {
         let request = self.now;
         self.read_both(&invalidated(Kind::Activity, []));
         keys.map(|key| self.has_changed(Kind::Activity, key, since, request))
@@ -97,25 +97,25 @@ fn reset_cutover_and_rewind_discard_what_they_affect() {
     moved.epoch = Epoch(2);
     ranges.push(moved);
     let map = Arc::new(PartitionMap::new(ranges, 2).unwrap());
-    let after_cutover = index.stamp(&map, 0);
+    let after_cutover = index.cache_version(&map, 0);
     assert_eq!(index.check([KEYS[1], 3 << 62], since), [None, Some(false)]);
     assert_eq!(index.check(KEYS, after_cutover), [Some(false); 2]);
 
-    index.stamp(&map, 1);
+    index.cache_version(&map, 1);
     assert_eq!(index.check([KEYS[1], 3 << 62], after_cutover), [None; 2]);
 }
 
 #[test]
 fn eviction_bounds_memory_and_hides_no_change() {
     const GENERATION: u64 = 8;
-    let (mut index, mut stamps) = (Index::of_two_databases(), Vec::new());
+    let (mut index, mut cache_versions) = (Index::of_two_databases(), Vec::new());
     index.generation_size = GENERATION as usize;
     for newest in 0..50 {
-        stamps.push(index.now);
+        cache_versions.push(index.now);
         index.read(0, &invalidated(Kind::Activity, [Target::Key(newest)]));
         let Invalidations { young, old, .. } = &index.activity;
         assert!(young.keys.len() + old.keys.len() <= 2 * index.generation_size);
-        for (key, since) in (0..).zip(&stamps) {
+        for (key, since) in (0..).zip(&cache_versions) {
             let found = index.check([key, 100], *since);
             let is_evicted = newest - key > GENERATION && found == [None; 2];
             assert!(

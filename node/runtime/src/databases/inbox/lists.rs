@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::AccountId;
-use tim_core::journal::Stamp;
+use tim_core::journal::CacheVersion;
 use tim_store::{InboxList, ListedConversation, Priority};
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +29,7 @@ const SHARED_CONVERSATIONS_MIN: usize = 8;
 const LOAD_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A list, and when the database last confirmed it.
-type CachedList = (Arc<InboxList>, Option<Stamp>);
+type CachedList = (Arc<InboxList>, Option<CacheVersion>);
 
 /// The decrypted lists of recent accounts. The database confirms each use, unless its journal does.
 pub(crate) struct ListCache {
@@ -67,7 +67,7 @@ impl fmt::Debug for ListCache {
 pub(crate) struct ListLoad {
     databases: Weak<Databases>,
     account: AccountId,
-    stamp: Stamp,
+    cache_version: CacheVersion,
 }
 
 impl ListLoad {
@@ -81,7 +81,7 @@ impl ListLoad {
             databases
                 .lists
                 .lists
-                .insert(self.account.clone(), (list, Some(self.stamp)));
+                .insert(self.account.clone(), (list, Some(self.cache_version)));
         }
     }
 }
@@ -99,7 +99,7 @@ impl Drop for ListLoad {
 impl Databases {
     /// Announces a read of an account's list. Returns `None` if one is pending, or the caches are off.
     pub(crate) fn begin_list_load(self: &Arc<Self>, account: &AccountId) -> Option<ListLoad> {
-        let stamp = self.stamp()?;
+        let cache_version = self.cache_version()?;
         match self.lists.loading.lock().entry(account.clone()) {
             Entry::Occupied(_) => return None,
             Entry::Vacant(entry) => entry.insert(CancellationToken::new()),
@@ -107,21 +107,21 @@ impl Databases {
         Some(ListLoad {
             databases: Arc::downgrade(self),
             account: account.clone(),
-            stamp,
+            cache_version,
         })
     }
 
-    /// Returns an account's cached list, unless it is short. It may have changed since its stamp.
+    /// Returns an account's cached list, unless it is short. It may have changed since its cache version.
     /// Waits for a login that is about to read it.
     #[crate::boxed]
-    pub async fn recent_inbox_list(&self, account: &AccountId) -> Option<(Arc<InboxList>, Stamp)> {
+    pub async fn recent_inbox_list(&self, account: &AccountId) -> Option<(Arc<InboxList>, CacheVersion)> {
         let loading = self.lists.loading.lock().get(account).cloned();
         if let Some(loading) = loading {
             let _ = tokio::time::timeout(LOAD_WAIT_MAX, loading.cancelled()).await;
         }
-        let (list, stamp) = self.lists.lists.get(account)?;
+        let (list, cache_version) = self.lists.lists.get(account)?;
         let is_long = list.ids().len() >= SHARED_CONVERSATIONS_MIN;
-        is_long.then_some((list, stamp?))
+        is_long.then_some((list, cache_version?))
     }
 
     /// Reads an account's conversations, and caches them. See [`tim_store::Database::inbox_list`].
@@ -140,10 +140,10 @@ impl Databases {
                     .await
             })
             .await?;
-        if changes.stamp().is_some() || !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
+        if changes.cache_version().is_some() || !known.is_some_and(|known| Arc::ptr_eq(known, &list)) {
             self.lists
                 .lists
-                .insert(account.clone(), (Arc::clone(&list), changes.stamp()));
+                .insert(account.clone(), (Arc::clone(&list), changes.cache_version()));
         }
         Ok(list)
     }

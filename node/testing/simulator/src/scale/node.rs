@@ -9,7 +9,7 @@ use tim_core::dispatch::{Dispatcher, Posts, TICK_MS};
 use tim_core::engine::{self, Effect, Input, Shard};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{ConversationId, DatabaseName, DeviceClass, Generation, SessionId};
-use tim_core::journal::{Index, Kind, Reader, Stamp, Update};
+use tim_core::journal::{CacheVersion, Index, Kind, Reader, Update};
 use tim_core::placement;
 use tim_core::presence::{Registration, SessionEntry};
 use tim_core::session::{self, Session};
@@ -37,8 +37,8 @@ pub(super) struct Node {
     shard: Shard,
     timer: Option<Moment>,
     dispatcher: Dispatcher,
-    /// Each with the stamp of its last sync.
-    sessions: BTreeMap<SessionId, (Session, Stamp)>,
+    /// Each with the cache version of its last sync.
+    sessions: BTreeMap<SessionId, (Session, CacheVersion)>,
     /// Each with the time of its next poll.
     readers: BTreeMap<DatabaseName, (Reader, u64)>,
     index: Index,
@@ -93,7 +93,7 @@ impl Cluster {
         machine.set_journaled(true);
         let held = &mut self.nodes[node];
         held.sessions
-            .insert(session, (machine, held.index.stamp(&self.map, 0)));
+            .insert(session, (machine, held.index.cache_version(&self.map, 0)));
         held.dispatcher.open(session, account.clone());
         let entry = SessionEntry {
             session,
@@ -307,7 +307,7 @@ impl Cluster {
             std::mem::take(&mut self.nodes[node].waiting),
         );
         let database_of = |conversation: &ConversationId| &map.range_of_id(&conversation.0).database;
-        let request = self.nodes[node].index.stamp(&map, 0);
+        let request = self.nodes[node].index.cache_version(&map, 0);
         let listed = waiting
             .iter()
             .flat_map(|(session, _)| &self.lists[session.0 as usize]);
@@ -316,8 +316,8 @@ impl Cluster {
         }
         let (held, mut synced) = (&mut self.nodes[node], BTreeSet::new());
         for (session, _) in &waiting {
-            let (_, stamp) = held.sessions.get_mut(session).unwrap();
-            let since = std::mem::replace(stamp, held.index.stamp(&map, 0));
+            let (_, cache_version) = held.sessions.get_mut(session).unwrap();
+            let since = std::mem::replace(cache_version, held.index.cache_version(&map, 0));
             for conversation in &self.lists[session.0 as usize] {
                 let changed =
                     held.index
