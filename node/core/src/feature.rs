@@ -66,8 +66,8 @@ pub enum Feature {
     Reports,
     /// Invitation codes that admit to one tenant.
     TenantCodes,
-    /// Every node maintains the index of accounts and rooms.
-    Directory,
+    /// Every node maintains the account index.
+    AccountIndex,
     /// Every node lists itself in each database and keeps receipts, which prove that another server has its commits.
     Continuity,
     /// Sync tokens with appended patches.
@@ -121,7 +121,7 @@ impl Feature {
             | Self::RewindRecords
             | Self::Reports
             | Self::TenantCodes
-            | Self::Directory => FeatureLevel(4),
+            | Self::AccountIndex => FeatureLevel(4),
             Self::Continuity
             | Self::ReportEvidence
             | Self::TemporaryPasswords

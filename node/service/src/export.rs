@@ -12,7 +12,7 @@ pub use cursor::Cursor;
 pub use output::ExportPage;
 
 use crate::Service;
-use crate::directory::Selection;
+use crate::account_index::Selection;
 use crate::error::{AttachmentError, Error};
 use bytes::Bytes;
 use cursor::STAGES;
@@ -21,7 +21,7 @@ use output::Output;
 use tim_core::id::{ConversationId, Mid};
 use tim_core::tenant::Tenant;
 use tim_import_format::VERSION;
-use tim_store::directory::Kind;
+use tim_store::account_index::Kind;
 
 /// The format that 0.5.0 writes and reads.
 const VERSION_MIN: u64 = 2;
@@ -56,7 +56,7 @@ impl Service {
         };
         let next = match STAGES[cursor.stage] {
             Kind::Rooms => {
-                let page = self.directory.rooms(selection).await?;
+                let page = self.account_index.rooms(selection).await?;
                 for listed in &page.items {
                     if let Some(resume) =
                         Box::pin(output.room(&listed.room, cursor.within(listed.position))).await?
@@ -67,7 +67,7 @@ impl Service {
                 page.next
             }
             kind => {
-                let page = self.directory.accounts(kind, selection).await?;
+                let page = self.account_index.accounts(kind, selection).await?;
                 for listed in &page.items {
                     if let Some(resume) =
                         Box::pin(output.account(listed, cursor.within(listed.position))).await?

@@ -3,9 +3,9 @@
 //! Every write is idempotent, so a batch that fails at any point can be sent again. `docs/design/import.md` has the design.
 
 mod batch;
-mod directory;
 mod lookup;
 mod messages;
+mod resolver;
 mod state;
 
 use crate::access::AccessControl;
@@ -13,7 +13,7 @@ use crate::accounts::Accounts;
 use crate::attachments::{Attachments, UploadBody};
 use crate::error::Error;
 use batch::Batch;
-use directory::{Directory, References, Stop};
+use resolver::{References, Resolver, Stop};
 use state::State;
 use std::sync::Arc;
 use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
@@ -91,8 +91,8 @@ impl Importer {
             Record::Room(_) => 2,
             _ => 3,
         });
-        let directory = Directory::load(self, &records, mode).await?;
-        let mut batch = Batch::new(self, directory, (mode, options), lines.len());
+        let resolver = Resolver::load(self, &records, mode).await?;
+        let mut batch = Batch::new(self, resolver, (mode, options), lines.len());
         for (index, reason) in invalid {
             batch.note(index, Outcome::Refused, reason);
         }
@@ -123,9 +123,9 @@ impl Importer {
         let Some((_, Record::Message(message))) = records.first() else {
             return Err(no_file());
         };
-        let directory = Directory::load(self, &records, Mode::Apply).await?;
-        let addressed = messages::address(self, &directory, &mut References::default(), message);
-        let mut batch = Batch::new(self, directory, (Mode::Apply, Options::default()), 1);
+        let resolver = Resolver::load(self, &records, Mode::Apply).await?;
+        let addressed = messages::address(self, &resolver, &mut References::default(), message);
+        let mut batch = Batch::new(self, resolver, (Mode::Apply, Options::default()), 1);
         let stored = match addressed {
             Ok(addressed) => {
                 let file = addressed.file.ok_or_else(no_file)?;

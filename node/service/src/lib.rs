@@ -7,6 +7,7 @@
 #![allow(missing_docs, reason = "only the node's own crates use this API")]
 
 mod access;
+pub mod account_index;
 pub mod accounts;
 pub mod attachments;
 pub mod bots;
@@ -14,7 +15,6 @@ mod chat;
 mod command;
 mod content;
 pub mod default_rooms;
-pub mod directory;
 mod draft;
 mod error;
 mod events;

@@ -1,11 +1,11 @@
 //! Builds the features, and gives each its dependencies.
 
 use crate::access::AccessControl;
+use crate::account_index::AccountIndex;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::content::edit::merge_stored_edit;
 use crate::default_rooms::DefaultRooms;
-use crate::directory::Directory;
 use crate::events::Events;
 use crate::history::History;
 use crate::import::Importer;
@@ -42,7 +42,7 @@ pub struct Service {
     pub send_path: Arc<SendPath>,
     pub streams: Arc<Streams>,
     pub importer: Importer,
-    pub directory: Arc<Directory>,
+    pub account_index: Arc<AccountIndex>,
     pub default_rooms: Arc<DefaultRooms>,
     pub history: History,
     pub lists: Arc<Lists>,
@@ -84,7 +84,7 @@ impl Service {
         Self {
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
             importer: Importer::new(&runtime, &accounts, &access, &attachments),
-            directory: Arc::new(Directory::new(&runtime, &accounts, &access)),
+            account_index: Arc::new(AccountIndex::new(&runtime, &accounts, &access)),
             default_rooms: Arc::new(DefaultRooms::new(&runtime, &send_path)),
             history: History::new(&runtime, &accounts, &access),
             search: Search::new(&runtime, &access, &lists),

@@ -300,9 +300,9 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     supervisor.run("rewind repair", in_phase(node, Phase::replicates, repair));
     let rekeys = Arc::clone(&node.service.addresses).resume_rekeys();
     supervisor.run("key epochs", in_phase(node, Phase::replicates, rekeys));
-    let index = Arc::clone(&node.service.directory).run();
+    let index = Arc::clone(&node.service.account_index).run();
     supervisor.run("index", in_phase(node, Phase::replicates, index));
-    let names = Arc::clone(&node.service.directory).maintain_names();
+    let names = Arc::clone(&node.service.account_index).maintain_names();
     supervisor.run("name index", in_phase(node, Phase::replicates, names));
     supervisor.run("default rooms", Arc::clone(&node.service.default_rooms).run());
     supervisor.run("password cache", password_cache::run(accounts()));

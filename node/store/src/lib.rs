@@ -17,6 +17,7 @@
 #![warn(clippy::disallowed_methods)]
 
 pub mod account;
+pub mod account_index;
 mod annotation;
 pub mod append;
 pub mod attachment;
@@ -25,7 +26,6 @@ pub mod backup;
 pub mod block;
 mod budget;
 pub mod cursor;
-pub mod directory;
 pub mod erase;
 mod expiry;
 pub mod figures;

@@ -12,9 +12,9 @@ use tim_core::conversation::Room;
 use tim_core::name_search::{NameQuery, TEXT_BYTES_MAX};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
-use tim_node_service::directory::{ListedAccount, Selection};
+use tim_node_service::account_index::{ListedAccount, Selection};
 use tim_node_service::profiles;
-use tim_store::directory::Kind;
+use tim_store::account_index::Kind;
 use utoipa::{IntoParams, ToSchema};
 
 const PAGE_DEFAULT: u32 = 50;
@@ -217,11 +217,11 @@ impl RoomItem {
 
 async fn accounts(caller: &Caller<Read>, kind: Kind, query: &PageQuery) -> Result<AccountPage, Problem> {
     let tenant = query.domain.as_deref().map(Tenant::new);
-    let (directory, selection) = (&caller.service.directory, query.selection(tenant.as_ref())?);
+    let (account_index, selection) = (&caller.service.account_index, query.selection(tenant.as_ref())?);
     let search = query.name_query()?;
     let page = match &search {
-        Some(search) => directory.search_accounts(kind, search, selection).await?,
-        None => directory.accounts(kind, selection).await?,
+        Some(search) => account_index.search_accounts(kind, search, selection).await?,
+        None => account_index.accounts(kind, selection).await?,
     };
     Ok(AccountPage {
         accounts: page.items.into_iter().map(AccountItem::from).collect(),
@@ -291,11 +291,11 @@ pub(super) async fn rooms(
                 next: None,
             });
         }
-        let (directory, selection) = (&caller.service.directory, query.selection(tenant.as_ref())?);
+        let (account_index, selection) = (&caller.service.account_index, query.selection(tenant.as_ref())?);
         let search = query.name_query()?;
         let page = match &search {
-            Some(search) => directory.search_rooms(search, selection).await?,
-            None => directory.rooms(selection).await?,
+            Some(search) => account_index.search_rooms(search, selection).await?,
+            None => account_index.rooms(selection).await?,
         };
         Ok(RoomPage {
             rooms: page

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tim_core::id::Mid;
 use tim_core::placement;
 use tim_core::tenant::Tenant;
-use tim_store::directory::Kind;
+use tim_store::account_index::Kind;
 use utoipa::{IntoParams, ToSchema};
 
 /// A tenant.
@@ -118,9 +118,9 @@ pub(super) async fn summary(
     caller: Caller<Read>,
     Params(query): Params<SummaryQuery>,
 ) -> Result<Json<TenantSummary>, Problem> {
-    let (tenant, directory) = (tenant(query.domain.as_deref())?, &caller.service.directory);
+    let (tenant, account_index) = (tenant(query.domain.as_deref())?, &caller.service.account_index);
     let work = async {
-        let counts = directory.count([Kind::People, Kind::Bots, Kind::Rooms, Kind::Deletions], &tenant);
+        let counts = account_index.count([Kind::People, Kind::Bots, Kind::Rooms, Kind::Deletions], &tenant);
         let (counts, codes) = join(counts, caller.service.accounts.invitation_codes(Some(&tenant))).await;
         let [accounts, bots, rooms, deletions] = counts?;
         Ok(TenantSummary {
@@ -215,18 +215,18 @@ pub(super) async fn erase(
         return Err(Problem::field("confirm", "must repeat the tenant's domain"));
     }
     if given.dry_run == Some(true) {
-        let work = async { Ok(service.directory.admit_erasure()?) };
+        let work = async { Ok(service.account_index.admit_erasure()?) };
         caller.read("check_tenant_erasure", work).await?;
         return Ok(Json(TenantErasureStep { begun: 0 }));
     }
     // The log names the accounts even if the step fails after deleting some.
-    let accounts = service.directory.next_to_erase(&tenant).await;
+    let accounts = service.account_index.next_to_erase(&tenant).await;
     let concerned = Concerned::from(accounts.as_deref().unwrap_or_default()).tenant(&tenant);
     let work = async move {
         let accounts = accounts?;
-        service.directory.admit_erasure()?;
+        service.account_index.admit_erasure()?;
         service.accounts.revoke_invitation_codes_of(&tenant).await?;
-        service.directory.erase(&accounts).await?;
+        service.account_index.erase(&accounts).await?;
         Ok(TenantErasureStep {
             begun: accounts.len(),
         })

@@ -13,6 +13,7 @@ mod agreement;
 mod append;
 mod attachments;
 
+mod account_index;
 mod blocks;
 mod bot_webhooks;
 mod budget;
@@ -23,7 +24,6 @@ mod cursors;
 mod declared;
 mod deletion;
 mod devices;
-mod directory;
 mod encryption;
 mod expiry;
 mod forward;

@@ -34,8 +34,8 @@ impl Accounts {
         self.count_lookup(&caller.account)?;
         let ids = &self.runtime.ids;
         let name = match &self.users {
-            Users::Database(directory, ..) if directory.finds_by_name() => {
-                Box::pin(directory.find_by_name(self, name))
+            Users::Database(external, ..) if external.finds_by_name() => {
+                Box::pin(external.find_by_name(self, name))
                     .await?
                     .map(LoginName::from)
             }

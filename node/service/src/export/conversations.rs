@@ -3,9 +3,9 @@
 use super::cursor::Resume;
 use super::output::{Output, PAGE_BYTES, Party};
 use super::records;
+use crate::account_index::ListedAccount;
 use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::content::allow_list::is_encrypted;
-use crate::directory::ListedAccount;
 use crate::error::Error;
 use crate::history::item::item;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use tim_core::id::{ConversationId, Mid, Slot};
 use tim_store::AccountPosition;
-use tim_store::directory::Kind;
+use tim_store::account_index::Kind;
 
 pub(super) const STAGES: [Kind; 3] = [Kind::People, Kind::Bots, Kind::Rooms];
 

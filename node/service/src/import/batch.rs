@@ -4,8 +4,8 @@ mod accounts;
 mod outcomes;
 
 use super::Importer;
-use super::directory::{Directory, References, Stop};
 use super::messages::{self, binaries, past};
+use super::resolver::{References, Resolver, Stop};
 use crate::accounts::blocks::{self, BlockError};
 use crate::accounts::bulk::Wanted;
 use crate::error::Error;
@@ -61,7 +61,7 @@ impl Group {
 
 pub(super) struct Batch<'a> {
     importer: &'a Importer,
-    directory: Directory,
+    resolver: Resolver,
     mode: Mode,
     options: Options,
     /// The accepted records of each account, with their lines.
@@ -92,14 +92,14 @@ fn created_ns(time: Option<format::Time>) -> Result<i64, String> {
 impl<'a> Batch<'a> {
     pub(super) fn new(
         importer: &'a Importer,
-        directory: Directory,
+        resolver: Resolver,
         (mode, options): (Mode, Options),
         lines: usize,
     ) -> Self {
         let attachments = &importer.runtime.config.attachments;
         Self {
             importer,
-            directory,
+            resolver,
             mode,
             options,
             stated: BTreeMap::new(),
@@ -201,8 +201,8 @@ impl<'a> Batch<'a> {
         (account, peer): (&Id, &Id),
         wanted: WantedRelation,
     ) -> Result<(), Stop> {
-        let account = self.directory.account(references, "account", account)?;
-        let peer = self.directory.account(references, "peer", peer)?;
+        let account = self.resolver.account(references, "account", account)?;
+        let peer = self.resolver.account(references, "peer", peer)?;
         if account == peer {
             return Err("peer: it is the account itself; leave the record out"
                 .to_owned()
@@ -228,8 +228,8 @@ impl<'a> Batch<'a> {
         (index, references): (usize, &mut References),
         record: format::Room,
     ) -> Result<(), Stop> {
-        let id = self.directory.any_room(references, &record.room)?;
-        let founder = self.directory.founder(references, &id, &record.founder)?;
+        let id = self.resolver.any_room(references, &record.room)?;
+        let founder = self.resolver.founder(references, &id, &record.founder)?;
         let created_ns = created_ns(record.created_at)?;
         let profile = RoomProfile {
             topic: record.topic,
@@ -243,7 +243,7 @@ impl<'a> Batch<'a> {
             return Err(format!("the room's details exceed {MAX_PROFILE_BYTES} bytes; shorten them").into());
         }
         self.define(index, format!("room:{id}"), references.tenant.as_ref());
-        self.directory.rooms.insert(id.clone(), references.tenant.clone());
+        self.resolver.rooms.insert(id.clone(), references.tenant.clone());
         let group = self.groups.entry(placement::room_conversation(&id)).or_default();
         group.list_room(&founder, &id);
         let private = record.private;
@@ -264,7 +264,7 @@ impl<'a> Batch<'a> {
     /// Returns a room's group. For a room that is only assumed to exist, it has a stand-in.
     fn room_group(&mut self, room: &RoomId) -> &mut Group {
         let group = self.groups.entry(placement::room_conversation(room)).or_default();
-        if !group.has_stand_in && !self.directory.rooms.contains_key(room) {
+        if !group.has_stand_in && !self.resolver.rooms.contains_key(room) {
             group.has_stand_in = true;
             let room = Box::new(RoomCreation {
                 id: room.clone(),
@@ -288,9 +288,9 @@ impl<'a> Batch<'a> {
         record: &format::Member,
     ) -> Result<(), Stop> {
         // A deleted account's record is skipped even if its room is too.
-        self.directory.name("account", &record.account)?;
-        let room = self.directory.room(references, &record.room)?;
-        let account = self.directory.account(references, "account", &record.account)?;
+        self.resolver.name("account", &record.account)?;
+        let room = self.resolver.room(references, &record.room)?;
+        let account = self.resolver.account(references, "account", &record.account)?;
         let role = match record.role {
             MemberRole::Member => Role::Member,
             MemberRole::Manager => Role::Manager,
@@ -340,7 +340,7 @@ impl<'a> Batch<'a> {
         record: Box<format::Message>,
     ) -> Result<(), Stop> {
         let (index, sent_ns) = (line.0, record.sent_at.0);
-        let conversation = self.directory.conversation(&record);
+        let conversation = self.resolver.conversation(&record);
         let added = self.message(line, record).await;
         let is_refused = matches!(added, Err(Stop::Refused(_)));
         self.result.holding.extend(is_refused.then_some(index + 1));
@@ -361,7 +361,7 @@ impl<'a> Batch<'a> {
         record: Box<format::Message>,
     ) -> Result<(), Stop> {
         let importer = self.importer;
-        let addressed = messages::address(importer, &self.directory, references, &record)?;
+        let addressed = messages::address(importer, &self.resolver, references, &record)?;
         let sent_ns = past("sentAt", record.sent_at)?;
         let (mut upload, mut lacks_file) = (None, false);
         if let (Some(file), Mode::Apply) = (&addressed.file, self.mode) {
@@ -380,7 +380,7 @@ impl<'a> Batch<'a> {
                 .entry(addressed.sender.clone())
                 .or_insert_with(|| record.from.clone());
         }
-        let reactions = addressed.reactions(&self.directory, references, &record.reactions)?;
+        let reactions = addressed.reactions(&self.resolver, references, &record.reactions)?;
         let authors = Vec::from_iter(reactions.keys().cloned());
         let body = addressed.body(*record, upload.as_ref())?;
         let change = Change::Message {
@@ -411,12 +411,12 @@ impl<'a> Batch<'a> {
         (index, references): (usize, &mut References),
         record: &format::ReadPosition,
     ) -> Result<(), Stop> {
-        let account = self.directory.account(references, "account", &record.account)?;
+        let account = self.resolver.account(references, "account", &record.account)?;
         let conversation = match (&record.room, &record.peer) {
-            (Some(room), _) => placement::room_conversation(&self.directory.room(references, room)?),
+            (Some(room), _) => placement::room_conversation(&self.resolver.room(references, room)?),
             (None, peer) => {
                 let peer = peer.as_ref().unwrap_or(&record.account);
-                placement::direct_conversation(&account, &self.directory.author(references, "peer", peer)?)
+                placement::direct_conversation(&account, &self.resolver.author(references, "peer", peer)?)
             }
         };
         let store = self.importer.runtime.databases.store();
@@ -460,7 +460,7 @@ impl<'a> Batch<'a> {
             }
             let mut entries = list_entries(&self.groups);
             // That leaves out deleted recipients, and founders that the batch does not name.
-            entries.retain(|(_, (account, _))| self.directory.accounts.contains_key(account));
+            entries.retain(|(_, (account, _))| self.resolver.accounts.contains_key(account));
             list(self.importer, entries).await?;
         }
         let (mut imports, mut lines) = (Vec::new(), Vec::new());

@@ -1,6 +1,6 @@
 //! The queries with which an importer sorts its source, and finds the messages that the source lacks.
 
-use super::directory::{resolve_account, resolve_room};
+use super::resolver::{resolve_account, resolve_room};
 use super::{Importer, messages};
 use crate::error::Error;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Turns a message's record into its entry.
 
 use super::Importer;
-use super::directory::{Directory, References, Stop};
+use super::resolver::{References, Resolver, Stop};
 use crate::attachments::ImportedFile;
 use crate::attachments::description::{file_name, media_type};
 use crate::command::Body;
@@ -67,20 +67,20 @@ fn description(file: &Attachment) -> Result<(String, String), String> {
 
 pub(super) fn address(
     importer: &Importer,
-    directory: &Directory,
+    resolver: &Resolver,
     references: &mut References,
     message: &Message,
 ) -> Result<Addressed, Stop> {
-    let sender = directory.author(references, "from", &message.from)?;
-    let to = message.to.as_ref().map(|to| directory.recipient(references, to));
+    let sender = resolver.author(references, "from", &message.from)?;
+    let to = message.to.as_ref().map(|to| resolver.recipient(references, to));
     let to = to.transpose()?;
-    if to.as_ref().is_some_and(|to| directory.is_deleted(to)) && directory.is_deleted(&sender) {
+    if to.as_ref().is_some_and(|to| resolver.is_deleted(to)) && resolver.is_deleted(&sender) {
         return Err(Stop::Skipped("to: both accounts are deleted".to_owned()));
     }
     // A private message is part of the direct conversation, and outlasts its room.
     let room = message.room.as_ref().map(|room| match to {
-        Some(_) => directory.any_room(references, room),
-        None => directory.room(references, room),
+        Some(_) => resolver.any_room(references, room),
+        None => resolver.room(references, room),
     });
     let room = room.transpose()?;
     let conversation = match &room {
@@ -103,7 +103,7 @@ pub(super) fn address(
     Ok(Addressed {
         conversation,
         key,
-        is_bot: directory.is_bot(&sender),
+        is_bot: resolver.is_bot(&sender),
         is_friend_request: message.friend_request,
         sender,
         to,
@@ -136,7 +136,7 @@ impl Addressed {
     /// Returns the body of each author's reaction. Those of accounts that were deleted in this cluster are left out.
     pub(super) fn reactions(
         &self,
-        directory: &Directory,
+        resolver: &Resolver,
         references: &mut References,
         given: &[Reaction],
     ) -> Result<BTreeMap<AccountId, Bytes>, Stop> {
@@ -149,7 +149,7 @@ impl Addressed {
         }
         let mut bodies = BTreeMap::new();
         for reaction in given {
-            let author = match directory.author(references, "reactions", &reaction.account) {
+            let author = match resolver.author(references, "reactions", &reaction.account) {
                 Err(Stop::Skipped(_)) => continue,
                 author => author?,
             };

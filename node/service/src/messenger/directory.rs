@@ -1,7 +1,7 @@
-//! The operations of the people directory. [`crate::directory`] implements the search.
+//! The operations of the people directory. [`crate::account_index`] implements the search.
 
 use super::operation::{Declaration, Handler, Reply, declare};
-use crate::directory::Candidate;
+use crate::account_index::Candidate;
 use crate::error::Error;
 use crate::fields::{Fields, invalid, required};
 use crate::policy::{Background, Exclusive, NoBots, NoFetch, NoSuchRoom};
@@ -55,7 +55,7 @@ impl Handler for Request {
             }
         };
         let settings = TimDirectory {
-            enabled: service.directory.require_enabled(principal).is_ok(),
+            enabled: service.account_index.require_enabled(principal).is_ok(),
             unlisted,
             non_friend_messages: service.access.has_messaging_policy(principal).await?,
         };
@@ -108,7 +108,7 @@ impl Search {
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let limit = self.limit.min(bytes_max / ITEM_BYTES_MAX).max(1);
         let (page, is_complete) = service
-            .directory
+            .account_index
             .search_as(principal, self.bearer, &self.query, self.after, limit)
             .await?;
         let mut response = TimResponse {

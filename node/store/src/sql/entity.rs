@@ -283,9 +283,9 @@ entities! {
         unique: "tim_report_accused"(accused, report) over All,
     }
 
-    /// The index of accounts and rooms. `tenant` is a keyed hash of the kind and the domain. `pending` is 1
+    /// The account index. `tenant` is a keyed hash of the kind and the domain. `pending` is 1
     /// until a room has its founder's tenant, or until an account's rooms have followed it.
-    Directory, directory, DIRECTORY = "tim_directory" {
+    AccountIndex, account_index, ACCOUNT_INDEX = "tim_directory" {
         key: { slot: RowSlot, subject: KeyedId },
         columns: { kind: i16, tenant: KeyedId, pending: Flag },
         code: 96, layout: ByKey, invalidates: Nothing,

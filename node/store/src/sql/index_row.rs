@@ -1,4 +1,4 @@
-//! The rows of the [index of accounts and rooms](crate::directory), which several operations write.
+//! The rows of the [account index](crate::account_index), which several operations write.
 
 use tim_core::conversation::Room;
 use tim_core::id::Slot;
@@ -57,7 +57,7 @@ impl IndexRow {
         })
     }
 
-    pub(crate) fn decode(row: &entity::Directory) -> Self {
+    pub(crate) fn decode(row: &entity::AccountIndex) -> Self {
         Self {
             slot: row.slot.0,
             subject: row.subject.0,
@@ -72,8 +72,8 @@ impl IndexRow {
         (self.slot, self.subject)
     }
 
-    pub(crate) fn encode(&self) -> entity::Directory {
-        entity::Directory {
+    pub(crate) fn encode(&self) -> entity::AccountIndex {
+        entity::AccountIndex {
             slot: RowSlot(self.slot),
             subject: KeyedId(self.subject),
             kind: self.kind,

@@ -13,6 +13,7 @@ mod support;
 
 mod abandoned;
 mod account;
+mod account_index;
 mod account_records;
 mod annotations;
 mod append;
@@ -25,7 +26,6 @@ mod concurrency;
 mod connections;
 mod continuity;
 mod crash;
-mod directory;
 mod encryption;
 mod erase;
 mod failover;

@@ -12,11 +12,11 @@ use tim_core::id::Slot;
 use tim_core::name_search::{Bearer, NameQuery, terms};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
-use tim_store::directory::names::{NameScan, Named, Source, Term};
+use tim_store::account_index::names::{NameScan, Named, Source, Term};
 use tim_store::erase::{DeletedId, Deletion};
 use tim_store::{Account, AccountPosition, Database, Store};
 
-use crate::directory::quartiles;
+use crate::account_index::quartiles;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Raw, account, on_every_engine, whole};
 
 on_every_engine!(

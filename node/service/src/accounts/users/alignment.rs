@@ -3,7 +3,7 @@
 //! Each difference is submitted to the room's home and validated like any other change, so concurrent synchronisations
 //! apply it only once.
 
-use super::directory::Directory;
+use super::external::ExternalDatabase;
 use crate::error::Error;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
@@ -48,9 +48,13 @@ impl Difference {
 
 /// Synchronises a room, and returns whether it exists. A room without external members counts as missing, and its
 /// stored members are left unchanged.
-pub(super) async fn align(runtime: &Runtime, directory: &Directory, room: &RoomId) -> Result<bool, Error> {
+pub(super) async fn align(
+    runtime: &Runtime,
+    external: &ExternalDatabase,
+    room: &RoomId,
+) -> Result<bool, Error> {
     let mut span = Span::root(&names::ROOM_ALIGN, Kind::Internal);
-    let aligned = align_within(runtime, directory, room, &mut span).await;
+    let aligned = align_within(runtime, external, room, &mut span).await;
     if let Err(refusal) = &aligned {
         span.fail(refusal.name());
     }
@@ -59,11 +63,11 @@ pub(super) async fn align(runtime: &Runtime, directory: &Directory, room: &RoomI
 
 async fn align_within(
     runtime: &Runtime,
-    directory: &Directory,
+    external: &ExternalDatabase,
     room: &RoomId,
     span: &mut Span,
 ) -> Result<bool, Error> {
-    let wanted = directory.room_members(runtime, room).await?;
+    let wanted = external.room_members(runtime, room).await?;
     count(span, &names::ROOM_MEMBERS_WANTED, &wanted);
     if wanted.is_empty() {
         return Ok(false);

@@ -1,7 +1,7 @@
 //! Reads friends, rooms and room members from the external user database. A list is never truncated, because an omitted
 //! account would be treated as removed.
 
-use super::directory::{Directory, ROOM_MEMBERS, ROOMS, ROSTER, Statement};
+use super::external::{ExternalDatabase, ROOM_MEMBERS, ROOMS, ROSTER, Statement};
 use crate::error::Error;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
@@ -22,7 +22,7 @@ pub(super) struct TooLarge {
     at: Instant,
 }
 
-impl Directory {
+impl ExternalDatabase {
     pub(super) async fn roster(&self, account: &AccountId) -> Option<Result<Vec<AccountId>, Error>> {
         if self.config.roster.is_empty() {
             return None;

@@ -8,14 +8,14 @@
 //! [`rooms`].
 
 mod alignment;
-mod directory;
+mod external;
 mod lists;
 mod rooms;
 
 use super::{Accounts, LoginName};
 use crate::error::Error;
 use crate::listing::list_both;
-use directory::Directory;
+use external::ExternalDatabase;
 use rooms::KnownRooms;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub enum Users {
     /// Any name may log in without a password.
     Anyone(Permissions),
     /// An external user database.
-    Database(Box<Directory>, Permissions, KnownRooms),
+    Database(Box<ExternalDatabase>, Permissions, KnownRooms),
 }
 
 /// Cached decisions on who may message whom, including refusals.
@@ -83,9 +83,9 @@ impl Users {
             tim_config::Users::Database => {
                 let database = &config.accounts.database;
                 let kept = Duration::from_millis(database.remembered_millis);
-                let directory = Directory::new(database, Arc::clone(health));
+                let external = ExternalDatabase::new(database, Arc::clone(health));
                 let rooms = KnownRooms::kept(kept);
-                Self::Database(Box::new(directory), Permissions::kept(kept), rooms)
+                Self::Database(Box::new(external), Permissions::kept(kept), rooms)
             }
         }
     }
@@ -95,7 +95,7 @@ impl Users {
     pub async fn check(&self) -> Result<(), Report> {
         match self {
             Self::Own(_) | Self::Anyone(_) => Ok(()),
-            Self::Database(directory, ..) => directory.check().await,
+            Self::Database(external, ..) => external.check().await,
         }
     }
 
@@ -121,7 +121,7 @@ impl Users {
     /// Fails if the external user database defines relationships.
     pub fn refuse_friends(&self) -> Result<(), Error> {
         match self {
-            Self::Database(directory, ..) if directory.has_relations() => Err(Error::ManagedExternally),
+            Self::Database(external, ..) if external.has_relations() => Err(Error::ManagedExternally),
             _ => Ok(()),
         }
     }
@@ -130,7 +130,7 @@ impl Users {
     #[crate::boxed]
     pub async fn roster(&self, account: &AccountId) -> Option<Result<Vec<AccountId>, Error>> {
         match self {
-            Self::Database(directory, ..) => directory.roster(account).await,
+            Self::Database(external, ..) => external.roster(account).await,
             _ => None,
         }
     }
@@ -140,7 +140,7 @@ impl Users {
         match self {
             Self::Own(permissions) => permissions.is_some(),
             Self::Anyone(_) => true,
-            Self::Database(directory, ..) => directory.decides_messaging(),
+            Self::Database(external, ..) => external.decides_messaging(),
         }
     }
 
@@ -167,7 +167,7 @@ impl Users {
     pub(super) async fn exists(&self, account: &AccountId) -> Result<bool, Error> {
         match self {
             Self::Own(_) | Self::Anyone(_) => Ok(true),
-            Self::Database(directory, ..) => directory.exists(account).await,
+            Self::Database(external, ..) => external.exists(account).await,
         }
     }
 
@@ -182,9 +182,9 @@ impl Users {
                     .filter(|_| accounts.runtime.ids.is_valid(name));
                 Some(Ok(id.map_or(Found::Unknown, Found::Account)))
             }
-            Self::Database(directory, ..) => {
+            Self::Database(external, ..) => {
                 let password = auth.pwd.as_deref().unwrap_or_default();
-                Some(directory.log_in(accounts, name, password).await)
+                Some(external.log_in(accounts, name, password).await)
             }
         }
     }
@@ -226,9 +226,7 @@ impl Accounts {
             Users::Own(Some(permissions)) | Users::Anyone(permissions) => {
                 (permissions, not_blocked(self, from, to).await)
             }
-            Users::Database(directory, permissions, _) => {
-                (permissions, directory.may_message(from, to).await)
-            }
+            Users::Database(external, permissions, _) => (permissions, external.may_message(from, to).await),
         };
         let answer = match answer {
             Ok(()) => list_both(&self.runtime.databases, from, to).await,

@@ -4,7 +4,7 @@
 //! the query.
 
 use super::{Users, alignment};
-use crate::accounts::users::directory::Directory;
+use crate::accounts::users::external::ExternalDatabase;
 use crate::error::Error;
 use moka::sync::Cache;
 use std::sync::Arc;
@@ -54,14 +54,19 @@ impl KnownRooms {
         self.fresh(*known)
     }
 
-    async fn align(&self, runtime: &Runtime, directory: &Directory, room: &RoomId) -> Result<bool, Error> {
+    async fn align(
+        &self,
+        runtime: &Runtime,
+        external: &ExternalDatabase,
+        room: &RoomId,
+    ) -> Result<bool, Error> {
         let place = self.rooms.get_with_by_ref(room, Arc::default);
         let mut known = place.lock().await;
         if let Some(is_there) = self.fresh(*known) {
             return Ok(is_there);
         }
         let asked = Instant::now();
-        let is_there = Box::pin(alignment::align(runtime, directory, room)).await?;
+        let is_there = Box::pin(alignment::align(runtime, external, room)).await?;
         *known = Some(Known { asked, is_there });
         Ok(is_there)
     }
@@ -71,7 +76,7 @@ impl Users {
     /// Fails if the external user database defines rooms and their members.
     pub fn refuse_room_changes(&self) -> Result<(), Error> {
         match self {
-            Self::Database(directory, ..) if directory.has_rooms() => Err(Error::ManagedExternally),
+            Self::Database(external, ..) if external.has_rooms() => Err(Error::ManagedExternally),
             _ => Ok(()),
         }
     }
@@ -83,8 +88,8 @@ impl Users {
         account: &AccountId,
     ) -> Option<Result<Vec<RoomId>, Error>> {
         match self {
-            Self::Database(directory, ..) if directory.has_rooms() => {
-                Some(directory.rooms(runtime, account).await)
+            Self::Database(external, ..) if external.has_rooms() => {
+                Some(external.rooms(runtime, account).await)
             }
             _ => None,
         }
@@ -94,18 +99,18 @@ impl Users {
     /// `true`, and the room's home decides.
     pub fn knows_room(&self, room: &RoomId) -> Option<bool> {
         match self {
-            Self::Database(directory, _, rooms) if directory.has_rooms() => rooms.get(room),
+            Self::Database(external, _, rooms) if external.has_rooms() => rooms.get(room),
             _ => Some(true),
         }
     }
 
     /// Synchronises a room's members unless the last result is still valid. Returns whether the room exists.
     pub async fn align_room(&self, runtime: &Runtime, room: &RoomId) -> Result<bool, Error> {
-        let (directory, rooms) = match self {
-            Self::Database(directory, _, rooms) if directory.has_rooms() => (directory, rooms),
+        let (external, rooms) = match self {
+            Self::Database(external, _, rooms) if external.has_rooms() => (external, rooms),
             _ => return Ok(true),
         };
-        let aligned = tokio::time::timeout(WAIT_MAX, rooms.align(runtime, directory, room)).await;
+        let aligned = tokio::time::timeout(WAIT_MAX, rooms.align(runtime, external, room)).await;
         aligned.unwrap_or_else(|_| {
             let detail =
                 "the room's members are being synchronised from accounts.database.room_members, retry later";

@@ -3,7 +3,7 @@
 use super::{Batch, created_ns};
 use crate::accounts::LoginName;
 use crate::accounts::bulk::{self, DEACTIVATED_UNTIL_MS, Wanted};
-use crate::import::directory::{Known, Stop};
+use crate::import::resolver::{Known, Stop};
 use crate::tenants::limits::require_listed;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
@@ -31,13 +31,13 @@ impl Batch<'_> {
     pub(super) async fn account(&mut self, index: usize, record: Account) -> Result<(), Stop> {
         let users = self.importer.accounts.users.refuse_changes();
         users.map_err(|error| format!("{error}; leave the account's record out"))?;
-        if record.deleted && self.directory.find_departed(&record.account).is_some() {
+        if record.deleted && self.resolver.find_departed(&record.account).is_some() {
             self.result.outcomes[index] = Outcome::Unchanged;
             return Ok(());
         }
         let placed = self.place(&record)?;
         self.refuse_duplicate(&placed.name.id, &record)?;
-        if !record.deleted || self.directory.accounts.contains_key(&placed.name.id) {
+        if !record.deleted || self.resolver.accounts.contains_key(&placed.name.id) {
             return self.live_account(index, record, placed).await;
         }
         let Placed { name, tenant, .. } = placed;
@@ -45,13 +45,13 @@ impl Batch<'_> {
             .push(Wanted::default().new_account(&name, 0));
         self.result.outcomes[index] = Outcome::Created;
         self.define(index, format!("account:{}", name.id), Some(&tenant));
-        self.directory.departed.insert(name.id, Some(tenant));
+        self.resolver.departed.insert(name.id, Some(tenant));
         Ok(())
     }
 
     /// Returns the block that a record needs. It never shortens one that an administrator has set.
     fn wanted_block(&mut self, account: &AccountId, record: &Account) -> Option<Block> {
-        let present = self.directory.blocks.get_mut(account)?;
+        let present = self.resolver.blocks.get_mut(account)?;
         let until_ms = if record.deleted || record.deactivated == Some(true) {
             DEACTIVATED_UNTIL_MS
         } else {
@@ -76,7 +76,7 @@ impl Batch<'_> {
             moves,
         } = placed;
         let existing = self
-            .directory
+            .resolver
             .accounts
             .get(&name.id)
             .and_then(|known| known.account.clone());
@@ -130,14 +130,14 @@ impl Batch<'_> {
             .entry(name.id.clone())
             .or_default()
             .push((index, record));
-        self.directory.accounts.insert(name.id, known);
+        self.resolver.accounts.insert(name.id, known);
         Ok(())
     }
 
     fn place(&self, record: &Account) -> Result<Placed, Stop> {
         let config = &self.importer.runtime.config;
         let has_tenants = config.tenants.enabled;
-        let (name, known) = self.directory.name("account", &record.account)?;
+        let (name, known) = self.resolver.name("account", &record.account)?;
         let existing = known.and_then(|known| known.account.as_ref());
         // A login with a derived ID proves the domain, even the default one. Other IDs belong to the tenant that has them.
         let derives_ids = self.importer.runtime.ids.derives_ids();

@@ -72,7 +72,7 @@ impl Batch<'_> {
     fn budget(&self, id: &AccountId, name: &Id) -> Option<Storage> {
         let config = &self.importer.runtime.config;
         let known = self
-            .directory
+            .resolver
             .accounts
             .get(id)
             .and_then(|known| known.tenant.as_ref());

@@ -1,8 +1,8 @@
-//! The index of accounts and rooms in the main scenario, after its split and key rotation.
+//! The account index in the main scenario, after its split and key rotation.
 
 use tim_core::tenant::Tenant;
 use tim_store::AccountPosition;
-use tim_store::directory::{Filter, Indexed, Kind};
+use tim_store::account_index::{Filter, Indexed, Kind};
 
 use super::Released;
 

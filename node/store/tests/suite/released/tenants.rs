@@ -9,7 +9,7 @@ use tim_core::placement;
 use tim_core::rewind::State;
 use tim_core::tenant::Tenant;
 use tim_core::time::Moment;
-use tim_store::directory::{Filter, Kind};
+use tim_store::account_index::{Filter, Kind};
 use tim_store::report::{Filed, Query};
 use tim_store::token::{BOT_WEBHOOKS_ID, BotWebhook};
 use tim_store::{EventBody, InboxQuery, Recipient, StoreError};

@@ -8,7 +8,7 @@ use tim_core::tenant::Tenant;
 use super::{Indexed, Kind};
 use crate::account::{ADDRESS_CREDENTIAL, Account, BOT_CREDENTIAL};
 use crate::admit::Admitted;
-use crate::entity::{self, DIRECTORY};
+use crate::entity::{self, ACCOUNT_INDEX};
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::sql::index_row::{IndexRow, VERSION_STEP};
@@ -97,7 +97,7 @@ impl Transaction {
     pub(crate) async fn index_subjects(&mut self, subjects: Vec<IndexRow>) -> Result<(), StoreError> {
         let mut rows = subjects;
         let keys = Vec::from_iter(rows.iter().map(IndexRow::key));
-        let stored = self.lock_all::<entity::Directory>(&keys).await?;
+        let stored = self.lock_all::<entity::AccountIndex>(&keys).await?;
         for row in &mut rows {
             let Some(stored) = stored.get(&row.key()).map(IndexRow::decode) else {
                 continue;
@@ -147,7 +147,7 @@ impl Transaction {
             self.database.keys().account(&account.id),
         );
         // Without a row, the scan that adds it also flags it.
-        let Some(stored) = self.lock::<entity::Directory>(key).await? else {
+        let Some(stored) = self.lock::<entity::AccountIndex>(key).await? else {
             return Ok(());
         };
         let mut row = IndexRow::decode(&stored);
@@ -162,7 +162,7 @@ impl Transaction {
             Kind::People as i16,
             Kind::Bots as i16
         );
-        self.run(DIRECTORY.delete(), text, key.clone()).await?;
+        self.run(ACCOUNT_INDEX.delete(), text, key.clone()).await?;
         self.delete_terms(key).await
     }
 
@@ -180,7 +180,7 @@ impl Transaction {
             let (slot, key) = (placement::slot(&room.0), self.database.keys().conversation(room));
             keys.extend(admitted.is_ok().then_some((slot, key)));
         }
-        let stored = self.lock_all::<entity::Directory>(&keys).await?;
+        let stored = self.lock_all::<entity::AccountIndex>(&keys).await?;
         let mut rows = Vec::from_iter(stored.values().map(IndexRow::decode));
         for row in &mut rows {
             // It outranks a concurrent settlement, which may have read the former tenant.

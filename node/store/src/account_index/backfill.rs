@@ -63,7 +63,7 @@ impl Database {
             transaction.admit_all(&[Slot(0)], epoch, Access::Read).await?;
             transaction.find(IndexRow::default().key()).await
         });
-        let version = row.await?.map_or(0, |row: entity::Directory| row.version);
+        let version = row.await?.map_or(0, |row: entity::AccountIndex| row.version);
         Ok(Slot(
             (version - progress(rewind_epoch, Slot(0))).clamp(0, SLOT_COUNT.into()) as u32,
         ))
@@ -137,7 +137,8 @@ impl Transaction {
             range = self.first_slots(table, range, rows_max).await?;
         }
         // The index is read first, so that the row of a concurrent change has a higher version than any correction.
-        let rows: Vec<entity::Directory> = self.find_where("slot >= ? AND slot < ?", range.values()).await?;
+        let rows: Vec<entity::AccountIndex> =
+            self.find_where("slot >= ? AND slot < ?", range.values()).await?;
         let (mut stored, mut changed) = (BTreeMap::new(), Vec::new());
         for row in rows {
             let row = IndexRow::decode(&row);

@@ -8,7 +8,7 @@ use super::{Named, Source, Term};
 use crate::account::{AccountPosition, unless_damaged};
 use crate::column::Sealed;
 use crate::dsn::Engine;
-use crate::entity::{DIRECTORY, NAME_TERM};
+use crate::entity::{ACCOUNT_INDEX, NAME_TERM};
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::store::Database;
@@ -66,9 +66,9 @@ impl Database {
                 let text = format!(
                     "SELECT {COLUMNS} FROM tim_directory d WHERE {FOLLOWING} ORDER BY slot, subject LIMIT {limit}"
                 );
-                (&DIRECTORY, (text, following(after)))
+                (&ACCOUNT_INDEX, (text, following(after)))
             }
-            Source::List(filter) => (&DIRECTORY, self.page_query(COLUMNS, filter, after, limit)),
+            Source::List(filter) => (&ACCOUNT_INDEX, self.page_query(COLUMNS, filter, after, limit)),
             Source::Term(term) => (&NAME_TERM, term_query(self.engine(), term, after, limit)),
         };
         let (summary, (text, values)) = (table.select(), &query);

@@ -59,7 +59,7 @@ pub(super) struct Known {
 }
 
 #[derive(Debug)]
-pub(super) struct Directory {
+pub(super) struct Resolver {
     mode: Mode,
     names: BTreeMap<Id, Result<LoginName, String>>,
     room_ids: BTreeMap<Id, Result<RoomId, String>>,
@@ -124,16 +124,16 @@ fn resolved<'a, T>(all: &'a BTreeMap<Id, Result<T, String>>, field: &str, id: &I
     }
 }
 
-impl Directory {
+impl Resolver {
     #[crate::boxed]
     pub(super) async fn load(
         importer: &Importer,
         records: &[(usize, Record)],
         mode: Mode,
     ) -> Result<Self, Error> {
-        let mut directory = Self::resolve(importer, records, mode);
+        let mut resolver = Self::resolve(importer, records, mode);
         let runtime = &importer.runtime;
-        let accounts: BTreeSet<AccountId> = directory
+        let accounts: BTreeSet<AccountId> = resolver
             .names
             .values()
             .flatten()
@@ -145,7 +145,7 @@ impl Directory {
             let account = match row {
                 AccountRow::There(account) => Some(account),
                 AccountRow::Deleted => {
-                    directory.deleted.insert(id);
+                    resolver.deleted.insert(id);
                     continue;
                 }
                 AccountRow::Missing if !importer.accounts.users.are_external() => continue,
@@ -158,20 +158,20 @@ impl Directory {
                 }
             };
             let tenant = runtime.tenant_of(&id).await?;
-            directory.accounts.insert(id, Known { account, tenant });
+            resolver.accounts.insert(id, Known { account, tenant });
         }
-        let rooms: BTreeSet<RoomId> = directory.room_ids.values().flatten().cloned().collect();
+        let rooms: BTreeSet<RoomId> = resolver.room_ids.values().flatten().cloned().collect();
         let conversations: Vec<_> = rooms.iter().map(placement::room_conversation).collect();
         let states = runtime.databases.conversation_states(&conversations).await?;
         for (id, state) in rooms.into_iter().zip(states) {
             if let Some(room) = state.room {
-                directory.founders.insert(id.clone(), room.founder.clone());
+                resolver.founders.insert(id.clone(), room.founder.clone());
                 let tenant = runtime.tenant_of_room(&id).await?;
-                directory.rooms.insert(id, tenant);
+                resolver.rooms.insert(id, tenant);
             }
         }
-        directory.load_states(importer, records).await?;
-        Ok(directory)
+        resolver.load_states(importer, records).await?;
+        Ok(resolver)
     }
 
     async fn load_states(&mut self, importer: &Importer, records: &[(usize, Record)]) -> Result<(), Error> {

@@ -1,6 +1,6 @@
 //! Erases a tenant by deleting its accounts. A deleted account leaves its list, so the lists are the only progress to keep.
 
-use super::{Directory, Selection};
+use super::{AccountIndex, Selection};
 use crate::accounts::deletion;
 use crate::error::Error;
 use tim_catalogue::administration::TENANTS_DISABLED;
@@ -9,14 +9,14 @@ use tim_core::conversation::SentMessages;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_store::AccountPosition;
-use tim_store::directory::Kind;
+use tim_store::account_index::Kind;
 use tim_wire::ErrorCode;
 
 /// The deletions that one step begins, and how many at once.
 const STEP_ACCOUNTS: usize = 100;
 const CONCURRENT_MAX: usize = 10;
 
-impl Directory {
+impl AccountIndex {
     /// Fails if no tenant can be erased now.
     pub fn admit_erasure(&self) -> Result<(), Error> {
         if !self.runtime.config.tenants.enabled {

@@ -1,4 +1,4 @@
-//! Reads and completes the [index of accounts and rooms](tim_store::directory) across all ranges.
+//! Reads and completes the [account index](tim_store::account_index) across all ranges.
 //!
 //! Every query passes a fence and follows the order of slots, so a repartition neither hides nor repeats a row.
 
@@ -9,8 +9,8 @@ use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
-use tim_store::directory::names::{NameScan, Named, Source, Term};
-use tim_store::directory::{Filter, Indexed, Kind};
+use tim_store::account_index::names::{NameScan, Named, Source, Term};
+use tim_store::account_index::{Filter, Indexed, Kind};
 use tim_store::{AccountPosition, Listed};
 
 const END: Slot = Slot(SLOT_COUNT);

@@ -98,7 +98,7 @@ impl Transaction {
         );
         let slots = Vec::from_iter(keys.iter().map(|key| key.0));
         self.admit_all(&slots, epoch, Access::Write).await?;
-        let indexed = self.lock_all::<entity::Directory>(&keys).await?;
+        let indexed = self.lock_all::<entity::AccountIndex>(&keys).await?;
         let stored = self.stored_terms(epoch, &keys).await?;
         let (mut written, mut deleted) = (Vec::new(), Vec::new());
         for ((key, (named, terms)), mut stored) in keys.into_iter().zip(subjects).zip(stored) {

@@ -9,7 +9,7 @@ use super::{Filter, IndexRow, Indexed, Kind, Subject};
 use crate::account::{AccountPosition, unless_damaged};
 use crate::column::Flag;
 use crate::dsn::Engine;
-use crate::entity::DIRECTORY;
+use crate::entity::ACCOUNT_INDEX;
 use crate::erase::IS_BEGUN;
 use crate::error::StoreError;
 use crate::store::Database;
@@ -27,13 +27,13 @@ impl Database {
         after: AccountPosition,
         limit: usize,
     ) -> Result<(Vec<Indexed>, Slot), StoreError> {
-        let columns = format!("{}, {SUBJECTS}", DIRECTORY.column_list());
+        let columns = format!("{}, {SUBJECTS}", ACCOUNT_INDEX.column_list());
         let (text, values) = &self.page_query(&columns, filter, after, limit);
         self.read(async |transaction| {
             let range = transaction
                 .admit_range(after.slot, Slot(SLOT_COUNT), epoch)
                 .await?;
-            let rows = transaction.rows(DIRECTORY.select(), text, values.clone());
+            let rows = transaction.rows(ACCOUNT_INDEX.select(), text, values.clone());
             Ok((self.decode_indexed(&rows.await?, range.until)?, range.until))
         })
         .await
@@ -162,6 +162,6 @@ impl Transaction {
                 .to_vec()
                 .into(),
         );
-        Ok((self.number(&DIRECTORY, &text, values).await?, range.until))
+        Ok((self.number(&ACCOUNT_INDEX, &text, values).await?, range.until))
     }
 }

@@ -1,4 +1,4 @@
-//! The index of accounts and rooms: its query plans, the scan for older rows, and the cost of a page.
+//! The account index: its query plans, the scan for older rows, and the cost of a page.
 
 #![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
@@ -9,7 +9,7 @@ use tim_core::conversation::{RoomOperation, SentMessages};
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
-use tim_store::directory::{Filter, Indexed, Kind};
+use tim_store::account_index::{Filter, Indexed, Kind};
 use tim_store::erase::{DeletedId, Deletion};
 use tim_store::{Account, AccountPosition, Database};
 

@@ -1,7 +1,7 @@
-//! Keeps the [name index](tim_store::directory::names) current. Any node indexes flagged subjects before it searches. One node does so
+//! Keeps the [name index](tim_store::account_index::names) current. Any node indexes flagged subjects before it searches. One node does so
 //! in the background, and scans all subjects after a change of the settings.
 
-use super::Directory;
+use super::AccountIndex;
 use super::search::{Candidate, start_of};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tim_core::name_search;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::clock;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
-use tim_store::directory::names::{NameScan, Named, Source, Term};
+use tim_store::account_index::names::{NameScan, Named, Source, Term};
 use tokio::time::sleep;
 
 const END: Slot = Slot(SLOT_COUNT);
@@ -30,7 +30,7 @@ const ROLLOUT_MS: i64 = 86_400_000;
 /// The time between passes, which find what a node with other settings has written.
 const RESCAN_MS: i64 = 7 * 86_400_000;
 
-struct Indexing<'a>(&'a Directory);
+struct Indexing<'a>(&'a AccountIndex);
 
 impl Job for Indexing<'_> {
     fn kind(&self) -> Kind {
@@ -46,7 +46,7 @@ impl Job for Indexing<'_> {
     }
 }
 
-impl Directory {
+impl AccountIndex {
     /// Runs until the process ends.
     #[crate::boxed]
     pub async fn maintain_names(self: Arc<Self>) {

@@ -2,7 +2,7 @@
 //!
 //! An index only proposes candidates. A subject's own rows decide its name, its tenant and whether it is shown.
 
-use super::{Directory, ListedAccount, ListedRoom, Page, Selection};
+use super::{AccountIndex, ListedAccount, ListedRoom, Page, Selection};
 use crate::error::{Error, Limit};
 use crate::principal::Principal;
 use futures::future::try_join;
@@ -16,8 +16,8 @@ use tim_core::name_search::{self, Bearer, NameQuery};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
-use tim_store::directory::names::{Named, Source};
-use tim_store::directory::{Filter, Kind};
+use tim_store::account_index::names::{Named, Source};
+use tim_store::account_index::{Filter, Kind};
 use tim_store::{ADDRESS_CREDENTIAL, AccountPosition, BOT_CREDENTIAL};
 use tim_wire::ErrorCode;
 
@@ -88,7 +88,7 @@ fn list_of(kind: Kind, tenant: Option<&Tenant>) -> Source<'_> {
     Source::List(tenant.map_or(Filter::All(kind), |tenant| Filter::Within(kind, tenant)))
 }
 
-impl Directory {
+impl AccountIndex {
     /// Fails unless a user can search.
     pub(crate) fn require_enabled(&self, caller: &Principal) -> Result<(), Error> {
         self.accounts

@@ -35,7 +35,7 @@ pub(super) type Statement<'a> = (&'static str, &'a str);
 
 /// The client of the external user database.
 #[derive(Debug)]
-pub struct Directory {
+pub struct ExternalDatabase {
     pub(super) config: UserDatabase,
     dsn: Arc<Reloaded<String>>,
     /// The pools of the DSN in use and of its replacement.
@@ -77,7 +77,7 @@ fn trial<T>(result: &Result<Result<T, ForeignError>, String>) -> Trial {
     }
 }
 
-impl Directory {
+impl ExternalDatabase {
     pub(super) fn new(config: &UserDatabase, health: Arc<HealthRegistry>) -> Self {
         let file = config.dsn_file.clone();
         let read = |file: &std::path::Path| match std::fs::read_to_string(file) {

@@ -1,4 +1,4 @@
-//! Lists accounts, bots and rooms for administrators, from the [store's index](tim_store::directory), and searches them by name.
+//! Lists accounts, bots and rooms for administrators, from the [store's index](tim_store::account_index), and searches them by name.
 
 mod erasure;
 mod indexing;
@@ -17,12 +17,12 @@ use tim_core::conversation::Room;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::directory::{Indexed, Kind, Subject};
+use tim_store::account_index::{Indexed, Kind, Subject};
 use tim_store::{Account, AccountPosition, AccountRow};
 use tokio::sync::Notify;
 
 #[derive(Debug)]
-pub struct Directory {
+pub struct AccountIndex {
     runtime: Arc<Runtime>,
     accounts: Arc<Accounts>,
     access: Arc<AccessControl>,
@@ -62,7 +62,7 @@ pub struct ListedRoom {
     pub tenant: Option<Tenant>,
 }
 
-impl Directory {
+impl AccountIndex {
     pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>, access: &Arc<AccessControl>) -> Self {
         if runtime.config.has_directory() {
             runtime.databases.store().flag_changed_names();

@@ -1,6 +1,6 @@
 //! Completes the index: in the background on one node, and on any node whose request needs it. Steps may run concurrently.
 
-use super::Directory;
+use super::AccountIndex;
 use crate::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const REQUEST_STEPS_MAX: usize = 16;
 
 /// The index stores its own position, because requests advance it too.
 struct Backfill<'a> {
-    directory: &'a Directory,
+    account_index: &'a AccountIndex,
     is_wanted: bool,
 }
 
@@ -28,23 +28,28 @@ impl Job for Backfill<'_> {
     }
 
     fn may_run(&self, _: &DatabaseName) -> bool {
-        let is_ours = self.is_wanted || self.directory.runtime.owns(Duty::AccountIndex);
-        is_ours && self.directory.access.require_feature(Feature::Directory).is_ok()
+        let is_ours = self.is_wanted || self.account_index.runtime.owns(Duty::AccountIndex);
+        is_ours
+            && self
+                .account_index
+                .access
+                .require_feature(Feature::AccountIndex)
+                .is_ok()
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.directory.backfill(run))
+        Box::pin(self.account_index.backfill(run))
     }
 }
 
-impl Directory {
+impl AccountIndex {
     /// Runs until the process ends.
     #[crate::boxed]
     pub async fn run(self: Arc<Self>) {
         loop {
             let is_wanted = timeout(INTERVAL, self.wanted.notified()).await.is_ok();
             let job = Backfill {
-                directory: &self,
+                account_index: &self,
                 is_wanted,
             };
             let (first, _) = self.runtime.databases.place_slot(Slot(0));
@@ -80,7 +85,7 @@ impl Directory {
 
     /// Describes the work that remains, if any does.
     async fn step(&self, with_rooms: bool) -> Result<Option<String>, Error> {
-        self.access.require_feature(Feature::Directory)?;
+        self.access.require_feature(Feature::AccountIndex)?;
         let percent = self.runtime.databases.advance_index().await?;
         if percent < 100 {
             return Ok(Some(format!("{percent} % of the accounts and rooms are indexed")));
