@@ -329,7 +329,7 @@ impl AdminSocket {
         socket_answer(&AdmAck {
             tim_type: Some(socket_command::PUSH.cast_signed()),
             n: Some(room.to_owned()),
-            t: Some(i64::from(tim_node_runtime::server_mark(
+            t: Some(i64::from(tim_node_runtime::server_number(
                 &self.service.runtime.name,
             ))),
             ..refusal(code)

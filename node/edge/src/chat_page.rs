@@ -18,7 +18,7 @@ use axum::routing::{MethodRouter, get};
 use axum::{Json, Router};
 use serde::Serialize;
 use std::sync::{Arc, LazyLock};
-use tim_node_runtime::server_mark;
+use tim_node_runtime::server_number;
 use tim_wire::Command;
 
 const HTML: &str = "text/html; charset=utf-8";
@@ -100,7 +100,7 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
     let members = Arc::clone(&edge.runtime.members.borrow());
     let nodes = members.nodes().keys().map(|name| NamedNode {
         name: name.to_string(),
-        mark: server_mark(name),
+        mark: server_number(name),
     });
     let about = About {
         registration: !is_off && needs_code == Some(false),

@@ -38,4 +38,4 @@ pub mod suspicions;
 
 use tim_macros::boxed;
 
-pub use runtime::{Addresses, Handles, RoomRelays, Runtime, server_mark};
+pub use runtime::{Addresses, Handles, RoomRelays, Runtime, server_number};

@@ -107,7 +107,7 @@ pub struct Handles {
 }
 
 /// Returns the number that identifies a node in responses to clients (field `t`).
-pub fn server_mark(name: &NodeName) -> i32 {
+pub fn server_number(name: &NodeName) -> i32 {
     let [first, second, third, fourth, ..] = placement::hash(name.as_bytes()).to_be_bytes();
     i32::from_be_bytes([first, second, third, fourth])
 }

@@ -61,7 +61,7 @@ impl Machine {
         &mut self,
         message: &Message,
         outcome: Result<String, (ErrorCode, String)>,
-        server_mark: i32,
+        server_number: i32,
     ) -> Bytes {
         let ack = match outcome {
             Ok(name) => {
@@ -72,7 +72,7 @@ impl Machine {
             Err((code, text)) => Ack::Refused(code, text),
         };
         let ack = AdmAck {
-            t: Some(i64::from(server_mark)),
+            t: Some(i64::from(server_number)),
             ..AdmAck::from(ack)
         };
         message.reply(&ack).to_bytes()

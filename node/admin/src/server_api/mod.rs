@@ -121,7 +121,7 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
                     machine.authenticated(
                         &message,
                         outcome,
-                        tim_node_runtime::server_mark(&door.service.runtime.name),
+                        tim_node_runtime::server_number(&door.service.runtime.name),
                     ),
                     false,
                 )

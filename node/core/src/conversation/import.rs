@@ -12,7 +12,6 @@
 
 mod decide;
 mod log;
-mod marks;
 mod members;
 mod messages;
 mod reactions;
@@ -20,13 +19,14 @@ mod relations;
 mod restrictions;
 #[cfg(test)]
 mod tests;
+mod unread;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
 pub use decide::decide;
-pub use marks::{Runs, Unread};
+pub use unread::{Runs, Unread};
 
 use super::{Annotations, ConversationState, Entry, MAX_MANAGERS, MemberState, RoomCreation, RoomMember};
 use crate::id::{AccountId, MessageKey, Seq};

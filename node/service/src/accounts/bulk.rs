@@ -196,7 +196,7 @@ impl Wanted {
             let present = &account.password_hash;
             if present.is_empty() && self.locks {
                 account.password_hash =
-                    passwords::marks::after_jwt_login(wanted, false).unwrap_or_else(|| wanted.clone());
+                    passwords::flags::after_jwt_login(wanted, false).unwrap_or_else(|| wanted.clone());
                 followed.is_changed = true;
                 followed.kept = Some(
                     "passwordHash: it is locked, because the account may belong to the JWT issuer (accounts.jwt.keep_passwords)",

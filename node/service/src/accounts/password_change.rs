@@ -1,7 +1,7 @@
 //! Password changes by the user, and resets by an administrator. The same write revokes the account's sessions and
 //! login tokens.
 
-use super::passwords::{Stored, marks};
+use super::passwords::{Stored, flags};
 use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, imported, online, parameters};
 use crate::error::Error;
 use crate::withdrawal;
@@ -59,7 +59,7 @@ impl Accounts {
     #[crate::boxed]
     pub(crate) async fn has_temporary_password(&self, account: &AccountId) -> Result<bool, Error> {
         let found = self.runtime.databases.find_account(account).await?;
-        Ok(found.is_some_and(|found| marks::is_temporary(&found.password_hash)))
+        Ok(found.is_some_and(|found| flags::is_temporary(&found.password_hash)))
     }
 
     #[crate::boxed]
@@ -86,7 +86,7 @@ impl Accounts {
         let fresh = self.workers.hash(Requester::Administrator, new).await?;
         let mut fresh = self.approved_by_administrator(account, fresh).await?;
         if is_temporary {
-            fresh = marks::temporary(fresh);
+            fresh = flags::temporary(fresh);
         }
         let exists = Box::pin(replace_hash(self, account, (None, &fresh), None)).await?;
         withdrawal::withdraw_all_by(&self.runtime, account).await?;
@@ -132,14 +132,14 @@ impl Accounts {
         let present = Stored::of(stored.clone(), || {
             imported::before_password(&self.runtime, account, domain, &stored)
         });
-        let stays_temporary = old == new && marks::is_temporary(&stored);
+        let stays_temporary = old == new && flags::is_temporary(&stored);
         if !self.workers.verify(requester, old, Some(present)).await? {
             self.count_failed_login(requester);
             return refreshed.map(|()| PasswordChange::WrongPassword);
         }
-        let mut fresh = marks::replacing(&stored, self.workers.hash(requester, new).await?);
+        let mut fresh = flags::replacing(&stored, self.workers.hash(requester, new).await?);
         if stays_temporary {
-            fresh = marks::temporary(fresh);
+            fresh = flags::temporary(fresh);
         }
         let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);
         Ok(if Box::pin(replaced).await? {

@@ -4,8 +4,8 @@
 //! waiting jobs.
 
 mod fair_queue;
+pub(super) mod flags;
 mod hashes;
-pub(super) mod marks;
 
 pub(crate) use hashes::{
     Stored, VERIFIABLE, is_of_2_0, is_outdated, is_stored_form, is_verifiable, of_2_0, unlabelled, wraps_2_0,

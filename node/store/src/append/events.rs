@@ -15,7 +15,7 @@ use crate::entity;
 use crate::error::StoreError;
 use crate::keys::RowKey;
 use crate::queries::Query;
-use crate::replication::owed::Marks;
+use crate::replication::owed::OwedWrites;
 use crate::replication::rows::{KNOWN_COLUMNS, signed};
 use crate::replication::{OwedPeer, Subject};
 use crate::statement::KeyRows;
@@ -36,7 +36,7 @@ struct Twin {
 pub(super) struct EventWrites {
     events: Vec<entity::Event>,
     replicas: Vec<entity::Replica>,
-    marks: Marks,
+    owed_writes: OwedWrites,
     twins: Vec<Twin>,
 }
 
@@ -91,7 +91,7 @@ impl EventWrites {
         if replica.is_signed {
             let ends = decided.events.first().zip(decided.events.last());
             let owed = ends.map(|(first, last)| (OwedPeer::Router, first.seq, last.seq));
-            return self.marks.add(database, &subject, owed);
+            return self.owed_writes.add(database, &subject, owed);
         }
         let owed = peers.iter().filter_map(|peer| {
             let mut lacking = decided
@@ -101,7 +101,7 @@ impl EventWrites {
             let first = lacking.next()?;
             Some((*peer, first.seq, lacking.next_back().unwrap_or(first).seq))
         });
-        self.marks.add(database, &subject, owed)
+        self.owed_writes.add(database, &subject, owed)
     }
 }
 
@@ -146,7 +146,7 @@ impl Transaction {
             self.list_lower_twin(twin).await?;
         }
         // Last, because a sender that settles these rows waits for their locks.
-        self.write_marks(writes.marks).await
+        self.write_owed_rows(writes.owed_writes).await
     }
 
     /// Makes history list a message under its twin's `mid` if that is lower. Twins occur only after a failover.

@@ -20,7 +20,7 @@ use crate::member_state::MemberStateId;
 use crate::store::Database;
 
 pub use list::{Backlog, MAX_OWED_LISTED, OwedOrder, OwedQuery};
-pub(crate) use mark::Marks;
+pub(crate) use mark::OwedWrites;
 pub use mark::Resend;
 pub use route::Routed;
 

@@ -10,7 +10,7 @@ use crate::session::{Live, frames};
 use std::sync::Arc;
 use tim_core::presence::{Registration, SessionEntry};
 use tim_node_runtime::clock;
-use tim_node_runtime::server_mark;
+use tim_node_runtime::server_number;
 use tim_node_runtime::session::{CloseReason, Sender};
 use tim_node_service::Error;
 use tim_node_service::accounts::login;
@@ -189,7 +189,7 @@ fn accepted(
 
 fn success(edge: &Edge, live: &Live) -> TimAck {
     TimAck {
-        t: Some(i64::from(server_mark(&edge.runtime.name))),
+        t: Some(i64::from(server_number(&edge.runtime.name))),
         n: Some(live.account.as_str().to_owned()),
         t2: (live.extensions && live.rewind_epoch > 0).then_some(live.rewind_epoch.cast_signed()),
         n2: Some(ConnectionId(live.id.0).to_string()),

@@ -1,7 +1,7 @@
 //! The account of a verified token: its ID, and its protection against passwords chosen by someone else.
 
 use super::{Identity, Tokens, claim_time, refused, verify};
-use crate::accounts::passwords::marks;
+use crate::accounts::passwords::flags;
 use crate::accounts::{Accounts, LoginName, bots, online};
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
@@ -193,7 +193,7 @@ impl Accounts {
             return Ok(false);
         }
         if has_passwords
-            && found.is_some_and(|found| marks::after_jwt_login(&found.password_hash, keep).is_some())
+            && found.is_some_and(|found| flags::after_jwt_login(&found.password_hash, keep).is_some())
         {
             Box::pin(update_lock(self, account, keep)).await?;
         }
@@ -233,7 +233,7 @@ impl Accounts {
     ) -> Result<String, Error> {
         let tenant = tenant_of(&self.runtime, account).await?.unwrap_or_default();
         Ok(if self.has_issuer_or_provider(tenant.as_str()) {
-            marks::approved(fresh)
+            flags::approved(fresh)
         } else {
             fresh
         })
@@ -243,7 +243,7 @@ impl Accounts {
 /// Locks the password and ends the sessions that may have used it, or unlocks it if passwords are kept.
 async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: bool) -> Result<(), Error> {
     let change = |account: &mut Account| {
-        let Some(updated) = marks::after_jwt_login(&account.password_hash, keep_passwords) else {
+        let Some(updated) = flags::after_jwt_login(&account.password_hash, keep_passwords) else {
             return false;
         };
         account.password_hash = updated;

@@ -3,7 +3,7 @@
 //! Upstream's bcrypt hashes are stored unchanged. Upstream 2.0 keeps a 64-bit checksum of an MD5 hash, which is hashed
 //! again before it is stored.
 
-use super::{HashError, marks};
+use super::{HashError, flags};
 use argon2::password_hash::{PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use base64::Engine as _;
@@ -92,7 +92,7 @@ pub(crate) fn is_verifiable(text: &str) -> bool {
 
 /// Whether a hash has a form that this cluster stores, so that an export may hold it.
 pub(crate) fn is_stored_form(text: &str) -> bool {
-    let unlocked = text.strip_prefix(marks::LOCK).unwrap_or(text);
+    let unlocked = text.strip_prefix(flags::LOCK).unwrap_or(text);
     is_verifiable(unlocked.strip_prefix(CHECKSUM_2_0).unwrap_or(unlocked))
 }
 
@@ -217,7 +217,7 @@ pub(super) fn verify(
     // External users have no hash.
     let Some(stored) = stored
         .map(|stored| stored.text.as_str())
-        .filter(|text| !marks::is_disabled(text))
+        .filter(|text| !flags::is_disabled(text))
     else {
         hash(password, params, memory)?;
         return Ok(false);

@@ -7,7 +7,7 @@
 use super::Found;
 use super::lists::TooLarge;
 use crate::accounts::Accounts;
-use crate::accounts::passwords::{self, marks};
+use crate::accounts::passwords::{self, flags};
 use crate::error::Error;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -188,7 +188,7 @@ impl ExternalDatabase {
         if passwords::is_verifiable(hash) {
             return hash.to_owned();
         }
-        if !marks::is_disabled(hash) {
+        if !flags::is_disabled(hash) {
             let reason = format!(
                 "a password hash is unsupported; expected {}",
                 passwords::VERIFIABLE

@@ -47,11 +47,11 @@ pub enum Resend {
 
 /// The rows that a transaction marks.
 #[derive(Debug, Default)]
-pub(crate) struct Marks {
+pub(crate) struct OwedWrites {
     rows: BTreeMap<OwedKey, entity::Owed>,
 }
 
-impl Marks {
+impl OwedWrites {
     /// Makes `subject` owed to each peer, with the first and last owed entry.
     pub(crate) fn add(
         &mut self,
@@ -109,14 +109,14 @@ impl Database {
             let slots: Vec<Slot> = subjects.iter().map(Subject::slot).collect();
             transaction.take(&slots).await?;
             let heads = transaction.heads_of(subjects).await?;
-            let mut marks = Marks::default();
+            let mut owed_writes = OwedWrites::default();
             for (subject, head) in subjects.iter().zip(heads) {
                 if transaction.writable_fence(subject.slot()).is_some() {
                     let first = if resend == Resend::Heads { head } else { Seq(0) };
-                    marks.add(self, subject, [(peer, first, head)])?;
+                    owed_writes.add(self, subject, [(peer, first, head)])?;
                 }
             }
-            transaction.write_marks(marks).await
+            transaction.write_owed_rows(owed_writes).await
         })
         .await
     }
@@ -135,34 +135,34 @@ impl Transaction {
         let Some(topology) = self.database.topology().filter(|topology| topology.is_active) else {
             return Ok(());
         };
-        let mut marks = Marks::default();
+        let mut owed_writes = OwedWrites::default();
         for subject in subjects {
             let peers = topology.peers.iter().filter(|peer| Some(**peer) != except);
-            marks.add(&self.database, subject, peers.map(|peer| (*peer, Seq(0), Seq(0))))?;
+            owed_writes.add(&self.database, subject, peers.map(|peer| (*peer, Seq(0), Seq(0))))?;
         }
-        self.write_marks(marks).await
+        self.write_owed_rows(owed_writes).await
     }
 
     /// Marks the cursors and member states of addresses. They are not signed, so only local changes are passed on.
     async fn owe_to_router(&mut self, subjects: &[Subject], is_local: bool) -> Result<(), StoreError> {
-        let mut marks = Marks::default();
+        let mut owed_writes = OwedWrites::default();
         for subject in subjects.iter().filter(|_| is_local) {
             if let Subject::Cursor(CursorId { account, .. })
             | Subject::MemberState(MemberStateId { account, .. }) = subject
                 && Address::of(account).is_some()
             {
-                marks.add(&self.database, subject, [(OwedPeer::Router, Seq(0), Seq(0))])?;
+                owed_writes.add(&self.database, subject, [(OwedPeer::Router, Seq(0), Seq(0))])?;
             }
         }
-        self.write_marks(marks).await
+        self.write_owed_rows(owed_writes).await
     }
 
-    pub(crate) async fn write_marks(&mut self, marks: Marks) -> Result<(), StoreError> {
+    pub(crate) async fn write_owed_rows(&mut self, owed_writes: OwedWrites) -> Result<(), StoreError> {
         let clause = match self.engine() {
             Engine::MySql => WIDEN_MYSQL,
             Engine::Sqlite | Engine::Postgres => WIDEN,
         };
-        self.merge(marks.rows.into_values().collect(), clause).await
+        self.merge(owed_writes.rows.into_values().collect(), clause).await
     }
 
     /// Returns the held fence of a slot, if it accepts writes.

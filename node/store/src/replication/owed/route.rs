@@ -7,7 +7,7 @@ use tim_federation::ClusterId;
 
 use super::clear::clear;
 use super::list::COUNTED_MAX;
-use super::{Backlog, CLEARED, Marks, Owed, OwedKey, OwedPeer, ROUTER, Subject, wall_ns};
+use super::{Backlog, CLEARED, Owed, OwedKey, OwedPeer, OwedWrites, ROUTER, Subject, wall_ns};
 use crate::column::Sealed;
 use crate::entity::{self, OWED, REPLICA};
 use crate::error::StoreError;
@@ -34,7 +34,7 @@ impl Database {
             &move |row: &mut entity::Owed, index: usize| advance_routed(row, &routed[index].row, now_ns);
         self.transact(Access::Write, async |transaction| {
             transaction.change_owed(keys, advance).await?;
-            let mut marks = Marks::default();
+            let mut owed_writes = OwedWrites::default();
             for Routed { row, to } in routed {
                 let subject = match &row.subject {
                     Subject::Offer(conversation, _) => Subject::Conversation(*conversation),
@@ -42,11 +42,11 @@ impl Database {
                 };
                 if transaction.writable_fence(row.key.slot).is_some() {
                     for (cluster, first, last) in to {
-                        marks.add(self, &subject, [(OwedPeer::Cluster(*cluster), *first, *last)])?;
+                        owed_writes.add(self, &subject, [(OwedPeer::Cluster(*cluster), *first, *last)])?;
                     }
                 }
             }
-            transaction.write_marks(marks).await?;
+            transaction.write_owed_rows(owed_writes).await?;
             Ok(())
         })
         .await

@@ -1,6 +1,6 @@
-//! Marks on stored password hashes, which decide whether a password survives a JWT login, and whether it is temporary.
+//! Flags on stored password hashes, which decide whether a password survives a JWT login, and whether it is temporary.
 //!
-//! All marks fit the existing credential format: nodes of release 0.1.0 reject a locked hash and accept an approved one.
+//! All flags fit the existing credential format: nodes of release 0.1.0 reject a locked hash and accept an approved one.
 
 /// Prefix of a hash that no password matches, as in `/etc/shadow`.
 pub(super) const LOCK: char = '!';
@@ -34,7 +34,7 @@ pub(crate) fn after_jwt_login(stored: &str, keep_passwords: bool) -> Option<Stri
 
 /// Marks a hash that this node has just computed as approved by an administrator.
 pub(crate) fn approved(fresh: String) -> String {
-    with_mark(fresh, APPROVED)
+    with_flag(fresh, APPROVED)
 }
 
 /// Marks a new hash, which may be approved, as temporary.
@@ -42,13 +42,13 @@ pub(crate) fn temporary(fresh: String) -> String {
     if fresh.contains(APPROVED) {
         fresh.replace(APPROVED, APPROVED_TEMPORARY)
     } else {
-        with_mark(fresh, TEMPORARY)
+        with_flag(fresh, TEMPORARY)
     }
 }
 
-fn with_mark(fresh: String, mark: &str) -> String {
+fn with_flag(fresh: String, flag: &str) -> String {
     match fresh.rsplitn(3, '$').collect::<Vec<_>>()[..] {
-        [output, salt, parameters] => format!("{parameters}{mark}{salt}${output}"),
+        [output, salt, parameters] => format!("{parameters}{flag}{salt}${output}"),
         _ => fresh,
     }
 }
@@ -63,14 +63,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn temporary_mark_is_independent_of_approval_and_ends_with_a_change() {
+    fn temporary_flag_is_independent_of_approval_and_ends_with_a_change() {
         let fresh = "$argon2id$v=19$m=64,t=1,p=1$c2FsdHNhbHQ$AAAAAAAAAAAAAAAAAAAAAA".to_owned();
         for (lasting, is_locked_by_jwt) in [(fresh.clone(), true), (approved(fresh.clone()), false)] {
-            let marked = temporary(lasting.clone());
-            assert!(is_temporary(&marked) && !is_temporary(&lasting));
-            assert!(super::super::hashes::is_stored_form(&marked), "{marked}");
-            assert_eq!(after_jwt_login(&marked, false).is_some(), is_locked_by_jwt);
-            assert_eq!(replacing(&marked, fresh.clone()), lasting);
+            let flagged = temporary(lasting.clone());
+            assert!(is_temporary(&flagged) && !is_temporary(&lasting));
+            assert!(super::super::hashes::is_stored_form(&flagged), "{flagged}");
+            assert_eq!(after_jwt_login(&flagged, false).is_some(), is_locked_by_jwt);
+            assert_eq!(replacing(&flagged, fresh.clone()), lasting);
         }
     }
 }
