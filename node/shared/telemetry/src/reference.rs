@@ -34,7 +34,7 @@ fn spans(text: &mut String) {
 
 fn metrics(text: &mut String) {
     text.push_str("\n## Metrics\n\n| metric | unit | kind | description | attributes | stability |\n|---|---|---|---|---|---|\n");
-    for metric in METRICS {
+    for metric in METRICS.iter() {
         let kind = match metric.kind {
             MetricKind::Counter => "counter",
             MetricKind::UpDownCounter => "up-down counter",
@@ -91,7 +91,7 @@ mod tests {
         let names: Vec<&str> = METRICS.iter().map(|metric| metric.name).collect();
         let unique: BTreeSet<&str> = names.iter().copied().collect();
         assert_eq!(names.len(), unique.len());
-        for metric in METRICS {
+        for metric in METRICS.iter() {
             assert!(
                 !metric.name.ends_with("_total"),
                 "{} gets its suffix from the exporter",
