@@ -2,7 +2,7 @@
 
 use crate::arguments::{AdminOptions, Global};
 use crate::failure::{Failure, Outcome, chain};
-use crate::servers::{trusting_forwarded, trusting_shown};
+use crate::servers::{trusting_forwarded, trusting_shown, trusting_this_system};
 use crate::target::{ForwardedListener, LocalTarget, Target, find_cluster, means_kubernetes};
 use crate::terminal::{Terminal, sanitize};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -376,9 +376,9 @@ async fn local_place(global: &Global, arguments: &AdminOptions) -> Outcome<Place
 fn connector(trust: Trust) -> Outcome<HttpsConnector<HttpConnector>> {
     let builder = HttpsConnectorBuilder::new();
     let builder = match trust {
-        Trust::System => builder
-            .with_native_roots()
-            .map_err(|error| Failure::unexpected(&error))?,
+        Trust::System => builder.with_tls_config(Arc::unwrap_or_clone(
+            trusting_this_system().map_err(|error| Failure::unexpected(&error))?,
+        )),
         Trust::Authorities(file) => builder.with_tls_config(trusting(&file)?),
         Trust::Found(config) => builder.with_tls_config(Arc::unwrap_or_clone(config)),
     };

@@ -5,9 +5,9 @@ mod known;
 use crate::arguments::Global;
 use crate::failure::{Failure, Outcome};
 use crate::target::{ForwardedListener, LocalTarget, find_cluster};
-use hyper_rustls::ConfigBuilderExt as _;
 use rand::seq::SliceRandom;
-use rustls::ClientConfig;
+use rustls::{ClientConfig, RootCertStore};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -227,13 +227,18 @@ fn trusting_file(server: Server, file: &Path) -> Outcome<Server> {
 }
 
 /// Returns a TLS configuration that trusts the system's CAs.
-fn trusting_this_system() -> Result<Arc<ClientConfig>, String> {
+pub(crate) fn trusting_this_system() -> io::Result<Arc<ClientConfig>> {
+    let mut roots = RootCertStore::empty();
+    let (_, invalid) = roots.add_parsable_certificates(tim_environment::system_cas::load()?);
+    if roots.is_empty() {
+        let reason = format!("no valid native root CA certificates found ({invalid} invalid)");
+        return Err(io::Error::other(reason));
+    }
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|error| error.to_string())?
-        .with_native_roots()
-        .map_err(|error| error.to_string())?;
+        .map_err(io::Error::other)?
+        .with_root_certificates(roots);
     Ok(Arc::new(config.with_no_client_auth()))
 }
 

@@ -5,6 +5,7 @@ use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 use std::sync::Arc;
+use tim_environment::system_cas;
 
 /// A set of trusted CAs. Cloning is cheap.
 #[derive(Debug, Clone)]
@@ -14,7 +15,7 @@ impl Roots {
     /// Reads the system's CAs, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`. Without any, only `http://` works.
     #[must_use]
     pub fn system() -> Self {
-        Self::of(rustls_native_certs::load_native_certs().certs)
+        Self::of(system_cas::load().unwrap_or_default())
     }
 
     /// Trusts only the CAs in a PEM file. Returns `None` if it has none.

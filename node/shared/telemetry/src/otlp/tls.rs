@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
 static SYSTEM_ROOTS: LazyLock<Vec<CertificateDer<'static>>> =
-    LazyLock::new(|| rustls_native_certs::load_native_certs().certs);
+    LazyLock::new(|| tim_environment::system_cas::load().unwrap_or_default());
 
 /// PEM files. They are read for every connection, so renewed certificates need no restart.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
