@@ -5,13 +5,8 @@ use crate::failure::{Failure, Outcome, chain};
 use crate::servers::{trusting_forwarded, trusting_shown, trusting_this_system};
 use crate::target::{ForwardedListener, LocalTarget, Target, find_cluster, means_kubernetes};
 use crate::terminal::{Terminal, sanitize};
-use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode, Uri};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioExecutor;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -22,8 +17,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, administration, command_line};
 use tim_crds::cluster::ListenerName;
+use tim_http::{Client, Options, Proxies, Roots};
 use tim_plan::trust::AUTHORITY_FILE;
 
+const USER_AGENT: &str = concat!("tim/", env!("CARGO_PKG_VERSION"));
+/// Enough for the concurrent calls of a bulk import to reuse their connections.
+const IDLE_CONNECTIONS_MAX: usize = 64;
 /// Timeout of one call; longer than the node's own.
 const CALL_LIMIT: Duration = Duration::from_secs(60);
 /// Attempts at a call that fails with a transient error.
@@ -90,7 +89,7 @@ enum Trust {
 
 /// A node's admin API.
 pub(crate) struct Endpoint {
-    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    client: Client,
     /// The URL of `/api/v1`.
     base: String,
     authorization: String,
@@ -155,7 +154,9 @@ impl Endpoint {
             return Err(wrong("expected a URL of the form http://HOST:PORT"));
         }
         let base = format!("{}/api/v1", url.trim_end_matches('/'));
-        base.parse::<Uri>().map_err(|_| wrong("invalid URL"))?;
+        if base.parse::<Uri>().is_err() || tim_http::origin(&base).is_none() {
+            return Err(wrong("invalid URL"));
+        }
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(
                 Failure::usage("--token-file: the file contains no valid token").remedy(
@@ -164,7 +165,7 @@ impl Endpoint {
             );
         }
         Ok(Self {
-            client: Client::builder(TokioExecutor::new()).build(connector(trust)?),
+            client: client(trust)?,
             base,
             authorization: format!("Bearer {token}"),
         })
@@ -290,13 +291,15 @@ impl Endpoint {
             .uri(format!("{}{}", self.base, call.path))
             .header("authorization", &self.authorization)
             .header("content-type", call.content_type)
-            .body(Full::new(Bytes::copy_from_slice(call.body)));
+            .header("user-agent", USER_AGENT)
+            .body(Bytes::copy_from_slice(call.body));
         let request = request.map_err(|error| fails(chain(&error), false))?;
-        let answer = self.client.request(request).await;
-        let answer = answer.map_err(|error| fails(chain(&error), true))?;
-        let status = answer.status();
-        let read = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
-        let read = read.map_err(|error| fails(chain(&*error), true))?.to_bytes();
+        let transient = |error: tim_http::Error| fails(error.underlying_reason(), true);
+        let response = self.client.send(request).await.map_err(transient)?;
+        let status = response.status();
+        let read = tim_http::body(response, ANSWER_BYTES_MAX)
+            .await
+            .map_err(transient)?;
         if status.is_success() {
             return Ok(read);
         }
@@ -373,16 +376,20 @@ async fn local_place(global: &Global, arguments: &AdminOptions) -> Outcome<Place
     })
 }
 
-fn connector(trust: Trust) -> Outcome<HttpsConnector<HttpConnector>> {
-    let builder = HttpsConnectorBuilder::new();
-    let builder = match trust {
-        Trust::System => builder.with_tls_config(Arc::unwrap_or_clone(
-            trusting_this_system().map_err(|error| Failure::unexpected(&error))?,
-        )),
-        Trust::Authorities(file) => builder.with_tls_config(trusting(&file)?),
-        Trust::Found(config) => builder.with_tls_config(Arc::unwrap_or_clone(config)),
+/// Returns a client that connects directly, whatever the proxy variables say.
+fn client(trust: Trust) -> Outcome<Client> {
+    let tls = match trust {
+        Trust::System => trusting_this_system().map_err(|error| Failure::unexpected(&error))?,
+        Trust::Authorities(file) => Arc::new(trusting(&file)?),
+        Trust::Found(config) => config,
     };
-    Ok(builder.https_or_http().enable_http1().build())
+    // The call's own timeout covers connecting, and must expire first.
+    let connect_timeout = CALL_LIMIT * 2;
+    let options = Options {
+        idle_connections_max: IDLE_CONNECTIONS_MAX,
+        ..Options::new(Proxies::default(), Roots::from_config(tls), connect_timeout)
+    };
+    Client::new(options).map_err(|error| Failure::unexpected(&error))
 }
 
 fn trusting(file: &Path) -> Outcome<rustls::ClientConfig> {

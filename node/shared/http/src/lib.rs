@@ -1,4 +1,4 @@
-//! The node's HTTP client, for push providers, webhooks, JWKS, the login callback and S3.
+//! The HTTP client for push providers, webhooks, JWKS, the login callback, S3 and the CLI's calls to the admin API.
 //!
 //! Every client uses [`Proxies`] and [`Roots`], and follows no redirects. Callers set their own deadlines.
 
@@ -56,6 +56,14 @@ impl Error {
     #[must_use]
     pub fn reason(&self) -> String {
         tim_catalogue::chain(self)
+    }
+
+    /// [`Self::reason`] without reqwest's introduction, such as "error sending request".
+    #[must_use]
+    pub fn underlying_reason(&self) -> String {
+        let mut sources = self.chain().skip(1);
+        let underlying = sources.find(|source| !source.is::<reqwest::Error>());
+        underlying.map_or_else(|| self.reason(), tim_catalogue::chain)
     }
 }
 
