@@ -110,13 +110,13 @@ impl Core {
             let started = Instant::now();
             let session = match first.take() {
                 Some(session) => Ok(session),
-                None => Box::pin(self.reconnect(attempt)).await,
+                None => self.reconnect(attempt).await,
             };
             if session.is_ok() {
                 refusals = 0;
             }
             let error = match session {
-                Ok(session) => Box::pin(self.serve(session)).await,
+                Ok(session) => self.serve(session).await,
                 Err(error)
                     if matches!(error, Error::Rejected { .. })
                         || error == Error::invalid(login::OTHER_ACCOUNT) =>
@@ -143,6 +143,7 @@ impl Core {
     }
 
     /// Returns why the connection has ended.
+    #[tim_macros::boxed]
     async fn serve(&self, (link, events): Session) -> Error {
         *self.link.lock() = Some(Arc::clone(&link));
         self.set_status(Status::Connecting);
@@ -265,7 +266,7 @@ impl Link {
 
     /// The route is needed when its server is down, so it is stored.
     async fn store_data_centers(self: Arc<Self>, server: Server) -> Result<()> {
-        let route = || async { Ok(Box::pin(tim_client::route(&server, self.client().node())).await?) };
+        let route = || async { Ok(tim_client::route(&server, self.client().node()).await?) };
         let Ok(found) = retry(route).await else {
             return Ok(());
         };
@@ -282,10 +283,11 @@ impl Link {
     }
 
     /// Exchanges pins with the account's other devices, and restores the keys that a rewind has lost.
+    #[tim_macros::boxed]
     pub(crate) async fn sync_keys(&self) -> Result<()> {
         let mut device = self.encryption.device().await;
         if device.fingerprint().is_some() {
-            Box::pin(device.sync()).await?;
+            device.sync().await?;
         }
         Ok(())
     }
@@ -339,13 +341,14 @@ impl Link {
         }
     }
 
+    #[tim_macros::boxed]
     async fn run_job(&self, id: &ConversationId, job: Job) -> Result<()> {
         match job {
-            Job::Send => Box::pin(self.send_next(id)).await,
-            Job::Verify => Box::pin(self.verify(id)).await,
-            Job::Reload => Box::pin(self.reload(id)).await,
+            Job::Send => self.send_next(id).await,
+            Job::Verify => self.verify(id).await,
+            Job::Reload => self.reload(id).await,
             Job::MarkRead => self.mark_read(id).await,
-            Job::Pins => Box::pin(self.load_pins(id)).await,
+            Job::Pins => self.load_pins(id).await,
         }
     }
 }

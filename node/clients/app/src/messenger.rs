@@ -102,8 +102,8 @@ impl Messenger {
             Credentials::password(&name, &password, &self.core.config.domain),
         );
         match invitation_code {
-            Some(code) => Box::pin(tim_client::register_with_code(server, &secret, &code, ENCODING)).await?,
-            None => Box::pin(tim_client::register(server, &secret, ENCODING)).await?,
+            Some(code) => tim_client::register_with_code(server, &secret, &code, ENCODING).await?,
+            None => tim_client::register(server, &secret, ENCODING).await?,
         };
         self.log_in(secret).await
     }
@@ -282,7 +282,7 @@ impl Messenger {
     async fn log_in(&self, secret: Credentials) -> Result<()> {
         let mut task = self.task.lock().await;
         stop(&self.core, &mut task).await;
-        let session = Box::pin(self.core.connect(secret.clone(), None, 0)).await;
+        let session = self.core.connect(secret.clone(), None, 0).await;
         // These logins have no stored credential to start from.
         let is_per_run = matches!(secret, Credentials::Token { .. }) || self.core.options.address.is_some();
         if let (Err(error @ Error::Unavailable { .. }), true) = (&session, is_per_run) {

@@ -21,7 +21,7 @@ const CONVERSATIONS_MAX: u32 = 10;
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 pub async fn peek_with(config: Config, options: Options, timeout_millis: u32) -> Result<Vec<Conversation>> {
     let limit = std::time::Duration::from_millis(timeout_millis.into());
-    let peeked = tokio::time::timeout(limit, Box::pin(unread(config, options))).await;
+    let peeked = tokio::time::timeout(limit, unread(config, options)).await;
     peeked.map_err(Error::unavailable)?
 }
 
@@ -32,6 +32,7 @@ async fn peek(config: Config, timeout_millis: u32) -> Result<Vec<Conversation>> 
     peek_with(config, Options::default(), timeout_millis).await
 }
 
+#[tim_macros::boxed]
 async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
     let load = move || {
         let state = State::load(Store::open_read_only(
@@ -54,7 +55,7 @@ async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
         None => Fetcher::new(server, &options.new_token().await?),
     };
     let mut unread = Vec::new();
-    for entry in Box::pin(fetcher.conversations(CONVERSATIONS_MAX)).await? {
+    for entry in fetcher.conversations(CONVERSATIONS_MAX).await? {
         let Some(chat) = Chat::of_item(&entry).filter(|_| entry.unread > 0) else {
             continue;
         };
@@ -73,9 +74,10 @@ async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
             conversation.title = stored.title;
         }
         if conversation.is_encrypted || stored.is_encrypted {
-            let page = Box::pin(fetcher.history_page(&chat, None, 1)).await?;
-            let decrypted =
-                Box::pin(fetcher.decrypt(&account.id, keys.as_bytes(), &chat, page.messages)).await?;
+            let page = fetcher.history_page(&chat, None, 1).await?;
+            let decrypted = fetcher
+                .decrypt(&account.id, keys.as_bytes(), &chat, page.messages)
+                .await?;
             conversation.preview = decrypted
                 .first()
                 .map(|entry| convert::preview(convert::item(&entry.message)));

@@ -42,7 +42,7 @@ pub(crate) async fn send_plain(
             Action::Revoke(_) => operation::REVOKE,
         })
     };
-    let (sent, echo) = Box::pin(client.send_for_echo(message)).await?;
+    let (sent, echo) = client.send_for_echo(message).await?;
     let mut item = stored(unsent, sent, Protection::Plain);
     // A send hook may have replaced the content.
     if echo.data_string.is_some() || echo.data_binary.is_some() {

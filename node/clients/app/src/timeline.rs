@@ -86,7 +86,7 @@ impl Timeline {
     /// Fetches the read positions of all members. Up to 100 members, they stay current without it.
     pub async fn load_receipts(&self) -> Result<()> {
         let link = self.core.link()?;
-        Box::pin(link.load_receipts(&self.id, true)).await
+        link.load_receipts(&self.id, true).await
     }
 
     /// Stores a message in the outbox, and returns its ID. It is sent once there is a connection, also after a restart.

@@ -54,6 +54,7 @@ impl Client {
         Self::start(options, Login::default()).await
     }
 
+    #[tim_macros::boxed]
     pub(crate) async fn start(options: Options, login: Login) -> Result<(Self, Events), ConnectError> {
         let server = Arc::new(options.server.clone());
         let limits = options.limits;
@@ -94,15 +95,16 @@ impl Client {
     /// # Errors
     /// As [`Self::connect`].
     pub async fn connect_with_failover(options: Options) -> Result<(Self, Events), ConnectError> {
-        Box::pin(Self::start_with_failover(options, None)).await
+        Self::start_with_failover(options, None).await
     }
 
+    #[tim_macros::boxed]
     pub(crate) async fn start_with_failover(
         mut options: Options,
         keys: LoginKeys,
     ) -> Result<(Self, Events), ConnectError> {
         let name = options.credentials.auth().name.unwrap_or_default();
-        let listed = Box::pin(route(&options.server, &name)).await;
+        let listed = route(&options.server, &name).await;
         let data_centers = route::extend(&mut options.server, listed.unwrap_or_default()).into();
         let (client, events) = Self::start(options, Login::new(keys)).await?;
         Ok((

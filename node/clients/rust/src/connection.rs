@@ -32,6 +32,7 @@ pub(crate) struct LoggedIn {
 }
 
 /// Connects and logs in, each step within its timeout.
+#[tim_macros::boxed]
 pub(crate) async fn open(
     options: &Options,
     keys: &LoginKeys,

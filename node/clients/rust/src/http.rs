@@ -46,6 +46,7 @@ pub(crate) async fn request(
 }
 
 /// Sends a request to the first reachable address. Returns the response and that address.
+#[tim_macros::boxed]
 pub(crate) async fn send(
     server: &Server,
     call: Call<'_>,
@@ -69,6 +70,7 @@ pub(crate) async fn send(
 }
 
 /// Connects within the server's `connect_timeout`.
+#[tim_macros::boxed]
 pub(crate) async fn open(server: &Server, address: &Address) -> Result<Transport, ConnectError> {
     let limit = server.connect_timeout;
     timeout(limit, Transport::open(server, address))

@@ -86,6 +86,7 @@ impl Login {
     }
 
     /// Logs in at the server address at `index`.
+    #[tim_macros::boxed]
     pub(crate) async fn open(
         &self,
         options: &Options,
@@ -97,19 +98,19 @@ impl Login {
             .get(index)
             .ok_or(ConnectError::NoAddress)?;
         let Some(hosts) = &self.hosts else {
-            return Box::pin(connection::open(options, &self.keys, place)).await;
+            return connection::open(options, &self.keys, place).await;
         };
         let host = &hosts.hosts[self.host_of(index)];
         let earlier = host.token().clone();
         let resumed = match earlier {
-            Some(token) => Some(Box::pin(host.log_in(options, &self.keys, place, token)).await),
+            Some(token) => Some(host.log_in(options, &self.keys, place, token).await),
             None => None,
         };
         let (socket, logged_in) = match resumed {
             None | Some(Err(ConnectError::LoginRefused(_))) => {
-                let token = Box::pin(host.request_token(options, place)).await?;
+                let token = host.request_token(options, place).await?;
                 *host.token() = Some(token.clone());
-                Box::pin(host.log_in(options, &self.keys, place, token)).await?
+                host.log_in(options, &self.keys, place, token).await?
             }
             Some(outcome) => outcome?,
         };
@@ -123,6 +124,7 @@ impl Login {
     }
 
     /// Whether the host at `index` has stopped hosting the address, and there is another one.
+    #[tim_macros::boxed]
     pub(crate) async fn has_moved(&self, options: &Options, index: usize) -> bool {
         let hosts = self.hosts.as_ref().filter(|hosts| hosts.hosts.len() > 1);
         let (Some(hosts), Some(place)) = (hosts, options.server.addresses.get(index)) else {
@@ -130,7 +132,10 @@ impl Login {
         };
         let policy = options.reconnect.unwrap_or_default();
         for failures in 0..MOVE_CHECKS_MAX {
-            match Box::pin(hosts.hosts[self.host_of(index)].request_token(options, place)).await {
+            match hosts.hosts[self.host_of(index)]
+                .request_token(options, place)
+                .await
+            {
                 // The program that moves the address also logs in as its owner, and can evict this request.
                 Err(error) if error.may_heal() => {}
                 outcome => return outcome.is_err(),

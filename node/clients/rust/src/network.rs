@@ -101,7 +101,7 @@ impl Client {
     /// # Errors
     /// The cluster is not in a network.
     pub async fn network(&self) -> Result<Network, Error> {
-        Box::pin(network::status(&self.network_host())).await
+        network::status(&self.network_host()).await
     }
 
     /// Returns the hosts of an address or invitation, or `None` if there is no such address. Call it before a friend request.
@@ -109,7 +109,7 @@ impl Client {
     /// # Errors
     /// The text is malformed, or the lookup fails.
     pub async fn find_address(&self, text: &str) -> Result<Option<Network>, Error> {
-        Box::pin(network::find(&self.network_host(), text)).await
+        network::find(&self.network_host(), text).await
     }
 
     /// Makes this cluster a host of the address of `key`, owned by this local account. Copying continues in the background.
@@ -117,7 +117,7 @@ impl Client {
     /// # Errors
     /// The account owns another address, or the address has two other hosts.
     pub async fn join_network(&self, key: &RecoveryKey, options: Join<'_>) -> Result<Network, Error> {
-        Box::pin(network::join(&self.network_host(), self.node(), key, options)).await
+        network::join(&self.network_host(), self.node(), key, options).await
     }
 
     /// Starts to hand this local account's address over to its other host. Poll [`Self::network`] until its state is `None`.
@@ -125,7 +125,7 @@ impl Client {
     /// # Errors
     /// There is no other host.
     pub async fn leave_network(&self, key: &RecoveryKey) -> Result<Network, Error> {
-        Box::pin(network::leave(&self.network_host(), key)).await
+        network::leave(&self.network_host(), key).await
     }
 
     /// Returns a single-use login token for this local account's address.
@@ -133,7 +133,7 @@ impl Client {
     /// # Errors
     /// The account has no address on this cluster.
     pub async fn address_token(&self) -> Result<String, Error> {
-        Box::pin(network::token(&self.network_host())).await
+        network::token(&self.network_host()).await
     }
 
     /// Whether the current connection is to the [standby](AddressLogin::standby).

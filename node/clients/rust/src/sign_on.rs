@@ -210,7 +210,7 @@ async fn call<T>(
         content_type: Some("application/json"),
         body,
     };
-    let (status, body, address) = Box::pin(http::send(server, call)).await?;
+    let (status, body, address) = http::send(server, call).await?;
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     if let (Some(kind), Some(message)) = (text(&body, "error"), text(&body, "message")) {
         return Err(Error::Refused {

@@ -171,7 +171,7 @@ impl Driver {
                 () = self.deadline_changed.notified() => {}
                 () = sleep(Duration::from_millis(left.unsigned_abs())), if deadline.is_some() => self.apply(Input::Tick),
                 received = inbox.recv() => match received {
-                    Ok(received) => Box::pin(self.take(received)).await,
+                    Ok(received) => self.take(received).await,
                     Err(RecvError::Lagged(_)) => {}
                     Err(RecvError::Closed) => return,
                 },
@@ -208,7 +208,7 @@ impl Driver {
             let (id, give_up) = (tim_client::new_message_id(), Instant::now() + SEND_TIMEOUT);
             let outcome = loop {
                 let outcome = match self.core.link() {
-                    Ok(link) => Box::pin(link.send_signal((&peer, &signal, id), &mut invitation)).await,
+                    Ok(link) => link.send_signal((&peer, &signal, id), &mut invitation).await,
                     Err(error) => Err(error),
                 };
                 if !matches!(outcome, Err(Error::Unavailable { .. })) || Instant::now() >= give_up {

@@ -77,16 +77,18 @@ impl Link {
         }
     }
 
+    #[tim_macros::boxed]
     pub(super) async fn ice_servers(&self) -> Result<TimIce> {
         let request = TimRequest {
             op: op::ICE_SERVERS.to_owned(),
             ..TimRequest::default()
         };
-        let ice = Box::pin(self.client().call_complete(request)).await?.ice;
+        let ice = self.client().call_complete(request).await?.ice;
         ice.ok_or_else(|| Error::invalid("the server's list of TURN servers is missing or malformed"))
     }
 
     /// Sends a signal, and stores an invitation or record in the timeline. Repeating it with the same `id` is safe.
+    #[tim_macros::boxed]
     pub(super) async fn send_signal(
         &self,
         (peer, signal, id): (&str, &Signal, i64),
@@ -102,14 +104,14 @@ impl Link {
             (keys::EDIT, _) => return Ok(()),
             _ => (Kind::Application, None),
         };
-        let (sent, protection) = if Box::pin(self.encryption.is_encrypted(&chat)).await? {
+        let (sent, protection) = if self.encryption.is_encrypted(&chat).await? {
             let content = Content {
                 kind,
                 target,
                 extend: signal.extend(),
                 ..Content::text(signal.text().unwrap_or_default())
             };
-            let stored = Box::pin(self.encryption.send_with_id(&chat, id, content, None)).await?;
+            let stored = self.encryption.send_with_id(&chat, id, content, None).await?;
             (stored.sent, Protection::Verified)
         } else {
             let message = TimMessage {
@@ -119,10 +121,7 @@ impl Link {
                 extend: Some(signal.extend()),
                 ..chat.message(od_type)
             };
-            (
-                Box::pin(self.client().send_message(message)).await?,
-                Protection::Plain,
-            )
+            (self.client().send_message(message).await?, Protection::Plain)
         };
         let (Some(mid), Some(record)) = (target.or(sent.mid), signal.record()) else {
             return Ok(());

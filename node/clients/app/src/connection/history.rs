@@ -23,6 +23,7 @@ const NO_ACCESS: [ErrorCode; 4] = [
 
 impl Link {
     /// Fetches pages until the open timelines of a conversation have no gap.
+    #[tim_macros::boxed]
     pub(crate) async fn verify(&self, id: &ConversationId) -> Result<()> {
         loop {
             let _requesting = self.lock_request(id).await?;
@@ -71,6 +72,7 @@ impl Link {
     }
 
     /// Stores the messages after `mid`. Returns their `mid` values, and whether more follow.
+    #[tim_macros::boxed]
     pub(crate) async fn load_after(
         &self,
         id: &ConversationId,
@@ -79,7 +81,7 @@ impl Link {
     ) -> Result<(Vec<i64>, bool)> {
         let _requesting = self.lock_request(id).await?;
         self.shared.apply(id, Input::Request).await?;
-        let page = Box::pin(self.encryption.history_after(&id.chat()?, mid, limit)).await?;
+        let page = self.encryption.history_after(&id.chat()?, mid, limit).await?;
         let page = Page {
             after: Some(mid),
             ..convert::page(page, None)
@@ -101,6 +103,7 @@ impl Link {
         Ok(found.filter(|found| found.mid == mid).map(|found| found.item))
     }
 
+    #[tim_macros::boxed]
     pub(crate) async fn load_pins(&self, id: &ConversationId) -> Result<()> {
         let (chat, _requesting, name) = (id.chat()?, self.lock_request(id).await?, id.clone());
         let start = move |state: &mut State| {
@@ -108,7 +111,7 @@ impl Link {
             Ok(())
         };
         self.shared.with(start).await?;
-        let pins = match Box::pin(self.encryption.pins(&chat)).await.map_err(Error::from) {
+        let pins = match self.encryption.pins(&chat).await.map_err(Error::from) {
             Err(Error::Rejected { .. }) => Ok(Vec::new()),
             pins => pins,
         };
@@ -132,8 +135,9 @@ impl Link {
         Ok(lock.await?.lock_owned().await)
     }
 
+    #[tim_macros::boxed]
     pub(super) async fn page(&self, id: &ConversationId, before: Option<i64>, limit: u32) -> Result<Page> {
-        let page = Box::pin(self.encryption.history_page(&id.chat()?, before, limit)).await;
+        let page = self.encryption.history_page(&id.chat()?, before, limit).await;
         let page = match page.map_err(Error::from) {
             Err(error) if error.is_rejection(&NO_ACCESS) => Page {
                 before,
@@ -165,11 +169,12 @@ impl Link {
         };
         match self.shared.with(plan).await? {
             (false, false) => Ok(()),
-            (_, wants_all) => Box::pin(self.load_receipts(id, wants_all)).await,
+            (_, wants_all) => self.load_receipts(id, wants_all).await,
         }
     }
 
     /// Loads all read positions, or their first page.
+    #[tim_macros::boxed]
     pub(crate) async fn load_receipts(&self, id: &ConversationId, wants_all: bool) -> Result<()> {
         let receipts = match id {
             ConversationId::Room { room } if !wants_all => {

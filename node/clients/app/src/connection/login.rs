@@ -67,6 +67,7 @@ impl Core {
     }
 
     /// Logs in, and brings the store to the server's rewind epoch.
+    #[tim_macros::boxed]
     pub(crate) async fn connect(
         &self,
         secret: Credentials,
@@ -98,8 +99,7 @@ impl Core {
         let messenger = credential
             .into_iter()
             .fold(self.login_options.clone(), MessengerOptions::credential);
-        let (encryption, events) =
-            Box::pin(Encryption::connect(options, messenger, self.device().await?)).await?;
+        let (encryption, events) = Encryption::connect(options, messenger, self.device().await?).await?;
         let client = encryption.client();
         let (account, epoch) = (client.node().to_owned(), client.rewind_epoch());
         self.shared

@@ -47,7 +47,7 @@ impl Link {
             unsent.attempt.as_ref().is_some_and(|it| it.upload.is_some()),
         );
         let is_encrypted = unsent.must_encrypt;
-        match Box::pin(self.send(id, unsent, newest)).await {
+        match self.send(id, unsent, newest).await {
             Err(error @ (Error::Unavailable { .. } | Error::DiskFull | Error::StoreDamaged { .. })) => {
                 Err(error)
             }
@@ -96,16 +96,17 @@ impl Link {
                     after: newest,
                     ..Attempt::default()
                 };
-                if !Box::pin(self.upload(id, &unsent, &mut attempt)).await? {
+                if !self.upload(id, &unsent, &mut attempt).await? {
                     return Ok(());
                 }
                 attempt
             }
         };
-        Box::pin(self.submit(id, unsent, attempt, is_resend)).await
+        self.submit(id, unsent, attempt, is_resend).await
     }
 
     /// Stores the attempt, sends it, and stores the echo.
+    #[tim_macros::boxed]
     async fn submit(
         &self,
         id: &ConversationId,
@@ -127,9 +128,9 @@ impl Link {
             return Ok(());
         }
         self.shared.apply(id, Input::Request).await?;
-        let original = Box::pin(self.complete_edit(&chat, &mut unsent, is_encrypted)).await?;
+        let original = self.complete_edit(&chat, &mut unsent, is_encrypted).await?;
         let item = if is_encrypted && !matches!(unsent.action, Action::Revoke(_)) {
-            Box::pin(self.send_encrypted(&chat, &unsent, attempt, original)).await?
+            self.send_encrypted(&chat, &unsent, attempt, original).await?
         } else {
             sending::send_plain(self.client(), &chat, &unsent, attempt.upload).await?
         };

@@ -26,6 +26,7 @@ impl Reservation {
 
 impl Link {
     /// Adds the entry's file to the attempt. Returns false if the entry has changed instead, and must be read again.
+    #[tim_macros::boxed]
     pub(super) async fn upload(
         &self,
         id: &ConversationId,
@@ -43,7 +44,7 @@ impl Link {
             None => self.reserve(id, message_id, file, attempt.is_encrypted).await?,
         };
         let sent = if reservation.is_encrypted == attempt.is_encrypted {
-            Box::pin(self.transfer(id, message_id, file, &reservation)).await
+            self.transfer(id, message_id, file, &reservation).await
         } else {
             Ok(false)
         };
@@ -125,7 +126,7 @@ impl Link {
             tokio::try_join!(send, file.decrypt(&directory, input)).map(drop)
         };
         tokio::select! {
-            sent = Box::pin(send) => sent.map(|()| true),
+            sent = send => sent.map(|()| true),
             cancelled = self.cancelled(id, message_id, changed.subscribe()) => cancelled.map(|()| false),
         }
     }

@@ -60,7 +60,7 @@ impl Messenger {
     pub async fn logout_complete(&self, discard_unsent: bool, timeout_millis: u32) -> Result<Logout> {
         let limit = Duration::from_millis(timeout_millis.into());
         if !*self.is_closed.borrow() {
-            return Box::pin(self.log_out(discard_unsent, limit)).await;
+            return self.log_out(discard_unsent, limit).await;
         }
         // The path may have been reused since this messenger's logout.
         if self.is_erased.load(Ordering::Relaxed) {
@@ -68,7 +68,7 @@ impl Messenger {
         }
         let reopened = Self::load(self.core.config.clone(), self.core.options.clone()).await?;
         reopened.core.secret.lock().clone_from(&self.core.secret.lock());
-        let outcome = Box::pin(reopened.log_out(discard_unsent, limit)).await;
+        let outcome = reopened.log_out(discard_unsent, limit).await;
         self.is_erased.store(outcome.is_ok(), Ordering::Relaxed);
         outcome
     }
@@ -118,11 +118,9 @@ impl Messenger {
         let name = self.core.shared.with(load).await?;
         let signed_on = self.signed_on().await?.filter(|_| password.is_empty());
         let password = signed_on.map_or(password, |(credential, _)| credential);
-        Box::pin(
-            link.encryption
-                .delete_account(&name, &password, PrivateOptions::default()),
-        )
-        .await?;
+        link.encryption
+            .delete_account(&name, &password, PrivateOptions::default())
+            .await?;
         self.erase(&mut task).await
     }
 
@@ -181,6 +179,7 @@ impl Drop for UndoLogout<'_> {
 }
 
 impl Messenger {
+    #[tim_macros::boxed]
     async fn log_out(&self, discard_unsent: bool, limit: Duration) -> Result<Logout> {
         let task = Arc::clone(&self.task).lock_owned().await;
         // Without a transaction, so that it works on a full disk.

@@ -54,7 +54,7 @@ impl Messenger {
                 let _ = stored.changed().await;
                 continue;
             };
-            let event = match Box::pin(self.resolve(row)).await {
+            let event = match self.resolve(row).await {
                 Err(Error::Unavailable { .. } | Error::LoginRequired) => {
                     tokio::time::sleep(LOOKUP_INTERVAL).await;
                     continue;
@@ -95,6 +95,7 @@ impl Messenger {
         }
     }
 
+    #[tim_macros::boxed]
     async fn resolve(&self, row: EventRow) -> Result<Option<Event>> {
         Ok(Some(match row {
             EventRow::Message {

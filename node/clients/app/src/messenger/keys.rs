@@ -19,7 +19,7 @@ impl Messenger {
     /// Returns whether this device can use end-to-end encryption.
     pub async fn encryption_status(&self) -> Result<EncryptionStatus> {
         let link = self.core.link()?;
-        let status = Box::pin(link.encryption.device().await.sync()).await?;
+        let status = link.encryption.device().await.sync().await?;
         Ok(match status {
             Status::NotSetUp => EncryptionStatus::NotSetUp,
             Status::Ready => EncryptionStatus::Ready,
@@ -35,10 +35,10 @@ impl Messenger {
             &self.core.config.device_name,
         );
         let mut device = link.encryption.device().await;
-        match Box::pin(device.sync()).await? {
-            Status::NotSetUp => Box::pin(device.create(&key, name)).await?,
+        match device.sync().await? {
+            Status::NotSetUp => device.create(&key, name).await?,
             Status::Ready => {}
-            Status::NeedsRecoveryKey | Status::Removed => Box::pin(device.add_device(&key, name)).await?,
+            Status::NeedsRecoveryKey | Status::Removed => device.add_device(&key, name).await?,
         }
         // Unreadable messages may now be readable.
         self.core.shared.write(State::verify_again).await
@@ -50,7 +50,7 @@ impl Messenger {
     pub async fn reset_encryption(&self, recovery_key: String) -> Result<()> {
         let (link, key) = (self.core.link()?, recovery_key.parse()?);
         let mut device = link.encryption.device().await;
-        Box::pin(device.reset(&key, &self.core.config.device_name)).await?;
+        device.reset(&key, &self.core.config.device_name).await?;
         self.core.shared.write(State::verify_again).await
     }
 
@@ -61,13 +61,13 @@ impl Messenger {
 
     /// Encrypts a conversation for good. A room must be new, private and founded by this account.
     pub async fn encrypt(&self, conversation: ConversationId) -> Result<()> {
-        Ok(Box::pin(self.core.link()?.encryption.enable(&conversation.chat()?)).await?)
+        Ok(self.core.link()?.encryption.enable(&conversation.chat()?).await?)
     }
 
     /// Returns an account's identity, unless it has not set up encryption.
     pub async fn identity(&self, account: String) -> Result<Option<Identity>> {
         let link = self.core.link()?;
-        let contact = Box::pin(link.encryption.device().await.contact(&account)).await?;
+        let contact = link.encryption.device().await.contact(&account).await?;
         Ok(contact.map(|contact| Identity {
             fingerprint: contact.fingerprint,
             trust: match contact.trust {
@@ -88,18 +88,16 @@ impl Messenger {
         let link = self.core.link()?;
         let mut device = link.encryption.device().await;
         if is_verified {
-            Ok(Box::pin(device.verify(&account, &fingerprint)).await?)
+            Ok(device.verify(&account, &fingerprint).await?)
         } else {
-            Ok(Box::pin(device.accept(&account, &fingerprint)).await?)
+            Ok(device.accept(&account, &fingerprint).await?)
         }
     }
 
     /// Returns the devices that can read this account's encrypted messages, oldest first.
     pub async fn encryption_devices(&self) -> Result<Vec<Device>> {
         let link = self.core.link()?;
-        let devices = Box::pin(link.encryption.device().await.devices())
-            .await?
-            .into_iter();
+        let devices = link.encryption.device().await.devices().await?.into_iter();
         let devices = devices.map(|device| Device {
             id: device.id,
             name: device.name,
@@ -112,6 +110,6 @@ impl Messenger {
     pub async fn remove_encryption_device(&self, recovery_key: String, id: String) -> Result<()> {
         let (link, key) = (self.core.link()?, recovery_key.parse()?);
         let mut device = link.encryption.device().await;
-        Ok(Box::pin(device.remove_device(&key, &id)).await?)
+        Ok(device.remove_device(&key, &id).await?)
     }
 }

@@ -156,8 +156,8 @@ impl Messenger {
         let link = self.core.link()?;
         // Stays locked, because another admission would drop an account that has not joined yet.
         let mut device = link.encryption.device().await;
-        if Box::pin(device.is_encrypted(&(&Chat::Room(room.clone())).into())).await? {
-            Box::pin(device.admit(&room, std::slice::from_ref(&account))).await?;
+        if device.is_encrypted(&(&Chat::Room(room.clone())).into()).await? {
+            device.admit(&room, std::slice::from_ref(&account)).await?;
         }
         let pull = |client: Client| async move { client.pull_into_room(&room, &account).await };
         let response = link.send_exchange(pull).await?;
@@ -316,11 +316,12 @@ impl Messenger {
 
 impl Messenger {
     /// Signs an encrypted room's member list after a removal, if this account is the founder.
+    #[tim_macros::boxed]
     async fn sign_members(&self, room: String) -> Result<()> {
         let link = self.core.link()?;
         let mut device = link.encryption.device().await;
         if device.known_encrypted(&(&Chat::Room(room.clone())).into()) {
-            match Box::pin(device.admit(&room, &[])).await {
+            match device.admit(&room, &[]).await {
                 Err(tim_client::encryption::e2ee::Error::NotFounder) => {}
                 signed => signed?,
             }

@@ -163,7 +163,7 @@ impl Messenger {
                     created: signed_on.created,
                     display_name: signed_on.display_name.clone(),
                 };
-                Box::pin(self.adopt_sign_on(signed_on, pending.redirect_url)).await?;
+                self.adopt_sign_on(signed_on, pending.redirect_url).await?;
                 Ok(outcome)
             }
             Err(sign_on::Error::Refused { kind, .. })
@@ -208,6 +208,7 @@ impl Messenger {
         Ok(sign_on::end(&self.core.server, credential, hint, &session.redirect_url).await?)
     }
 
+    #[tim_macros::boxed]
     async fn adopt_sign_on(&self, signed_on: SignedOn, redirect_url: String) -> Result<()> {
         let SignedOn {
             account,
@@ -240,7 +241,7 @@ impl Messenger {
         *self.core.secret.lock() = None;
         // The provider's code works once, so the credential must survive a failed connection.
         let session = match self.core.shared.write(store).await {
-            Ok(()) => Box::pin(self.core.connect(Credentials::none(), credential, 0)).await,
+            Ok(()) => self.core.connect(Credentials::none(), credential, 0).await,
             Err(error) => Err(error),
         };
         let outcome = match &session {

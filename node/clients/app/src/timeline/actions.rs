@@ -30,9 +30,9 @@ impl Timeline {
             } = original(&link, &chat, mid).await?;
             let mut file = File::create(&partial.0).await?;
             if Mark::of(&message) == Mark::Plain {
-                Box::pin(link.client().download(&chat, mid, .., &mut file)).await?;
+                link.client().download(&chat, mid, .., &mut file).await?;
             } else {
-                Box::pin(link.encryption.download(&chat, &message, &mut file)).await?;
+                link.encryption.download(&chat, &message, &mut file).await?;
             }
             file.flush().await?;
             let item = Item {
@@ -51,12 +51,12 @@ impl Timeline {
     pub async fn forward(&self, mid: i64, to: ConversationId, allow_plaintext: bool) -> Result<()> {
         let (link, target) = (self.core.link()?, to.chat()?);
         let message = original(&link, &self.id.chat()?, mid).await?.message;
-        let sent = if Box::pin(link.encryption.is_encrypted(&target)).await? {
-            Box::pin(link.encryption.forward(&message, &target)).await?.sent
+        let sent = if link.encryption.is_encrypted(&target).await? {
+            link.encryption.forward(&message, &target).await?.sent
         } else if Mark::of(&message) == Mark::Plain {
-            Box::pin(link.client().forward(&message, &target)).await?
+            link.client().forward(&message, &target).await?
         } else if allow_plaintext {
-            Box::pin(link.encryption.forward_as_plaintext(&message, &target)).await?
+            link.encryption.forward_as_plaintext(&message, &target).await?
         } else {
             return Err(Error::invalid(
                 "the server could read the copy; ask the user, and set allow_plaintext",
@@ -64,7 +64,7 @@ impl Timeline {
         };
         // The copy is sent, so a failure to fetch it must not make the user repeat that.
         let (mid, is_hidden) = (sent.mid.unwrap_or(0), false);
-        let copy = Box::pin(link.look_up(&to, mid)).await;
+        let copy = link.look_up(&to, mid).await;
         let store = move |state: &mut State| match copy {
             Ok(Some(item)) => state.deliver(&to, Message { mid, item, is_hidden }),
             _ => state.apply(&to, Input::Stale(mid - 1)),
@@ -74,7 +74,7 @@ impl Timeline {
 
     /// Fetches the pinned messages into the details, where they then stay current.
     pub async fn load_pins(&self) -> Result<()> {
-        Box::pin(self.core.link()?.load_pins(&self.id)).await
+        self.core.link()?.load_pins(&self.id).await
     }
 
     /// Pins or unpins a message for all members.
@@ -152,7 +152,8 @@ impl Timeline {
     }
 }
 
+#[tim_macros::boxed]
 async fn original(link: &Link, chat: &Chat, mid: i64) -> Result<TimHistoryItem> {
-    let found = Box::pin(link.encryption.fetch_message(chat, mid)).await?;
+    let found = link.encryption.fetch_message(chat, mid).await?;
     found.ok_or_else(|| Error::invalid("the message no longer exists"))
 }

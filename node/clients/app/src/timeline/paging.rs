@@ -60,9 +60,7 @@ impl Timeline {
             .with(move |state| state.messages(&id).get(mid))
             .await?
         {
-            None if self.id != ConversationId::System => {
-                Box::pin(self.core.link()?.look_up(&self.id, mid)).await?
-            }
+            None if self.id != ConversationId::System => self.core.link()?.look_up(&self.id, mid).await?,
             stored => stored,
         };
         Ok(item.map(media::decode))
@@ -91,7 +89,7 @@ impl Timeline {
         self.core.shared.work.notify_one();
         self.core.shared.with(repaint).await?;
         match self.history_link() {
-            Some(link) => Box::pin(link.verify(&self.id)).await,
+            Some(link) => link.verify(&self.id).await,
             None => Ok(()),
         }
     }
@@ -105,7 +103,7 @@ impl Timeline {
             Ok((items.iter().filter_map(|item| item.mid).collect(), false))
         };
         let (mut mids, more) = match self.history_link().filter(|_| mid < END) {
-            Some(link) => Box::pin(link.load_after(&self.id, mid, limit as u32 + 1)).await?,
+            Some(link) => link.load_after(&self.id, mid, limit as u32 + 1).await?,
             None => self.core.shared.with(load).await?,
         };
         let more = more || mids.len() > limit;

@@ -53,18 +53,21 @@ impl Connection {
             .boxed()
     }
 
+    #[tim_macros::boxed]
     async fn submit(self, line: Line, options: SendOptions) -> Result<Stored, Error> {
         let (chat, content) = (line.chat.clone(), Content::text(line.text.as_str()));
         let unsent = line.into_unsent(self.client.node());
         if let Some(encryption) = &self.encryption {
             if unsent.must_encrypt && !options.is_encryption_enabled && matches!(chat, Chat::Peer(_)) {
-                Box::pin(encryption.enable(&chat)).await?;
+                encryption.enable(&chat).await?;
             }
-            if unsent.must_encrypt || Box::pin(encryption.is_encrypted(&chat)).await? {
+            if unsent.must_encrypt || encryption.is_encrypted(&chat).await? {
                 let outcome = if options.may_repeat {
-                    Box::pin(encryption.send_with_id(&chat, unsent.item.id, content, None)).await?
+                    encryption
+                        .send_with_id(&chat, unsent.item.id, content, None)
+                        .await?
                 } else {
-                    Box::pin(encryption.send(&chat, content)).await?
+                    encryption.send(&chat, content).await?
                 };
                 let item = sending::stored(&unsent, outcome.sent, Protection::Verified).into();
                 let excluded = outcome.excluded;
@@ -84,7 +87,7 @@ impl Connection {
     pub async fn history(&self, chat: &Chat, count: u32) -> Result<Vec<Item>, Error> {
         let messages: Vec<TimMessage> = match (&self.encryption, chat) {
             (Some(encryption), _) => {
-                let page = Box::pin(encryption.history_page(chat, None, count)).await?;
+                let page = encryption.history_page(chat, None, count).await?;
                 page.messages.into_iter().map(|entry| entry.message).collect()
             }
             // These requests need no extension.
@@ -97,8 +100,8 @@ impl Connection {
     /// Returns a message, unless it is erased or hidden from this account.
     pub async fn fetch(&self, chat: &Chat, mid: i64) -> Result<Option<Item>, Error> {
         let entry = match &self.encryption {
-            Some(encryption) => Box::pin(encryption.fetch_message(chat, mid)).await?,
-            None => Box::pin(self.client.fetch_message(chat, mid)).await?,
+            Some(encryption) => encryption.fetch_message(chat, mid).await?,
+            None => self.client.fetch_message(chat, mid).await?,
         };
         Ok(entry.map(|entry| convert::item(&entry.message).into()))
     }

@@ -76,7 +76,7 @@ pub(crate) async fn start(
         if errors.get(&host).is_some_and(|error| !error.may_heal()) {
             continue;
         }
-        match Box::pin(login.open(&options, address)).await {
+        match login.open(&options, address).await {
             Ok((socket, LoggedIn { node, rewind_epoch })) => {
                 connected.store(address, Ordering::Relaxed);
                 let mut driver = Driver::new(options, login, address, orders, events, connected);
@@ -160,7 +160,7 @@ impl Driver {
         let (reason, draining) = match ended {
             Ended::ByApplication => return Err(CloseReason::ByApplication),
             Ended::ForcedLogout => {
-                if !Box::pin(self.login.has_moved(&self.options, self.address)).await {
+                if !self.login.has_moved(&self.options, self.address).await {
                     return Err(CloseReason::ForcedLogout);
                 }
                 self.session.output.forced_logout = false;

@@ -45,7 +45,7 @@ impl Decrypter {
             let Some(encryption) = self.shared.upgrade().map(Encryption) else {
                 return;
             };
-            if !Box::pin(self.decrypt(&encryption, &mut event)).await {
+            if !self.decrypt(&encryption, &mut event).await {
                 continue;
             }
             let confirmation = confirmation(&event);

@@ -44,7 +44,8 @@ impl Encryption {
             ..Content::text(original.data_string.clone().unwrap_or_default())
         };
         let udtype = original.udtype.filter(|_| self.0.keeps_udtype);
-        Box::pin(self.send_with_upload(to, content, upload.as_deref(), None, udtype)).await
+        self.send_with_upload(to, content, upload.as_deref(), None, udtype)
+            .await
     }
 
     /// Sends a plain copy of a decrypted message, **which the server can read**. Its file is decrypted and uploaded again.
@@ -56,7 +57,7 @@ impl Encryption {
         if !Protection::of(original).is_decrypted() {
             return Err(Error::NotDecrypted("content"));
         }
-        if Box::pin(self.is_encrypted(to)).await? {
+        if self.is_encrypted(to).await? {
             return Err(Error::Encrypted);
         }
         let (client, (from, _)) = (self.client(), self.client().origin(original)?);

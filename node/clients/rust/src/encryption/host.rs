@@ -55,6 +55,7 @@ impl Retries {
 }
 
 /// Sends a request, and repeats it after a disconnect, a timeout or a transient rejection.
+#[tim_macros::boxed]
 pub(super) async fn call(
     client: &Client,
     requests: &AtomicU64,
@@ -119,7 +120,7 @@ impl Host for ClientHost {
         } else {
             Retries::within(self.retry_max)
         };
-        to_json(Box::pin(call(&self.client, &self.requests, &request, retries)).await)
+        to_json(call(&self.client, &self.requests, &request, retries).await)
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
@@ -138,7 +139,7 @@ impl Host for ClientHost {
 impl Host for Fetcher {
     async fn call(&self, request: String) -> Result<String, HostError> {
         let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
-        match Box::pin(self.call_complete(request)).await {
+        match self.call_complete(request).await {
             Ok(response) => to_json(Ok(response)),
             Err(AccountError::Refused(rejection)) => to_json(Err(RequestError::Rejected(rejection))),
             Err(error) => Err(error.into()),
@@ -176,7 +177,7 @@ impl MailboxHost for ClientHost {
     }
 
     async fn mailbox_info(&self, url: &str) -> Result<String, HostError> {
-        let info = Box::pin(self.mailboxes.lock().await.info(url)).await?;
+        let info = self.mailboxes.lock().await.info(url).await?;
         to_json(Ok(TimResponse {
             mailbox_info: Some(info),
             ..TimResponse::default()
@@ -185,12 +186,12 @@ impl MailboxHost for ClientHost {
 
     async fn call_mailbox(&self, url: &str, request: String) -> Result<String, HostError> {
         let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
-        to_json(Box::pin(self.mailboxes.lock().await.call(url, request)).await)
+        to_json(self.mailboxes.lock().await.call(url, request).await)
     }
 
     async fn put(&self, url: &str, key: &str, request: String) -> Result<String, HostError> {
         let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
-        to_json(Box::pin(self.mailboxes.lock().await.put(url, key, request)).await?)
+        to_json(self.mailboxes.lock().await.put(url, key, request).await?)
     }
 }
 

@@ -55,7 +55,7 @@ impl Encryption {
     /// Retries after transient failures.
     pub(super) async fn call(&self, request: &TimRequest) -> Result<TimResponse, Error> {
         let retries = host::Retries::new();
-        Ok(Box::pin(host::call(self.client(), &self.0.requests, request, retries)).await?)
+        Ok(host::call(self.client(), &self.0.requests, request, retries).await?)
     }
 
     async fn page(&self, chat: &Chat, request: &TimRequest) -> Result<HistoryPage, Error> {
@@ -115,9 +115,10 @@ impl Encryption {
     }
 
     /// Returns one outcome per input, and fails only if a retry may succeed.
+    #[tim_macros::boxed]
     async fn decrypt(&self, chat: &Chat, batch: &[Incoming], live: bool) -> Result<Vec<Outcome>, Error> {
         let (mut device, chat) = (self.device().await, chat.into());
-        let result = Box::pin(device.decrypt(&chat, batch, live)).await;
+        let result = device.decrypt(&chat, batch, live).await;
         outcomes_of(batch, result, !device.known_encrypted(&chat))
     }
 }
@@ -137,7 +138,7 @@ impl Fetcher {
     ) -> Result<Vec<TimHistoryItem>, Error> {
         let mut device = Box::new(Device::new(self.clone(), account, State::parse(state)?)?);
         let (batch, chat) = (history_batch(&mut messages, account), tim_e2ee::Chat::from(chat));
-        let result = Box::pin(device.decrypt(&chat, &batch, false)).await;
+        let result = device.decrypt(&chat, &batch, false).await;
         let outcomes = outcomes_of(&batch, result, !device.known_encrypted(&chat))?;
         apply_history(&mut messages, outcomes, false);
         Ok(messages)

@@ -40,7 +40,7 @@ async fn must_retry(shared: &Weak<Shared>) -> bool {
     };
     let mut device = encryption.device().await;
     device.host().is_repairing.store(true, Ordering::Relaxed);
-    let result = Box::pin(device.rewound()).await;
+    let result = device.rewound().await;
     device.host().is_repairing.store(false, Ordering::Relaxed);
     let Err(error) = result else {
         return false;

@@ -15,7 +15,7 @@ impl Encryption {
     /// A request fails. The call can be repeated, and loses no match.
     pub async fn search(&self, search: &mut Search, limit: usize) -> Result<Vec<TimHistoryItem>, Error> {
         if !search.is_started() {
-            let encrypted = Box::pin(self.encrypted_chats(search.chat())).await?;
+            let encrypted = self.encrypted_chats(search.chat()).await?;
             search.start(encrypted)?;
         }
         let is_for_all = search.chat().is_none();
@@ -24,6 +24,7 @@ impl Encryption {
             .await
     }
 
+    #[tim_macros::boxed]
     async fn encrypted_chats(&self, only: Option<&Chat>) -> Result<Vec<(Chat, i64)>, Error> {
         if let Some(chat) = only {
             let is_encrypted = self.is_encrypted(chat).await?;

@@ -43,7 +43,7 @@ impl Encryption {
     /// # Errors
     /// [`Error::Keys`] if the conversation is not encrypted, or the peer's identity has changed.
     pub async fn send(&self, chat: &Chat, content: Content) -> Result<EncryptedSent, Error> {
-        Box::pin(self.send_with_upload(chat, content, None, None, None)).await
+        self.send_with_upload(chat, content, None, None, None).await
     }
 
     /// Like [`Self::send`], with an optional result of [`Self::upload`], under an `id` such as [`new_message_id`] returns.
@@ -77,7 +77,7 @@ impl Encryption {
         if let Some(file) = file {
             content.attachment = Some(file.attachment.clone());
         }
-        Box::pin(self.send_with_upload(chat, content, file.map(|file| file.id.as_str()), Some(id), udtype))
+        self.send_with_upload(chat, content, file.map(|file| file.id.as_str()), Some(id), udtype)
             .await
     }
 
@@ -95,7 +95,8 @@ impl Encryption {
             attachment: Some(file.attachment.clone()),
             ..Content::text(text)
         };
-        Box::pin(self.send_with_upload(chat, content, Some(&file.id), None, None)).await
+        self.send_with_upload(chat, content, Some(&file.id), None, None)
+            .await
     }
 
     /// Replaces the text of this account's message, as returned by [`Self::fetch_message`].
@@ -141,15 +142,14 @@ impl Encryption {
             return Err(error);
         }
         Ok(EncryptedSent {
-            sent: Box::pin(self.client().react(chat, mid, ""))
-                .await
-                .map_err(|_| error)?,
+            sent: self.client().react(chat, mid, "").await.map_err(|_| error)?,
             excluded: Vec::new(),
             ciphertext_bytes: 0,
             frame_bytes: 0,
         })
     }
 
+    #[tim_macros::boxed]
     pub(super) async fn send_with_upload(
         &self,
         chat: &Chat,
@@ -220,8 +220,8 @@ impl Encryption {
         loop {
             let mut device = self.device().await;
             let result = match id {
-                Some(id) => Box::pin(device.encrypt_with_id(chat, content, id)).await,
-                None => Box::pin(device.encrypt(chat, content)).await,
+                Some(id) => device.encrypt_with_id(chat, content, id).await,
+                None => device.encrypt(chat, content).await,
             };
             drop(device);
             let is_outdated = matches!(result, Err(OutdatedRecord(_) | OutdatedMemberList(_)));

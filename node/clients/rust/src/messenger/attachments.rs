@@ -107,7 +107,7 @@ impl Client {
         let (attachment, endpoint) = self.access(upload_request(chat, name, media_type, size)).await?;
         if let Err(error) = self.send_content(&endpoint, &attachment, 0, content).await {
             // If this fails too, the reservation expires.
-            let _ = Box::pin(endpoint.fetch(endpoint.request(Method::DELETE))).await;
+            let _ = endpoint.fetch(endpoint.request(Method::DELETE)).await;
             return Err(error);
         }
         Ok(attachment)
@@ -157,9 +157,7 @@ impl Client {
     /// See [`TransferError`].
     pub async fn cancel_upload(&self, upload: &TimAttachment) -> Result<(), TransferError> {
         let endpoint = self.endpoint(upload)?;
-        Box::pin(endpoint.fetch(endpoint.request(Method::DELETE)))
-            .await
-            .map(drop)
+        endpoint.fetch(endpoint.request(Method::DELETE)).await.map(drop)
     }
 
     /// Returns the attachment of the message `mid`, and a temporary URL of its content that includes the credential.
@@ -226,7 +224,7 @@ impl Client {
             let start = upload.offset;
             let piece = read_piece(&mut content, (size - start).min(PIECE_BYTES), size).await?;
             loop {
-                let sent = Box::pin(upload.send(&endpoint, start, &piece)).await;
+                let sent = upload.send(&endpoint, start, &piece).await;
                 let Err(error) = sent else { break };
                 let is_first = std::ptr::eq(endpoint.address, first.address);
                 upload.failures += 1;
@@ -422,15 +420,16 @@ impl Endpoint<'_> {
 
     /// Returns how much of an upload the server has.
     async fn offset(&self) -> Result<u64, TransferError> {
-        upload_offset(&Box::pin(self.fetch(self.tus_request(Method::HEAD))).await?.0)
+        upload_offset(&self.fetch(self.tus_request(Method::HEAD)).await?.0)
     }
 
+    #[tim_macros::boxed]
     async fn patch(&self, offset: u64, content: &[u8]) -> Result<(), TransferError> {
         let (request, length) = (self.tus_request(Method::PATCH), content.len() as u64);
         let request = request
             .header(CONTENT_TYPE, "application/offset+octet-stream")
             .header(UPLOAD_OFFSET, offset);
-        let (response, _) = Box::pin(self.stream(request, offset, length, content)).await?;
+        let (response, _) = self.stream(request, offset, length, content).await?;
         if upload_offset(&response)? == offset + length {
             Ok(())
         } else {
@@ -481,7 +480,7 @@ impl Endpoint<'_> {
         let (mut rest, mut failures) = (range.clone(), 0);
         loop {
             let before = rest.start;
-            let received = Box::pin(self.receive(&mut rest, size, &mut output)).await;
+            let received = self.receive(&mut rest, size, &mut output).await;
             let flushed = output.flush().await;
             let Err(error) = received else { return Ok(flushed?) };
             failures = if rest.start > before { 0 } else { failures + 1 };
@@ -527,6 +526,7 @@ impl Endpoint<'_> {
     }
 
     /// Sends a request without a body.
+    #[tim_macros::boxed]
     async fn fetch(&self, request: Builder) -> Result<Exchange, TransferError> {
         let limit = self.server.answer_timeout;
         let sent = timeout(limit, self.send(request, Empty::<Bytes>::new())).await;

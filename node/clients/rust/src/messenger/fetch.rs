@@ -45,11 +45,12 @@ impl Fetcher {
         Self { server, auth }
     }
 
+    #[tim_macros::boxed]
     pub(crate) async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, AccountError> {
         let (auth, operation) = (self.auth.clone(), request.op.clone());
         let payload = TimFetch { auth, request }.encode_payload(Encoding::Thrift);
         let frame = [&[extension::COMMAND], &payload[..]].concat();
-        let (body, address) = Box::pin(http::request(&self.server, Method::POST, PATH, frame.into())).await?;
+        let (body, address) = http::request(&self.server, Method::POST, PATH, frame.into()).await?;
         if body.is_empty() {
             return Err(AccountError::Refused(Rejection {
                 number: ErrorCode::Interface.number(),
@@ -83,7 +84,7 @@ impl Fetcher {
                 limit: Some(limit.clamp(10, 50).cast_signed()),
                 ..request(op::CONVERSATIONS)
             };
-            let page = Box::pin(self.call_complete(request)).await?;
+            let page = self.call_complete(request).await?;
             let more = page.more == Some(true);
             list.apply(page.into());
             let pinned = list.items().partition_point(|item| item.pinned);
@@ -109,6 +110,6 @@ impl Fetcher {
             mid: before,
             ..chat.history_request(limit)
         };
-        Box::pin(self.call_complete(request)).await.map(HistoryPage::of)
+        self.call_complete(request).await.map(HistoryPage::of)
     }
 }

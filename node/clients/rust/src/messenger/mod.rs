@@ -314,11 +314,11 @@ impl Client {
         }
         if let Some(address) = messenger.address {
             let login = Login::for_address(Some(keys), *address, &mut options);
-            Box::pin(Self::start(options, login)).await
+            Self::start(options, login).await
         } else if messenger.failover {
-            Box::pin(Self::start_with_failover(options, Some(keys))).await
+            Self::start_with_failover(options, Some(keys)).await
         } else {
-            Box::pin(Self::start(options, Login::new(Some(keys)))).await
+            Self::start(options, Login::new(Some(keys))).await
         }
     }
 }

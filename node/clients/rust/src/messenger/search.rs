@@ -117,7 +117,7 @@ impl Search {
                 break;
             } else if let Some(request) = source.next.clone() {
                 requests += 1;
-                let page = Box::pin(fetch(request.clone())).await?;
+                let page = fetch(request.clone()).await?;
                 source.advance(request, page, &needle);
             }
             sources.retain(|source| source.next.is_some() || !source.matches.is_empty());

@@ -33,7 +33,7 @@ impl Encryption {
         let clusters = {
             let mut device = self.device().await;
             // The vault has the other devices' contacts. If it cannot be read, this device's copy has to do.
-            let _ = timeout(VAULT_WAIT_MAX, Box::pin(device.sync())).await;
+            let _ = timeout(VAULT_WAIT_MAX, device.sync()).await;
             device.private_mailboxes()
         };
         let own = self.client().servers();
@@ -41,7 +41,7 @@ impl Encryption {
         self.client().delete_account(name, password).await?;
         let mut deletions = Vec::new();
         for mailboxes in &clusters {
-            deletions.push(timeout(DELETION_MAX, Box::pin(delete(mailboxes, &own, &options))));
+            deletions.push(timeout(DELETION_MAX, delete(mailboxes, &own, &options)));
         }
         let results = join_all(deletions).await;
         let failed = (clusters.iter().zip(results)).filter(|(_, result)| !matches!(result, Ok(Ok(()))));
@@ -50,6 +50,7 @@ impl Encryption {
 }
 
 /// A refusal does not stop the other deletions.
+#[tim_macros::boxed]
 async fn delete(mailboxes: &Mailboxes, own: &[Server], options: &PrivateOptions) -> Result<(), HostError> {
     let server = target::server_at(mailboxes.url(), own, options.tls.as_ref())?;
     let connection = MailboxConnection::open_any(server, drop).await?;

@@ -122,6 +122,7 @@ impl Pool {
     }
 
     /// Returns the nonce and limits of the connection to `url`, which it opens if necessary.
+    #[tim_macros::boxed]
     pub(crate) async fn info(&mut self, url: &str) -> Result<TimMailboxInfo, HostError> {
         let pages = (self.pages.clone()).ok_or("call Encryption::private_contacts first")?;
         let (key, server) = self.resolve(url)?;
@@ -149,6 +150,7 @@ impl Pool {
     }
 
     /// Opens no connection, because the request is signed for the one of the last [`Self::info`].
+    #[tim_macros::boxed]
     pub(crate) async fn call(&mut self, url: &str, request: TimRequest) -> Response {
         let key = self.resolve(url).map_err(|_| RequestError::Disconnected)?.0;
         let cluster = self.clusters.get_mut(&key).ok_or(RequestError::Disconnected)?;
@@ -163,6 +165,7 @@ impl Pool {
     }
 
     /// Like [`Self::call`], for [`MailboxHost::put`](tim_e2ee::private::MailboxHost::put).
+    #[tim_macros::boxed]
     pub(crate) async fn put(&mut self, url: &str, key: &str, request: TimRequest) -> Result<Response, Late> {
         let address = self.resolve(url).ok().map(|(address, _)| address);
         let Some(address) = address.filter(|address| !self.is_own(address)) else {

@@ -68,6 +68,7 @@ struct Task {
 }
 
 /// Returns the sender that wakes the task, and its events.
+#[tim_macros::boxed]
 pub(super) async fn start(
     encryption: Encryption,
     tls: Option<Arc<ClientConfig>>,
@@ -75,7 +76,7 @@ pub(super) async fn start(
     let (pushed, pages) = mpsc::channel(PAGES_MAX);
     {
         let mut device = encryption.device().await;
-        Box::pin(device.private_sync()).await?;
+        device.private_sync().await?;
         (encryption.mailboxes().await).restart(encryption.client().servers(), tls, pushed);
     }
     let (waker, wake) = mpsc::channel(1);
@@ -118,7 +119,7 @@ impl Task {
     async fn receive(&self, page: &TimMailbox) {
         let json = page.encode_payload(Encoding::Json);
         let text = String::from_utf8_lossy(&json);
-        if let Err(error) = Box::pin(self.encryption.device().await.private_receive(&text)).await {
+        if let Err(error) = self.encryption.device().await.private_receive(&text).await {
             tracing::debug!(reason = error.code(), "cannot apply a mailbox event");
         }
     }
@@ -126,13 +127,14 @@ impl Task {
     async fn sync(&self) {
         // Without a connection, the request would hold the device's lock until it times out.
         if self.encryption.client().is_connected()
-            && let Err(error) = Box::pin(self.encryption.device().await.private_sync()).await
+            && let Err(error) = self.encryption.device().await.private_sync().await
         {
             tracing::debug!(reason = error.code(), "cannot load the private contacts");
         }
     }
 
     /// Locks the device for one contact at a time, so that the application's calls get their turn.
+    #[tim_macros::boxed]
     async fn poll_due(&mut self) {
         let due = {
             let mut device = self.encryption.device().await;
@@ -146,7 +148,7 @@ impl Task {
             if self.wake.is_closed() {
                 return;
             }
-            let result = Box::pin(self.encryption.device().await.private_poll(&contact)).await;
+            let result = self.encryption.device().await.private_poll(&contact).await;
             for _ in 0..self.pages.len() {
                 if let Ok(page) = self.pages.try_recv() {
                     self.receive(&page).await;
