@@ -120,11 +120,10 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failed> {
 
 impl Endpoint {
     /// Returns a client for the selected node's admin API.
+    #[tim_macros::boxed]
     pub(crate) async fn open(global: &Global, arguments: &AdminOptions) -> Outcome<Self> {
         let place = match &arguments.url {
-            None if means_kubernetes(global, global.is_plugin) => {
-                Box::pin(kubernetes_place(global, arguments)).await?
-            }
+            None if means_kubernetes(global, global.is_plugin) => kubernetes_place(global, arguments).await?,
             None => local_place(global, arguments).await?,
             Some(url) => Place {
                 url: url.clone(),
@@ -233,7 +232,7 @@ impl Endpoint {
     pub(crate) async fn waiting_for_bytes(&self, terminal: &Terminal, call: &Call<'_>) -> Outcome<Bytes> {
         let (mut failures, mut waits) = (0, 0);
         loop {
-            let failed = match Box::pin(self.bytes_within_limit(call)).await {
+            let failed = match self.bytes_within_limit(call).await {
                 Ok(body) => return Ok(body),
                 Err(failed) => failed,
             };
@@ -278,6 +277,7 @@ impl Endpoint {
         decode(&self.bytes_within_limit(call).await?)
     }
 
+    #[tim_macros::boxed]
     async fn bytes_within_limit(&self, call: &Call<'_>) -> Result<Bytes, Failed> {
         let late = |_| fails(format!("no response within {} s", CALL_LIMIT.as_secs()), true);
         tokio::time::timeout(CALL_LIMIT, self.send(call))

@@ -91,10 +91,10 @@ fn file_name(name: &str) -> String {
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
     // A private invitation is a secret, and must not reach the server as an account's name.
     if arguments.private || arguments.peer.as_deref().is_some_and(is_invitation) {
-        return Box::pin(private::run(terminal, global, arguments)).await;
+        return private::run(terminal, global, arguments).await;
     }
     if arguments.network || arguments.peer.as_deref().is_some_and(is_meant_as_address) {
-        return Box::pin(session::run_as_address(terminal, global, arguments)).await;
+        return session::run_as_address(terminal, global, arguments).await;
     }
     let login = &arguments.login;
     if arguments.peer.as_ref() == Some(&login.account) {
@@ -105,9 +105,10 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments
         "{} · you are {} · /help lists commands",
         place.shown, login.account
     ));
-    Box::pin(session::run(terminal, place, arguments)).await
+    session::run(terminal, place, arguments).await
 }
 
+#[tim_macros::boxed]
 async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
     let authorities = arguments.ca.as_deref();
     let password = password::given(arguments.password_file.as_deref())?;
@@ -123,12 +124,8 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
         });
     }
     if means_kubernetes(global, global.is_plugin) {
-        let (server, listener) = Box::pin(servers::on_kubernetes(
-            global,
-            arguments.cluster.as_deref(),
-            authorities,
-        ))
-        .await?;
+        let (server, listener) =
+            servers::on_kubernetes(global, arguments.cluster.as_deref(), authorities).await?;
         return Ok(Place {
             server,
             accounts: None,

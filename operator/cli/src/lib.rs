@@ -147,7 +147,7 @@ fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outco
 
 async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> Outcome {
     match verb {
-        Verb::Down(down) if down.kubernetes => Box::pin(verbs::demo::down(terminal, global, &down)).await,
+        Verb::Down(down) if down.kubernetes => verbs::demo::down(terminal, global, &down).await,
         Verb::Down(down) => verbs::down::run(terminal, global, &down).await,
         Verb::Logs(logs) if target::means_kubernetes(global, plugin) => {
             let target = target::KubernetesTarget::connect(global, logs.follow).await?;
@@ -160,43 +160,43 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         }
         Verb::Report(report) => {
             let target = target::only_kubernetes(global, plugin, "report").await?;
-            Box::pin(verbs::report::run(terminal, &target, global.output, &report)).await
+            verbs::report::run(terminal, &target, global.output, &report).await
         }
         Verb::Status(status) => {
             let target = target::choose(global, plugin).await?;
             verbs::status::run(terminal, target.as_ref(), global.output, global.timeout, &status).await
         }
-        Verb::Scale(scale) => Box::pin(verbs::scale::run(terminal, global, &scale)).await,
-        Verb::Layout(layout) => Box::pin(verbs::layout::run(terminal, global, &layout)).await,
+        Verb::Scale(scale) => verbs::scale::run(terminal, global, &scale).await,
+        Verb::Layout(layout) => verbs::layout::run(terminal, global, &layout).await,
         Verb::Split(_) | Verb::Move(_) | Verb::Merge(_) | Verb::Repartition(_) => {
             let target = target::choose(global, plugin).await?;
             let context = verbs::repartition::Context::new(terminal, target.as_ref(), global, plugin);
-            Box::pin(context.run(&verb)).await
+            context.run(&verb).await
         }
         Verb::Database(database) => verbs::database::run(terminal, global, &database).await,
         Verb::Recover(recover) => {
             let target = target::choose(global, plugin).await?;
             verbs::recover::run(terminal, target.as_ref(), global.timeout, &recover).await
         }
-        Verb::Acknowledge(it) => Box::pin(verbs::acknowledge::run(terminal, global, plugin, &it)).await,
-        Verb::Switchover(it) => Box::pin(verbs::switchover::run(terminal, global, plugin, &it)).await,
-        Verb::Rebalance(once) => Box::pin(verbs::rebalance::run(terminal, global, plugin, &once)).await,
-        Verb::Rotate(rotate) => Box::pin(verbs::rotate::run(terminal, global, plugin, &rotate)).await,
-        Verb::Backup(backup) => Box::pin(verbs::backup::run(terminal, global, plugin, &backup)).await,
-        Verb::Restore(restore) => Box::pin(verbs::backup::restore(terminal, global, &restore)).await,
+        Verb::Acknowledge(it) => verbs::acknowledge::run(terminal, global, plugin, &it).await,
+        Verb::Switchover(it) => verbs::switchover::run(terminal, global, plugin, &it).await,
+        Verb::Rebalance(once) => verbs::rebalance::run(terminal, global, plugin, &once).await,
+        Verb::Rotate(rotate) => verbs::rotate::run(terminal, global, plugin, &rotate).await,
+        Verb::Backup(backup) => verbs::backup::run(terminal, global, plugin, &backup).await,
+        Verb::Restore(restore) => verbs::backup::restore(terminal, global, &restore).await,
         Verb::Secret(secret) => verbs::secret::run(terminal, global, plugin, &secret).await,
         Verb::Chat(chat) => Box::pin(chat::run(terminal, global, &chat)).await,
-        Verb::Network(network) => Box::pin(chat::network(terminal, global, &network)).await,
-        Verb::Export(export) => Box::pin(chat::export(terminal, global, &export)).await,
-        Verb::Import(import) => Box::pin(chat::import(terminal, global, &import)).await,
+        Verb::Network(network) => chat::network(terminal, global, &network).await,
+        Verb::Export(export) => chat::export(terminal, global, &export).await,
+        Verb::Import(import) => chat::import(terminal, global, &import).await,
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,
-        Verb::Accounts(accounts) => Box::pin(verbs::accounts::run(terminal, global, &accounts)).await,
-        Verb::Bots(bots) => Box::pin(verbs::bots::run(terminal, global, &bots.action)).await,
-        Verb::Rooms(rooms) => Box::pin(verbs::lists::rooms(terminal, global, &rooms.action)).await,
-        Verb::BulkImport(import) => Box::pin(verbs::bulk_import::run(terminal, global, &import)).await,
-        Verb::Invitations(codes) => Box::pin(verbs::invitations::run(terminal, global, &codes.action)).await,
-        Verb::Reports(abuse) => Box::pin(verbs::abuse_reports::run(terminal, global, &abuse.action)).await,
-        Verb::Tenants(tenants) => Box::pin(verbs::tenants::run(terminal, global, &tenants.action)).await,
+        Verb::Accounts(accounts) => verbs::accounts::run(terminal, global, &accounts).await,
+        Verb::Bots(bots) => verbs::bots::run(terminal, global, &bots.action).await,
+        Verb::Rooms(rooms) => verbs::lists::rooms(terminal, global, &rooms.action).await,
+        Verb::BulkImport(import) => verbs::bulk_import::run(terminal, global, &import).await,
+        Verb::Invitations(codes) => verbs::invitations::run(terminal, global, &codes.action).await,
+        Verb::Reports(abuse) => verbs::abuse_reports::run(terminal, global, &abuse.action).await,
+        Verb::Tenants(tenants) => verbs::tenants::run(terminal, global, &tenants.action).await,
         Verb::Bench(bench) => Box::pin(bench::run(terminal, global, &bench)).await,
         // The subcommands that need no runtime have been handled earlier.
         Verb::Up(_)

@@ -147,7 +147,7 @@ pub async fn on_kubernetes(
     cluster: Option<&str>,
     authorities: Option<&Path>,
 ) -> Outcome<(Server, ForwardedListener)> {
-    let listener = Box::pin(ForwardedListener::open(global, cluster, ListenerName::Client)).await?;
+    let listener = ForwardedListener::open(global, cluster, ListenerName::Client).await?;
     let addresses = addresses(&[listener.url("ws") + "/tim"])?;
     let server = match authorities {
         Some(_) => trusting(addresses, authorities)?,

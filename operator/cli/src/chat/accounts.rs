@@ -146,8 +146,8 @@ pub(super) async fn sign_up(
 ) -> Result<String, AccountError> {
     let credentials = Credentials::password(name, password, DOMAIN);
     match code {
-        Some(code) => Box::pin(register_with_code(server, &credentials, code, Encoding::Thrift)).await,
-        None => Box::pin(register(server, &credentials, Encoding::Thrift)).await,
+        Some(code) => register_with_code(server, &credentials, code, Encoding::Thrift).await,
+        None => register(server, &credentials, Encoding::Thrift).await,
     }
 }
 

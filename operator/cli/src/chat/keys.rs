@@ -93,7 +93,7 @@ impl KeyFiles {
             None => self.generate(terminal)?,
         };
         let mut device = encryption.device().await;
-        Box::pin(device.create(&key, DEVICE_NAME)).await.map_err(failure)
+        device.create(&key, DEVICE_NAME).await.map_err(failure)
     }
 
     /// Adds this device to an existing identity.
@@ -118,7 +118,7 @@ impl KeyFiles {
             ))
         })?;
         let mut device = encryption.device().await;
-        let added = Box::pin(device.add_device(&key, DEVICE_NAME)).await;
+        let added = device.add_device(&key, DEVICE_NAME).await;
         added.map_err(failure)?;
         terminal.message("This device was added to the account.");
         Ok(())
@@ -139,7 +139,7 @@ impl KeyFiles {
         }
         let key = self.generate(terminal)?;
         let mut device = encryption.device().await;
-        Box::pin(device.reset(&key, DEVICE_NAME)).await.map_err(failure)?;
+        device.reset(&key, DEVICE_NAME).await.map_err(failure)?;
         terminal.message("Your identity was reset. Your contacts must accept it.");
         Ok(())
     }

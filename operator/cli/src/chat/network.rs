@@ -35,9 +35,9 @@ const PUBLICATION_MAX: Duration = Duration::from_secs(3);
 /// The login or a request fails, or a transfer does not finish in time.
 pub async fn network(terminal: &Terminal, global: &Global, arguments: &NetworkArguments) -> Outcome {
     match &arguments.action {
-        NetworkAction::Join(join) => Box::pin(join::run(terminal, global, join)).await,
-        NetworkAction::Leave(login) => Box::pin(leave(terminal, global, login)).await,
-        NetworkAction::Find(arguments) => Box::pin(find(terminal, global, arguments)).await,
+        NetworkAction::Join(join) => join::run(terminal, global, join).await,
+        NetworkAction::Leave(login) => leave(terminal, global, login).await,
+        NetworkAction::Find(arguments) => find(terminal, global, arguments).await,
     }
 }
 
@@ -95,9 +95,9 @@ async fn find(terminal: &Terminal, global: &Global, arguments: &FindArguments) -
             ..stored
         };
     }
-    let owner = Box::pin(Owner::log_in(terminal, global, &login, Purpose::Owner)).await?;
+    let owner = Owner::log_in(terminal, global, &login, Purpose::Owner).await?;
     let network = match &arguments.address {
-        Some(text) => Box::pin(look_up(&owner.client, text)).await?,
+        Some(text) => look_up(&owner.client, text).await?,
         None => owner.address().map(|_| owner.network.clone())?,
     };
     owner.client.close().await;
@@ -106,7 +106,7 @@ async fn find(terminal: &Terminal, global: &Global, arguments: &FindArguments) -
 }
 
 async fn leave(terminal: &Terminal, global: &Global, login: &LoginArguments) -> Outcome {
-    let mut owner = Box::pin(Owner::log_in(terminal, global, login, Purpose::Owner)).await?;
+    let mut owner = Owner::log_in(terminal, global, login, Purpose::Owner).await?;
     owner.address()?;
     let files = KeyFiles::of(&owner.place, login);
     let key = keys::require_key(terminal, files.recovery_key()?, "your address changes hosts").await?;
@@ -115,7 +115,7 @@ async fn leave(terminal: &Terminal, global: &Global, login: &LoginArguments) -> 
     remaining.state = None;
     remaining.invitation = None;
     owner.network = owner.client.leave_network(&key).await.map_err(failure)?;
-    Box::pin(await_transfer(terminal, global, &mut owner, None)).await?;
+    await_transfer(terminal, global, &mut owner, None).await?;
     owner.client.close().await;
     Membership::forget_other_hosts(global, &remaining)?;
     let document = NetworkDocument::of(global, &remaining);
@@ -170,7 +170,7 @@ async fn await_transfer(
             shown = progress;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        Box::pin(owner.refresh()).await?;
+        owner.refresh().await?;
     }
     Ok(())
 }

@@ -55,6 +55,7 @@ struct Attempt<'a> {
 
 /// Logs in with the supplied password, or else a generated one, registering the account if needed. Prompts for the
 /// password of an account that was registered elsewhere.
+#[tim_macros::boxed]
 pub(super) async fn open(
     terminal: &Terminal,
     place: &Place,
@@ -160,10 +161,10 @@ impl Attempt<'_> {
             if let Purpose::EncryptedChat(files) | Purpose::PrivateChat(files) = self.purpose {
                 let store = DeviceStore::open(&files.device)?;
                 let is_shared = store.is_shared();
-                let (encryption, events) = Box::pin(Encryption::connect(options, messenger, store)).await?;
+                let (encryption, events) = Encryption::connect(options, messenger, store).await?;
                 (encryption.client().clone(), events, Some((encryption, is_shared)))
             } else {
-                let (client, events) = Box::pin(Client::connect_messenger(options, messenger)).await?;
+                let (client, events) = Client::connect_messenger(options, messenger).await?;
                 (client, events, None)
             };
         let text = password.to_owned();

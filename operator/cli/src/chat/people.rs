@@ -88,7 +88,7 @@ impl<'a> NameResolver<'a> {
         if !(self.names_tell_nothing() && self.has_lookup) || known != name || is_id(name) {
             return known;
         }
-        let lookup = Box::pin(client.find_account(name, Some(DOMAIN)));
+        let lookup = client.find_account(name, Some(DOMAIN));
         let response = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await;
         self.has_lookup = response.is_ok() || !client.is_connected();
         response.ok().and_then(Result::ok).flatten().unwrap_or(known)

@@ -43,23 +43,21 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatAr
         inspect(invitation).map_err(failure)?;
     }
     let (place, encryption, events) = if arguments.network {
-        Box::pin(log_in_as_address(terminal, global, login)).await?
+        log_in_as_address(terminal, global, login).await?
     } else {
-        Box::pin(log_in(terminal, global, login)).await?
+        log_in(terminal, global, login).await?
     };
     let mut options = PrivateOptions::default();
     if let Some(tls) = servers::trusting_others(login.ca.as_deref())? {
         options = options.trusting(tls);
     }
-    let (contacts, changes) = Box::pin(encryption.private_contacts(options))
-        .await
-        .map_err(failure)?;
+    let (contacts, changes) = encryption.private_contacts(options).await.map_err(failure)?;
     terminal.message(format!(
         "{} · you are {} · private contacts · /help lists commands",
         place.shown, login.account
     ));
     let session = session::Session::new(terminal, &encryption, contacts);
-    let outcome = Box::pin(session.run(peer, events, changes)).await;
+    let outcome = session.run(peer, events, changes).await;
     encryption.client().clone().close().await;
     outcome
 }
@@ -71,19 +69,13 @@ async fn log_in(
 ) -> Outcome<(Place, Encryption, Events)> {
     let place = place(global, login).await?;
     let files = KeyFiles::of(&place, login);
-    let session = Box::pin(opening::open(
-        terminal,
-        &place,
-        &login.account,
-        Purpose::PrivateChat(&files),
-    ))
-    .await?;
+    let session = opening::open(terminal, &place, &login.account, Purpose::PrivateChat(&files)).await?;
     let (encryption, is_shared) = session
         .encryption
         .ok_or_else(|| keys::failure("this device has no keys"))?;
     // The history is in the device's file, which a second process could not save.
     keys::require_exclusive(is_shared)?;
-    Box::pin(files.set_up(terminal, &encryption, is_shared)).await?;
+    files.set_up(terminal, &encryption, is_shared).await?;
     Ok((place, encryption, session.events))
 }
 
@@ -92,21 +84,16 @@ async fn log_in_as_address(
     global: &Global,
     login: &LoginArguments,
 ) -> Outcome<(Place, Encryption, Events)> {
-    let owner = Box::pin(network::Owner::at_any_host(terminal, global, login)).await?;
+    let owner = network::Owner::at_any_host(terminal, global, login).await?;
     owner.require_keys()?;
     let files = owner.key_files(global, login, owner.address()?);
-    let standby = Box::pin(owner.standby(terminal, global)).await?;
+    let standby = owner.standby(terminal, global).await?;
     let store = DeviceStore::open(&files.device).map_err(keys::failure)?;
     keys::require_exclusive(store.is_shared())?;
-    let (encryption, session) =
-        Box::pin(owner.log_in_as_address(store, standby, Confirm::ByApplication)).await?;
+    let (encryption, session) = owner
+        .log_in_as_address(store, standby, Confirm::ByApplication)
+        .await?;
     let place = owner.close().await;
-    Box::pin(network::set_up_device(
-        terminal,
-        &files,
-        (&encryption, false),
-        None,
-    ))
-    .await?;
+    network::set_up_device(terminal, &files, (&encryption, false), None).await?;
     Ok((place, encryption, session.events))
 }

@@ -142,13 +142,13 @@ pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArgum
     } else {
         Purpose::Chat
     };
-    let mut login = Box::pin(opening::open(terminal, &place, account, purpose)).await?;
+    let mut login = opening::open(terminal, &place, account, purpose).await?;
     let mut keys = None;
     if let Some((encryption, is_shared)) = login.encryption.take() {
         if arguments.reset_identity {
-            Box::pin(key_files.reset(terminal, &encryption, is_shared)).await?;
+            key_files.reset(terminal, &encryption, is_shared).await?;
         } else if must_set_up {
-            Box::pin(key_files.set_up(terminal, &encryption, is_shared)).await?;
+            key_files.set_up(terminal, &encryption, is_shared).await?;
         } else if let Err(error) = encryption.device().await.sync().await {
             terminal.message(sanitize(&format!("Cannot load the encryption keys: {error}")));
         }
@@ -168,7 +168,7 @@ pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArgum
         keys,
         address: None,
     };
-    Box::pin(Session::start(terminal, &place, start)).await
+    Session::start(terminal, &place, start).await
 }
 
 /// The login and peer that a session starts with.
@@ -265,7 +265,7 @@ impl Session<'_> {
             let reading = self.input_ended.is_none();
             tokio::select! {
                 line = input.next_line(), if reading => match line {
-                    Ok(Some(line)) if self.prompt.is_some() => Box::pin(self.answer(&line)).await,
+                    Ok(Some(line)) if self.prompt.is_some() => self.answer(&line).await,
                     Ok(Some(line)) if line.trim().is_empty() => {}
                     Ok(Some(line)) => {
                         self.terminal.erase_typed(&line);

@@ -74,7 +74,7 @@ impl Forward {
             port,
         };
         // Later failures can only close a connection.
-        if let Err(reason) = Box::pin(route.open()).await {
+        if let Err(reason) = route.open().await {
             return Err(Failure::new(
                 &FORWARD_FAILED,
                 format!("port {port} of {cluster}: {reason}"),

@@ -63,6 +63,7 @@ impl KubernetesTarget {
     ///
     /// # Errors
     /// As for [`Self::open`].
+    #[tim_macros::boxed]
     pub async fn connect(global: &Global, follows: bool) -> Outcome<Self> {
         let (mut connection, context) = configuration(global).await?;
         let config = &mut connection.config;

@@ -86,14 +86,14 @@ async fn call(
     (method, path): (Method, &str),
     body: &str,
 ) -> Outcome<Value> {
-    let endpoint = Box::pin(Endpoint::open(global, admin)).await?;
+    let endpoint = Endpoint::open(global, admin).await?;
     let call = Call {
         method,
         path,
         content_type: "application/json",
         body: body.as_bytes(),
     };
-    Box::pin(endpoint.once(&call)).await
+    endpoint.once(&call).await
 }
 
 fn text(value: &Value) -> String {

@@ -96,7 +96,7 @@ impl AccountsDocument {
 /// The input cannot be read, the node is unreachable, or lines were rejected. The other lines are still imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArguments) -> Outcome {
     let file = match (arguments.action, &arguments.file) {
-        (AccountsAction::Create, _) => return Box::pin(create::run(terminal, global, arguments)).await,
+        (AccountsAction::Create, _) => return create::run(terminal, global, arguments).await,
         _ if arguments.new.name.is_some() => {
             return Err(Failure::usage("--name belongs to tim accounts create"));
         }

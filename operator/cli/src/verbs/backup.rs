@@ -32,7 +32,7 @@ pub async fn run(
 ) -> Outcome {
     match &arguments.action {
         Some(BackupAction::List(arguments)) => {
-            return Box::pin(list::run(terminal, global, kubectl_plugin, arguments)).await;
+            return list::run(terminal, global, kubectl_plugin, arguments).await;
         }
         Some(BackupAction::Verify(arguments)) => return verify(terminal, global, arguments).await,
         None => {}
@@ -42,12 +42,7 @@ pub async fn run(
             let failure = Failure::usage("the --s3 options and --output apply only to local clusters");
             return Err(failure.remedy("set spec.backup.s3, and read the result with kubectl get timbackups"));
         }
-        return Box::pin(super::backup_kubernetes::run(
-            terminal,
-            global,
-            arguments.cluster.as_deref(),
-        ))
-        .await;
+        return super::backup_kubernetes::run(terminal, global, arguments.cluster.as_deref()).await;
     }
     let Some(place) = &arguments.to else {
         return Err(Failure::usage("the backup needs a place")

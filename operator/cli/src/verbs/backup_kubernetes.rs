@@ -22,10 +22,10 @@ const OPERATOR_WAIT_MAX: Duration = Duration::from_secs(120);
 /// # Errors
 /// The TimBackup cannot be created, fails, lacks data, or does not finish in time.
 pub async fn run(terminal: &Terminal, global: &Global, cluster: Option<&str>) -> Outcome {
-    let target = Box::pin(KubernetesTarget::open(global)).await?;
+    let target = KubernetesTarget::open(global).await?;
     let cluster = find_cluster(&target, cluster).await?;
     terminal.message(target.describe(&cluster));
-    let (name, timeout) = Box::pin(target.create_backup(&cluster)).await?;
+    let (name, timeout) = target.create_backup(&cluster).await?;
     terminal.message(format!(
         "Created TimBackup {name}. It continues if this command is interrupted."
     ));

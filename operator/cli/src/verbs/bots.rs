@@ -71,7 +71,7 @@ pub async fn run(terminal: &Terminal, global: &Global, action: &BotsAction) -> O
         content_type: "application/json",
         body: body.as_bytes(),
     };
-    let bot: Bot = Box::pin(endpoint.once(&call)).await?;
+    let bot: Bot = endpoint.once(&call).await?;
     if global.output.is_document() {
         let document = BotDocument {
             schema_version: SCHEMA_VERSION,

@@ -62,7 +62,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
         tally.add_unconfirmed_rewind();
     }
     let spool = Spool::new()?;
-    let is_catch_up = Box::pin(load::all(terminal, &sender, &inputs, &spool, &mut tally)).await?;
+    let is_catch_up = load::all(terminal, &sender, &inputs, &spool, &mut tally).await?;
     let total = spool.sort(sender.has_lookup()).await?;
     for mode in [mode]
         .into_iter()
@@ -81,12 +81,12 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
                 .ok()
         });
         let pass = Pass::new(mode, &inputs, &progress, checkpoint);
-        Box::pin(send_all(&sender, &pass, &spool, &mut tally)).await?;
+        send_all(&sender, &pass, &spool, &mut tally).await?;
         pass.finish();
         if mode != Mode::Apply && sender.has_lookup() {
-            Box::pin(audit::budgets(&sender, &spool, &mut tally)).await?;
+            audit::budgets(&sender, &spool, &mut tally).await?;
             if is_catch_up {
-                Box::pin(audit::surplus(&sender, &spool, &mut tally)).await?;
+                audit::surplus(&sender, &spool, &mut tally).await?;
             }
             tally.print(&progress);
         }
@@ -114,7 +114,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
 async fn send_all(sender: &Sender, pass: &Pass<'_>, spool: &Spool, tally: &mut Tally) -> Outcome<()> {
     let mut window = Window::read(spool, 0).await?;
     while let Some(end) = window.end() {
-        let sending = Box::pin(sender.window(pass, &window));
+        let sending = sender.window(pass, &window);
         let (mut results, next) = futures::future::try_join(sending, Window::read(spool, end)).await?;
         let mut storage = Vec::new();
         for sent in &mut results {

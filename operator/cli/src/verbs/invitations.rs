@@ -133,7 +133,7 @@ async fn call<T: DeserializeOwned>(
         content_type: "application/json",
         body: body.as_bytes(),
     };
-    Box::pin(endpoint.once(&call)).await
+    endpoint.once(&call).await
 }
 
 fn print(

@@ -91,7 +91,7 @@ pub(super) async fn accounts(
     path: &str,
     options: (&ListOptions, &AdminOptions),
 ) -> Outcome {
-    let list = Box::pin(fetch(terminal, global, path, options)).await?;
+    let list = fetch(terminal, global, path, options).await?;
     let headings = ["ACCOUNT", "DOMAIN", "DISPLAY NAME", "CREATED", "BLOCKED UNTIL"];
     print(terminal, global.output, &list, headings, |item: &AccountItem| {
         [
@@ -110,13 +110,7 @@ pub(super) async fn accounts(
 /// The node is unreachable or refuses the request.
 pub async fn rooms(terminal: &Terminal, global: &Global, action: &RoomsAction) -> Outcome {
     let RoomsAction::List(arguments) = action;
-    let list = Box::pin(fetch(
-        terminal,
-        global,
-        "/rooms",
-        (&arguments.list, &arguments.admin),
-    ))
-    .await?;
+    let list = fetch(terminal, global, "/rooms", (&arguments.list, &arguments.admin)).await?;
     let headings = ["ROOM", "DOMAIN", "TOPIC", "FOUNDER", "MEMBERS", "CREATED"];
     print(terminal, global.output, &list, headings, |item: &RoomItem| {
         [

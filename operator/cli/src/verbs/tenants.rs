@@ -87,8 +87,8 @@ struct Page<T> {
 pub async fn run(terminal: &Terminal, global: &Global, action: &TenantsAction) -> Outcome {
     let endpoint = Endpoint::open(global, action.admin()).await?;
     match action {
-        TenantsAction::Export(it) => Box::pin(export::run(terminal, global.output, &endpoint, it)).await,
-        TenantsAction::Erase(it) => Box::pin(erase::run(terminal, global, &endpoint, it)).await,
+        TenantsAction::Export(it) => export::run(terminal, global.output, &endpoint, it).await,
+        TenantsAction::Erase(it) => erase::run(terminal, global, &endpoint, it).await,
         TenantsAction::Check(_) => {
             let crossings = all(&endpoint, Method::GET, "/tenants/crossings?").await?;
             report_crossings(terminal, global.output, crossings)
@@ -111,7 +111,7 @@ async fn all<T: DeserializeOwned>(endpoint: &Endpoint, method: Method, path: &st
             content_type: "application/json",
             body: &[],
         };
-        let page: Page<T> = Box::pin(endpoint.once(&call)).await?;
+        let page: Page<T> = endpoint.once(&call).await?;
         items.extend(page.items);
         let Some(next) = page.next else { return Ok(items) };
         page_path = format!("{path}after={}", utf8_percent_encode(&next, NON_ALPHANUMERIC));

@@ -71,7 +71,7 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
         let is_named = arguments.login.recovery_file.is_some();
         restorable = recovery_key(&files, is_named, identity)?.map(|key| (identity, key));
     }
-    let login = Box::pin(opening::open(terminal, &place, name, Purpose::Import)).await?;
+    let login = opening::open(terminal, &place, name, Purpose::Import).await?;
     let client = login.client.clone();
     let mut queries = Queries {
         client: login.client,
@@ -83,7 +83,9 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
         keys::require_exclusive(store.is_shared())?;
         let restored = Encryption::new(client.clone(), store).map_err(keys::failure)?;
         let mut device = restored.device().await;
-        let imported = Box::pin(device.import_identity(&key, DEVICE_NAME, &identity.exported)).await;
+        let imported = device
+            .import_identity(&key, DEVICE_NAME, &identity.exported)
+            .await;
         imported.map_err(keys::failure)?;
         drop(device);
         terminal.result(format!("Restored the identity {}.", key.fingerprint()));
@@ -102,7 +104,7 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
     let people = NameResolver::seen_from(&place, name, client.node());
     for contact in &contents.contacts {
         let found = match &encryption {
-            Some(encryption) => Box::pin(find(encryption, &people, contact)).await?,
+            Some(encryption) => find(encryption, &people, contact).await?,
             None => None,
         };
         let outcome = restore_contact(&mut queries, contact, found.as_deref()).await?;

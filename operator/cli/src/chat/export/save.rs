@@ -36,7 +36,7 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         return Err(failure.remedy("choose another name, or delete the file"));
     }
     let mut draft = Draft::create(path)?;
-    let (login, files) = Box::pin(log_in(terminal, global, arguments)).await?;
+    let (login, files) = log_in(terminal, global, arguments).await?;
     let client = login.client.clone();
     let mut queries = Queries {
         client: login.client,
@@ -55,11 +55,11 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         let profile = record::to_json(&profile);
         draft.write(&Record::Profile { profile })?;
     }
-    let (contacts, rooms) = Box::pin(conversations(&mut queries)).await?;
+    let (contacts, rooms) = conversations(&mut queries).await?;
     // Unread events would block the responses.
     drop(queries);
 
-    let (encryption, is_ready) = Box::pin(load_keys(terminal, &client, &files)).await?;
+    let (encryption, is_ready) = load_keys(terminal, &client, &files).await?;
     let mut exporter = Exporter {
         encryption,
         is_ready,
@@ -68,7 +68,7 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         unreadable: 0,
     };
     let summary = format!("contacts: {}, rooms: {}", contacts.len(), rooms.len());
-    Box::pin(exporter.write(contacts, rooms)).await?;
+    exporter.write(contacts, rooms).await?;
     exporter.draft.finish()?;
     client.close().await;
     let messages = count(exporter.messages);
@@ -97,13 +97,13 @@ async fn log_in(
     let login = &arguments.login;
     if !arguments.network {
         let place = place(global, login).await?;
-        let session = Box::pin(opening::open(terminal, &place, &login.account, Purpose::Export)).await?;
+        let session = opening::open(terminal, &place, &login.account, Purpose::Export).await?;
         return Ok((session, KeyFiles::of(&place, login)));
     }
-    let owner = Box::pin(Owner::at_any_host(terminal, global, login)).await?;
+    let owner = Owner::at_any_host(terminal, global, login).await?;
     owner.require_keys()?;
     let files = owner.key_files(global, login, owner.address()?);
-    let session = Box::pin(owner.log_in_for_export()).await?;
+    let session = owner.log_in_for_export().await?;
     owner.close().await;
     Ok((session, files))
 }
@@ -240,7 +240,7 @@ impl Exporter {
 
     /// Leaves out a fingerprint that has changed or whose record is invalid.
     async fn add_fingerprint(&self, contact: &mut Contact) -> Outcome<()> {
-        match Box::pin(self.encryption.device().await.contact(&contact.account)).await {
+        match self.encryption.device().await.contact(&contact.account).await {
             Ok(Some(known)) if known.trust != Trust::Changed => {
                 contact.verified = known.trust == Trust::Verified;
                 contact.fingerprint = Some(known.fingerprint);
@@ -254,7 +254,7 @@ impl Exporter {
     /// Comes last, so that the vault holds the identities that the export has pinned.
     async fn write_identity(&mut self) -> Outcome<()> {
         let mut device = self.encryption.device().await;
-        let exported = Box::pin(device.export_identity()).await.map_err(failed)?;
+        let exported = device.export_identity().await.map_err(failed)?;
         let Some(exported) = exported else {
             return Ok(());
         };
@@ -266,7 +266,7 @@ impl Exporter {
     async fn write_messages(&mut self, chat: &Chat) -> Outcome<()> {
         let mut before = None;
         loop {
-            let page = match Box::pin(self.encryption.history_page(chat, before, PAGE_SIZE)).await {
+            let page = match self.encryption.history_page(chat, before, PAGE_SIZE).await {
                 Ok(page) => page,
                 Err(error) => {
                     let code = error.rejection().and_then(|rejection| rejection.code());

@@ -21,8 +21,8 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         .as_deref()
         .map(exported_identity)
         .transpose()?;
-    let mut owner = Box::pin(Owner::log_in(terminal, global, login, Purpose::Join)).await?;
-    let (key, mode) = Box::pin(choose_key(terminal, &owner, arguments)).await?;
+    let mut owner = Owner::log_in(terminal, global, login, Purpose::Join).await?;
+    let (key, mode) = choose_key(terminal, &owner, arguments).await?;
     let address = key.address();
     let files = owner.key_files(global, login, &address);
     let mut store = DeviceStore::open(&files.device).map_err(keys::failure)?;
@@ -35,7 +35,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     let known = others.iter().find_map(|other| other.invitation.as_deref());
     let known = arguments.invitation.as_deref().or(known);
     if mode != JoinMode::New && owner.network.state != Some(Hosting::Active) {
-        Box::pin(check_intent(&owner, arguments, &store, &address, known.is_some())).await?;
+        check_intent(&owner, arguments, &store, &address, known.is_some()).await?;
     }
 
     let source = (mode == JoinMode::Only).then(|| store.state());
@@ -52,17 +52,13 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     owner.remember()?;
     let (has_standby, active) = (owner.network.hosts.len() > 1, Some(Hosting::Active));
     if has_standby {
-        Box::pin(await_transfer(terminal, global, &mut owner, active)).await?;
+        await_transfer(terminal, global, &mut owner, active).await?;
     }
-    let (encryption, _) = Box::pin(owner.log_in_as_address(store, None, Confirm::ByApplication)).await?;
-    Box::pin(set_up_device(
-        terminal,
-        &files,
-        (&encryption, is_shared),
-        Some(key),
-    ))
-    .await?;
-    Box::pin(await_transfer(terminal, global, &mut owner, active)).await?;
+    let (encryption, _) = owner
+        .log_in_as_address(store, None, Confirm::ByApplication)
+        .await?;
+    set_up_device(terminal, &files, (&encryption, is_shared), Some(key)).await?;
+    await_transfer(terminal, global, &mut owner, active).await?;
     Membership::forget_other_hosts(global, &owner.network)?;
 
     let document = NetworkDocument::of(global, &owner.network);
@@ -135,7 +131,7 @@ async fn has_identity(owner: &Owner) -> Outcome<bool> {
         op: op::KEYS.to_owned(),
         ..TimRequest::default()
     };
-    let response = Box::pin(owner.client.call(request)).await.map_err(failed)?;
+    let response = owner.client.call(request).await.map_err(failed)?;
     Ok(response.records.is_some_and(|records| !records.is_empty()))
 }
 

@@ -48,7 +48,7 @@ impl Owner {
         purpose: Purpose<'_>,
     ) -> Outcome<Self> {
         let place = place(global, login).await?;
-        Box::pin(Self::log_in_at(terminal, place, login, purpose)).await
+        Self::log_in_at(terminal, place, login, purpose).await
     }
 
     /// Logs in at the host that the options name or, if that is unreachable, at the address's other host.
@@ -57,7 +57,7 @@ impl Owner {
         global: &Global,
         login: &LoginArguments,
     ) -> Outcome<Self> {
-        let unreachable = match Box::pin(Self::log_in(terminal, global, login, Purpose::Owner)).await {
+        let unreachable = match Self::log_in(terminal, global, login, Purpose::Owner).await {
             Err(failure) if failure.code() == command_line::SERVER_UNREACHABLE.code => failure,
             Err(failure) if failure.code() == command_line::ACCOUNT_REFUSED.code => {
                 return Err(failure.detail("an account needs an address first: see tim network join"));
@@ -85,17 +85,17 @@ impl Owner {
             password: None,
             ..place(global, &login).await?
         };
-        Box::pin(Self::log_in_at(terminal, place, &login, Purpose::Owner)).await
+        Self::log_in_at(terminal, place, &login, Purpose::Owner).await
     }
 
+    #[tim_macros::boxed]
     async fn log_in_at(
         terminal: &Terminal,
         place: Place,
         login: &LoginArguments,
         purpose: Purpose<'_>,
     ) -> Outcome<Self> {
-        let Login { client, password, .. } =
-            Box::pin(opening::open(terminal, &place, &login.account, purpose)).await?;
+        let Login { client, password, .. } = opening::open(terminal, &place, &login.account, purpose).await?;
         let owner = Self {
             network: client.network().await.map_err(failure)?,
             login: login.clone(),
@@ -116,7 +116,7 @@ impl Owner {
             }
             tokio::time::sleep(RELOGIN_DELAY).await;
             if !self.client.is_connected()
-                && let Ok((client, _)) = Box::pin(Client::connect(self.options(Confirm::ByApplication))).await
+                && let Ok((client, _)) = Client::connect(self.options(Confirm::ByApplication)).await
             {
                 self.client = client;
             }
@@ -229,19 +229,20 @@ impl Owner {
     }
 
     /// Logs in as the address, with the device in `store`.
+    #[tim_macros::boxed]
     pub(in crate::chat) async fn log_in_as_address(
         &self,
         store: DeviceStore,
         standby: Option<Standby>,
         confirm: Confirm,
     ) -> Outcome<(Encryption, Login)> {
-        let (mut options, mut address) = Box::pin(self.address_login(confirm)).await?;
+        let (mut options, mut address) = self.address_login(confirm).await?;
         if let Some(standby) = standby {
             options.ping_interval = STANDBY_PING_INTERVAL;
             address = address.standby(standby.server, standby.credentials);
         }
         let messenger = MessengerOptions::default().address(address);
-        let connected = Box::pin(Encryption::connect(options, messenger, store)).await;
+        let connected = Encryption::connect(options, messenger, store).await;
         let (encryption, events) = connected.map_err(super::failed)?;
         let login = Login {
             client: encryption.client().clone(),
@@ -254,9 +255,9 @@ impl Owner {
 
     /// Logs in as the address without a device, and confirms no delivery.
     pub(in crate::chat) async fn log_in_for_export(&self) -> Outcome<Login> {
-        let (options, address) = Box::pin(self.address_login(Confirm::ByApplication)).await?;
+        let (options, address) = self.address_login(Confirm::ByApplication).await?;
         let messenger = MessengerOptions::default().address(address);
-        let connected = Box::pin(Client::connect_messenger(options, messenger)).await;
+        let connected = Client::connect_messenger(options, messenger).await;
         let (client, events) = connected.map_err(super::failed)?;
         Ok(Login {
             client,
@@ -299,7 +300,5 @@ pub(in crate::chat) async fn set_up_device(
     };
     let key = keys::require_key(terminal, stored, cause).await?;
     let mut device = encryption.device().await;
-    Box::pin(device.set_up_address(&key, DEVICE_NAME))
-        .await
-        .map_err(failure)
+    device.set_up_address(&key, DEVICE_NAME).await.map_err(failure)
 }

@@ -76,7 +76,7 @@ impl<'a> Session<'a> {
             Some(contact) => Command::Chat(contact),
             None => Command::Contacts,
         };
-        Box::pin(self.obey(first)).await.map_err(failure)?;
+        self.obey(first).await.map_err(failure)?;
         let mut input = BufReader::new(tokio::io::stdin()).lines();
         let mut marks = tokio::time::interval(MARK_READ_INTERVAL);
         let has_quit = loop {
@@ -93,13 +93,13 @@ impl<'a> Session<'a> {
                     // Treat a read error as the end of the input.
                     Ok(None) | Err(_) => break false,
                 },
-                Some(change) = changes.next() => Box::pin(self.changed(change)).await,
+                Some(change) = changes.next() => self.changed(change).await,
                 reason = &mut closed => return reason.ok().flatten().map_or(Ok(Exit::Done), |reason| ended(&reason)),
                 _ = marks.tick() => self.mark_read().await,
             }
         };
         drop(changes);
-        Box::pin(self.finish(has_quit && self.terminal.can_ask())).await
+        self.finish(has_quit && self.terminal.can_ask()).await
     }
 
     async fn typed(&mut self, command: Command<'_>) {
@@ -107,7 +107,7 @@ impl<'a> Session<'a> {
             Command::Text(text) => Some(text),
             _ => None,
         };
-        let Err(error) = Box::pin(self.obey(command)).await else {
+        let Err(error) = self.obey(command).await else {
             return;
         };
         self.note(&match (text, error.downcast_ref()) {

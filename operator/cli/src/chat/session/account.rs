@@ -92,7 +92,7 @@ impl Session<'_> {
     async fn delete_account(&mut self, password: &str) {
         let (name, options) = (&self.name, PrivateOptions::default());
         let result = match &self.keys {
-            Some(keys) => Box::pin(keys.encryption.delete_account(name, password, options)).await,
+            Some(keys) => keys.encryption.delete_account(name, password, options).await,
             None => (self.client.delete_account(name, password).await).map(|()| Vec::new()),
         };
         let unreached = match result {

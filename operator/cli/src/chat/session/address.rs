@@ -33,23 +33,19 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
                 .remedy("create a new address with another account"),
         );
     }
-    let owner = Box::pin(Owner::at_any_host(terminal, global, login)).await?;
+    let owner = Owner::at_any_host(terminal, global, login).await?;
     owner.require_keys()?;
     let key_files = owner.key_files(global, login, owner.address()?);
-    let standby = Box::pin(owner.standby(terminal, global)).await?;
+    let standby = owner.standby(terminal, global).await?;
     let standby_name = standby.as_ref().map(|standby| standby.name.clone());
     let hosts = [owner.host_name(), standby_name.unwrap_or_default()];
     let store = DeviceStore::open(&key_files.device).map_err(keys::failure)?;
     let is_shared = store.is_shared();
-    let (encryption, session) = Box::pin(owner.log_in_as_address(store, standby, Confirm::OnReceipt)).await?;
+    let (encryption, session) = owner
+        .log_in_as_address(store, standby, Confirm::OnReceipt)
+        .await?;
     let place = owner.close().await;
-    Box::pin(network::set_up_device(
-        terminal,
-        &key_files,
-        (&encryption, is_shared),
-        None,
-    ))
-    .await?;
+    network::set_up_device(terminal, &key_files, (&encryption, is_shared), None).await?;
 
     let (mut peer_node, mut peer_hosts) = (String::new(), 0);
     if let Some(text) = text {
@@ -58,10 +54,7 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
         if peer_node == session.client.node() {
             return Err(network::failed("PEER is your own address").remedy("give a contact's address"));
         }
-        peer_hosts = Box::pin(network::look_up(&session.client, &target))
-            .await?
-            .hosts
-            .len();
+        peer_hosts = network::look_up(&session.client, &target).await?.hosts.len();
     }
     let own = abbreviate(session.client.node());
     terminal.message(format!("{} · you are {own} · /help lists commands", place.shown));
@@ -78,7 +71,7 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
             has_asked: false,
         }),
     };
-    Box::pin(Session::start(terminal, &place, start)).await
+    Session::start(terminal, &place, start).await
 }
 
 /// Returns the address or invitation that `text` is, or is the private name of.
@@ -142,7 +135,7 @@ impl Session<'_> {
                 "{id} is not an address or a room; use /name [ACCOUNT] NAME"
             ));
         }
-        let result = Box::pin(encryption.device().await.set_name(&id, &name)).await;
+        let result = encryption.device().await.set_name(&id, &name).await;
         self.load_names().await;
         let id = display_address(&id);
         self.note(&match result {
@@ -168,7 +161,7 @@ impl Session<'_> {
     /// Records a room and its members in the vault, from which a forced move restores it.
     pub(super) async fn pin_room(&self, room: &str) -> Result<(), e2ee::Error> {
         if let Some(keys) = &self.keys {
-            Box::pin(keys.encryption.device().await.members(room)).await?;
+            keys.encryption.device().await.members(room).await?;
         }
         Ok(())
     }

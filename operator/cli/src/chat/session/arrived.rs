@@ -60,11 +60,11 @@ impl Session<'_> {
                     }
                 }
             }
-            Event::Ack(ack) => Box::pin(self.ack(&ack)).await,
+            Event::Ack(ack) => self.ack(&ack).await,
             Event::Frame(_) => match self.client.updates(&event).pop() {
                 // A streamed message is shown once it is stored.
                 Some(Update::Piece { .. }) => {}
-                Some(Update::Rewind) => Box::pin(self.rewound()).await,
+                Some(Update::Rewind) => self.rewound().await,
                 Some(Update::Changed {
                     chat: Some(Chat::Room(_)),
                 }) => self.check_invitations().await,
@@ -91,7 +91,7 @@ impl Session<'_> {
     /// Shows an action of this account that is not the response to a line typed here.
     async fn echo(&mut self, message: &TimMessage) {
         if message.od_type != operation::BUSINESS {
-            if let Some(item) = Box::pin(self.receive(message, "you")).await {
+            if let Some(item) = self.receive(message, "you").await {
                 let text = sanitize(&self.describe(&item.protection, content(&item)));
                 self.terminal.result(format!("you (other device): {text}"));
             }
@@ -105,7 +105,7 @@ impl Session<'_> {
         if message.od_type == operation::BUSINESS {
             if let (Some(_), Some(room)) = (&self.address, message.room_node()) {
                 // The first message from the room pins it if this fails.
-                tokio::time::timeout(MARK_READ_MAX, Box::pin(self.pin_room(room)))
+                tokio::time::timeout(MARK_READ_MAX, self.pin_room(room))
                     .await
                     .ok();
             }
@@ -115,7 +115,7 @@ impl Session<'_> {
             };
         }
         let name = self.accounts.of(&from);
-        if let Some(item) = Box::pin(self.receive(message, &name)).await {
+        if let Some(item) = self.receive(message, &name).await {
             let remark = if waited { "   (offline message)" } else { "" };
             self.show(&item, message.room_node(), remark);
         }

@@ -22,7 +22,7 @@ impl Session<'_> {
                 self.list_invitations().await;
                 self.list_requests().await
             }
-            ContactLine::Chat(name) => return Box::pin(self.chat_with(&name)).await,
+            ContactLine::Chat(name) => return self.chat_with(&name).await,
             ContactLine::Block(name) => self.block(&name.unwrap_or_else(|| self.peer.clone())).await,
             ContactLine::Unblock(name) => self.remove(&name, &[contact::BLOCKED], "block").await,
             ContactLine::Decline(name) => {
@@ -38,7 +38,7 @@ impl Session<'_> {
     /// Returns each listed account with its relationship. The list reflects the changes that were sent before.
     async fn contacts(&self) -> Result<Vec<(String, String)>, Error> {
         let mut list = ConversationList::including_hidden();
-        Box::pin(self.client.sync_conversations(&mut list)).await?;
+        self.client.sync_conversations(&mut list).await?;
         let items = list.items().iter();
         Ok(items
             .filter_map(|item| item.peer.clone().zip(item.contact.clone()))
@@ -108,7 +108,7 @@ impl Session<'_> {
         let mut shown = name.to_owned();
         let account = if self.address.is_some() {
             let target = self.accounts.node(name).to_owned();
-            let found = Box::pin(network::look_up(&self.client, &target)).await;
+            let found = network::look_up(&self.client, &target).await;
             let (Some(found), Some(own)) = (self.report(found), &mut self.address) else {
                 return;
             };
@@ -129,7 +129,7 @@ impl Session<'_> {
             self.set_peer(shown, account);
             self.queue_kept();
             self.befriend().await;
-            Box::pin(self.start_encryption()).await;
+            self.start_encryption().await;
         }
     }
 

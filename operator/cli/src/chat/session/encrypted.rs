@@ -72,17 +72,14 @@ impl Session<'_> {
             }
             Ok::<_, Error>(encryption.device().await.contact(&self.peer_node).await?)
         };
-        let state = match Box::pin(start)
-            .await
-            .map(|contact| contact.map(|contact| contact.trust))
-        {
+        let state = match start.await.map(|contact| contact.map(|contact| contact.trust)) {
             Ok(None) => return,
             Ok(Some(Trust::Verified)) => "verified.",
             Ok(Some(Trust::Unverified)) => "not verified. /verify shows the fingerprints.",
-            Ok(Some(Trust::Changed)) => return Box::pin(self.report_changed_identity()).await,
+            Ok(Some(Trust::Changed)) => return self.report_changed_identity().await,
             Err(_) if !self.requires_encryption() => return,
             Err(error) => {
-                if !Box::pin(self.waits_for_keys(&error)).await {
+                if !self.waits_for_keys(&error).await {
                     self.report_obstacle(match error.rejection().and_then(|rejection| rejection.code()) {
                         Some(ErrorCode::Account) => self.waiting_for_peer(),
                         Some(ErrorCode::PermissionDenied) => {
@@ -110,7 +107,7 @@ impl Session<'_> {
     pub(super) async fn waits_for_keys(&mut self, error: &Error) -> bool {
         match error {
             Error::Keys(e2ee::Error::PeerNotSetUp(_)) => self.report_obstacle(self.waiting_for_peer()),
-            Error::Keys(e2ee::Error::IdentityChanged(_)) => Box::pin(self.report_changed_identity()).await,
+            Error::Keys(e2ee::Error::IdentityChanged(_)) => self.report_changed_identity().await,
             Error::Keys(
                 error @ (e2ee::Error::KeysUnavailable(_)
                 | e2ee::Error::RemovalLost(_)
@@ -192,7 +189,7 @@ impl Session<'_> {
         let Some(keys) = &self.keys else {
             return;
         };
-        if let Err(error) = Box::pin(keys.encryption.enable(&Chat::Room(room.to_owned()))).await {
+        if let Err(error) = keys.encryption.enable(&Chat::Room(room.to_owned())).await {
             self.client.cancel_room(room).await.ok();
             return self.note(&format!("cannot create an encrypted room: {error}"));
         }
@@ -206,7 +203,7 @@ impl Session<'_> {
     pub(super) async fn store_keys(&self) {
         if let Some(keys) = &self.keys {
             let sync = async { keys.encryption.device().await.sync().await };
-            tokio::time::timeout(MARK_READ_MAX, Box::pin(sync)).await.ok();
+            tokio::time::timeout(MARK_READ_MAX, sync).await.ok();
         }
     }
 
@@ -240,7 +237,7 @@ impl Session<'_> {
         let name = name.unwrap_or_else(|| self.peer.clone());
         let account = self.resolve(&name).await;
         let mut device = keys.encryption.device().await;
-        let contact = Box::pin(device.contact(&account)).await?;
+        let contact = device.contact(&account).await?;
         self.note(&format!(
             "your fingerprint: {}",
             device.fingerprint().unwrap_or_default()
@@ -272,10 +269,10 @@ impl Session<'_> {
         };
         let mut device = keys.encryption.device().await;
         if is_verified {
-            Box::pin(device.verify(&account, fingerprint)).await?;
+            device.verify(&account, fingerprint).await?;
             self.note(&format!("{name} is verified"));
         } else {
-            Box::pin(device.accept(&account, fingerprint)).await?;
+            device.accept(&account, fingerprint).await?;
             self.note(&format!("accepted the identity of {name}"));
         }
         self.transcript.release();
@@ -283,7 +280,7 @@ impl Session<'_> {
     }
 
     async fn list_devices(&self, keys: &mut Keys) -> Result<(), e2ee::Error> {
-        let devices = Box::pin(keys.encryption.device().await.devices()).await?;
+        let devices = keys.encryption.device().await.devices().await?;
         for (number, device) in (1..).zip(&devices) {
             let added = i64::try_from(device.added_ms).map(jiff::Timestamp::from_millisecond);
             let added = added.ok().and_then(Result::ok).unwrap_or_default();
@@ -303,7 +300,7 @@ impl Session<'_> {
             return;
         };
         let mut device = keys.encryption.device().await;
-        match Box::pin(device.remove_device(key, id)).await {
+        match device.remove_device(key, id).await {
             Ok(()) => self.note(
                 "device removed: it cannot read new messages. If it knows your password, change that now with /password",
             ),

@@ -15,7 +15,7 @@ pub(super) struct Invitations {
 impl Session<'_> {
     /// Shows the new invitations. Failures are ignored, because other tim servers have none.
     pub(super) async fn check_invitations(&mut self) {
-        let sync = Box::pin(self.client.sync_conversations(&mut self.invitations.list));
+        let sync = self.client.sync_conversations(&mut self.invitations.list);
         tokio::time::timeout(MARK_READ_MAX, sync).await.ok();
         let earlier = std::mem::take(&mut self.invitations.shown);
         for item in self.invitations.list.items() {

@@ -41,7 +41,7 @@ impl Session<'_> {
         };
         let Stored { item, excluded } = match outcome {
             Ok(stored) => stored,
-            Err(error) => return Box::pin(self.not_sent(&line, &error)).await,
+            Err(error) => return self.not_sent(&line, &error).await,
         };
         self.end_line(&line);
         let to = (self.other_recipient(&line))

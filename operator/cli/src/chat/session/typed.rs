@@ -30,10 +30,10 @@ impl Session<'_> {
                 ));
             }
             Line::Burn(number) => self.client.burn(&peer, number).await.map(|_| ()),
-            Line::History(count) => return Box::pin(self.history(count)).await,
+            Line::History(count) => return self.history(count).await,
             Line::Archive(id) => return self.archive(id.as_deref()),
-            Line::Keys(line) => return Box::pin(self.keys_command(line)).await,
-            Line::Name(line) => return Box::pin(self.name_command(line)).await,
+            Line::Keys(line) => return self.keys_command(line).await,
+            Line::Name(line) => return self.name_command(line).await,
             Line::Password | Line::DeleteAccount if self.address.is_some() => {
                 return self
                     .note("this applies to your local account; use it in a chat with a local account");
@@ -41,8 +41,8 @@ impl Session<'_> {
             Line::Password => return self.ask_new_password(),
             Line::DeleteAccount => return self.ask_deletion(),
             Line::Friends => self.client.request_roster().await,
-            Line::Contact(line) => return Box::pin(self.contact_command(line)).await,
-            Line::Room(line) => return Box::pin(self.rooms(line)).await,
+            Line::Contact(line) => return self.contact_command(line).await,
+            Line::Room(line) => return self.rooms(line).await,
             Line::Status(text) => self.client.tell_status(None, &text).await,
             Line::Help => return command::HELP.iter().for_each(|line| self.note(line)),
             Line::Quit => {
@@ -87,12 +87,12 @@ impl Session<'_> {
             (RoomLine::Join(room), _) => {
                 let room = self.accounts.node(&room).to_owned();
                 if self.address.is_some() {
-                    return Box::pin(self.enter_room(&room)).await;
+                    return self.enter_room(&room).await;
                 }
                 self.joining = Some(room.clone());
                 self.client.join_room(&room, "").await
             }
-            (RoomLine::Decline(room), _) => return Box::pin(self.decline_invitation(&room)).await,
+            (RoomLine::Decline(room), _) => return self.decline_invitation(&room).await,
             (RoomLine::List, _) => self.client.request_rooms().await,
             (RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Leave, None) => {
                 return self.note("no room is selected; create one with /room new TOPIC");
@@ -138,7 +138,7 @@ impl Session<'_> {
                 (None, false) => Ok(self.client.kick_from_room(room, &account).await?),
             }
         };
-        if let Err(error) = Box::pin(change).await {
+        if let Err(error) = change.await {
             self.note(&format!("{name}: {error}"));
         }
     }

@@ -24,6 +24,7 @@ impl ForwardedListener {
     ///
     /// # Errors
     /// There is no such cluster, or none of its pods can be reached.
+    #[tim_macros::boxed]
     pub async fn open(global: &Global, cluster: Option<&str>, name: ListenerName) -> Outcome<Self> {
         let target = KubernetesTarget::open(global).await?;
         let cluster = find_cluster(&target, cluster).await?;

@@ -49,7 +49,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &Accoun
         content_type: "application/json",
         body: body.as_bytes(),
     };
-    let Created { account } = Box::pin(endpoint.once(&call)).await?;
+    let Created { account } = endpoint.once(&call).await?;
     if global.output.is_document() {
         let document = NewAccountDocument {
             schema_version: SCHEMA_VERSION,

@@ -188,8 +188,8 @@ pub(super) async fn run(
                 .collect()
         }
         cluster if is_kubernetes && arguments.s3 == S3Options::default() => {
-            let target = Box::pin(KubernetesTarget::open(global)).await?;
-            let objects = Box::pin(target.backups(cluster)).await?;
+            let target = KubernetesTarget::open(global).await?;
+            let objects = target.backups(cluster).await?;
             objects.iter().map(ListedBackup::of_object).collect()
         }
         _ => {

@@ -75,7 +75,7 @@ impl Node {
 
     /// Shows the progress, and returns the backup's manifest, a list of backups, or null if there was nothing to do.
     pub(super) async fn run(self, terminal: &Terminal, global: &Global) -> Outcome<Value> {
-        let finished = Box::pin(self.finish(terminal));
+        let finished = self.finish(terminal);
         let Some(limit) = global.timeout else {
             return finished.await;
         };

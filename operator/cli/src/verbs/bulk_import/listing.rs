@@ -33,7 +33,7 @@ pub(super) async fn answer(
     while let Some(question) = questions.recv().await {
         match question {
             Question::Accounts(accounts, reply) => {
-                let existing = Box::pin(sender.existing(accounts)).await.map_err(failed)?;
+                let existing = sender.existing(accounts).await.map_err(failed)?;
                 if !has_accounts && !existing.is_empty() {
                     has_accounts = true;
                     progress.message("Listing the cluster's relations");
@@ -63,7 +63,7 @@ async fn page(sender: &Sender, query: Query) -> Result<Page, String> {
         format!("&cursor={}", utf8_percent_encode(cursor, NON_ALPHANUMERIC))
     });
     let path = format!("/{owners}/{}/{list}?limit={PAGE_IDS}{cursor}", query.owner);
-    let listed: Option<Listed> = Box::pin(sender.find(&path)).await?;
+    let listed: Option<Listed> = sender.find(&path).await?;
     match listed {
         None => Ok(Page::default()),
         Some(listed) if listed.next.is_some() && listed.next == query.cursor => {

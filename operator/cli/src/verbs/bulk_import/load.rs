@@ -88,8 +88,8 @@ pub(super) async fn all(
     for (index, input) in inputs.iter().enumerate() {
         let (cluster, questions) = mpsc::channel(1);
         let items = input.items(Some(cluster)).await?;
-        let loading = Box::pin(loader.load(index, &input.name, items));
-        let answering = Box::pin(listing::answer(sender, questions, progress));
+        let loading = loader.load(index, &input.name, items);
+        let answering = listing::answer(sender, questions, progress);
         is_catch_up |= futures::future::try_join(loading, answering).await?.1;
     }
     Ok(is_catch_up)

@@ -152,7 +152,7 @@ impl Sender {
     pub(super) async fn look_up(&self, lookup: &Lookup) -> Outcome<LookupResult> {
         let body = serde_json::to_vec(lookup).map_err(|error| Failure::unexpected(&error))?;
         let call = post("/import/lookup", "application/json", &body);
-        let result = Box::pin(self.endpoint.retrying_up_to(ATTEMPTS, &call)).await;
+        let result = self.endpoint.retrying_up_to(ATTEMPTS, &call).await;
         result.map_err(|reason| stopped(format!("a lookup has failed: {reason}")))
     }
 
@@ -230,10 +230,7 @@ impl Sender {
             window.batches.split_at(window.batches.len())
         };
         let held = pass.held.lock().take();
-        let lanes = (
-            Box::pin(self.lane(pass, one, held)),
-            Box::pin(self.lane(pass, other, None)),
-        );
+        let lanes = (self.lane(pass, one, held), self.lane(pass, other, None));
         let ((mut all, of_one), (rest, of_other)) = futures::future::try_join(lanes.0, lanes.1).await?;
         *pass.held.lock() = of_other.or(of_one);
         all.extend(rest);
@@ -350,7 +347,7 @@ impl Sender {
     }
 
     async fn lines(&self, mode: Mode, body: &[u8], count: usize) -> Result<BatchResult, String> {
-        Box::pin(self.lines_with((mode, ""), body, count)).await
+        self.lines_with((mode, ""), body, count).await
     }
 
     async fn lines_with(

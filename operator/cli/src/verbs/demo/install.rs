@@ -87,7 +87,7 @@ pub async fn up(terminal: &Terminal, global: &Global, arguments: &UpArguments) -
     if arguments.detach {
         return Ok(Exit::Done);
     }
-    Box::pin(forward(terminal, &site, name, arguments.port)).await
+    forward(terminal, &site, name, arguments.port).await
 }
 
 fn checkout() -> Outcome<PathBuf> {
