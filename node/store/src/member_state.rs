@@ -36,7 +36,7 @@ pub struct MemberStateId {
 }
 
 impl Database {
-    /// Returns member states in order; `None` for one without a row.
+    /// Returns member states in order; `None` for one without a row, or with a damaged one.
     pub async fn member_states(
         &self,
         ids: &[(MemberStateId, Epoch)],
@@ -50,7 +50,8 @@ impl Database {
                 .await?;
             for (index, sealed) in self.decode_all::<(usize, Sealed)>(&rows)? {
                 let [conversation, account] = &wanted[index].keys;
-                found[index] = Ok(Some(self.member_state(conversation, account, sealed)?.1));
+                let stored = self.intact_member_state(conversation, account, sealed)?;
+                found[index] = Ok(stored.map(|(_, state)| state));
             }
             Ok(found)
         })
@@ -69,6 +70,22 @@ impl Database {
         let id = fields.required().ok();
         id.zip(MemberState::decode(fields.0))
             .ok_or_else(|| self.undecodable(&MEMBER_STATE))
+    }
+
+    /// [`Self::member_state`] for a read that serves other accounts, which a damaged row must not fail.
+    pub(crate) fn intact_member_state(
+        &self,
+        conversation: &RowKey,
+        account: &RowKey,
+        sealed: Vec<u8>,
+    ) -> Result<Option<(MemberStateId, MemberState)>, StoreError> {
+        match self.member_state(conversation, account, sealed) {
+            Err(error) if error.is_permanent_damage() => {
+                tracing::warn!(code = error.cause().code, "{}", error.report());
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
     }
 
     /// Returns the row of a state, given the keys of its conversation and account.

@@ -277,6 +277,7 @@ impl Service {
                 let (read, seen) = (before.read, before.seen);
                 return Ok((before != MemberState { read, seen, ..after }, receipt));
             }
+            MemberStateOutcome::Unreadable(cause) => return Err(Error::Database(cause)),
             MemberStateOutcome::NoConversation => {
                 "peer: no conversation with this account; send a message or a friend request first"
             }

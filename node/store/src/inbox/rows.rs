@@ -81,10 +81,13 @@ impl MemberRows {
         row: &QueryResult,
     ) -> Result<(), StoreError> {
         let (_, own, peer, room, member): (usize, _, _, _, _) = database.decode(row)?;
-        for (side, (account, state)) in accounts.iter().zip([own, peer]).enumerate() {
-            if let Some(state) = state {
-                self.states[index][side] = database.member_state(&target.key, account, state)?.1;
-            }
+        if let Some(own) = own {
+            self.states[index][0] = database.member_state(&target.key, &accounts[0], own)?.1;
+        }
+        if let Some(peer) = peer
+            && let Some((_, state)) = database.intact_member_state(&target.key, &accounts[1], peer)?
+        {
+            self.states[index][1] = state;
         }
         let Some((standing, sealed)) = member else {
             return Ok(());

@@ -81,7 +81,10 @@ impl Transaction {
             let is_last = rows.len() < n_rows;
             for (account, sealed, standing) in rows {
                 after = account.to_vec();
-                let (id, state) = self.database.member_state(&conversation, &account, sealed)?;
+                let stored = self
+                    .database
+                    .intact_member_state(&conversation, &account, sealed)?;
+                let Some((id, state)) = stored else { continue };
                 if state.read == Mid(0)
                     || standing.is_some_and(|code| code != i16::from(Standing::MEMBER.to_byte()))
                 {

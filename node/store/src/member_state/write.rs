@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use tim_catalogue::Cause;
 use tim_core::conversation::{MemberState, MemberStateChange, Replica, VersionVector};
 use tim_core::feature::Feature;
 use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
@@ -41,6 +42,8 @@ pub enum MemberStateOutcome {
     NoConversation,
     /// A position lies beyond the conversation's newest entry. Nothing was written.
     BeyondNewest,
+    /// The stored state cannot be decrypted or decoded. Nothing was written.
+    Unreadable(&'static Cause),
 }
 
 /// The end of a conversation's log.
@@ -201,24 +204,26 @@ impl Transaction {
             })
             .await?;
         let newest: HashMap<usize, Newest> = HashMap::from_iter(self.database.decode_all(&conversations)?);
-        let mut held: HashMap<[RowKey; 2], Held> = HashMap::new();
         let mut states: Vec<(usize, Option<(Sealed, i64)>)> = self.database.decode_all(&states)?;
         if self.reads_together(items) {
             let rows: Vec<(_, Skip<Newest>, _)> = self.database.decode_all(&conversations)?;
             states.extend(rows.into_iter().map(|(index, _, state)| (index, state)));
         }
-        for (index, state) in states {
-            if let Some((sealed, version)) = state {
-                let keys = items[index].wanted.keys;
-                let (_, state) = self.database.member_state(&keys[0], &keys[1], sealed)?;
-                held.insert(keys, (state, version));
-            }
-        }
+        let mut held = self.decrypt_states(items, states);
         let replicas = self.replicas_for(items, &admitted).await?;
         let mut changed = BTreeMap::new();
         let mut outcomes = Vec::with_capacity(items.len());
         for (index, (item, admitted)) in items.iter().zip(admitted).enumerate() {
-            let (state, version) = held.entry(item.wanted.keys).or_default();
+            let stored = held
+                .entry(item.wanted.keys)
+                .or_insert_with(|| Ok(Held::default()));
+            let (state, version) = match stored {
+                Ok(stored) => stored,
+                Err(cause) => {
+                    outcomes.push(admitted.and(Ok(MemberStateOutcome::Unreadable(cause))));
+                    continue;
+                }
+            };
             let (replica, newest) = (replicas.get(&index), newest.get(&index).copied());
             let arrived = self.database.arrived(replica, newest);
             let mut outcome = admitted.map(|()| item.update.apply(*state, newest, arrived));
@@ -245,6 +250,28 @@ impl Transaction {
         self.write_member_states(changed.into_values().collect(), informed)
             .await?;
         Ok(outcomes)
+    }
+
+    /// Decrypts the stored states. One that fails affects only its own items.
+    fn decrypt_states(
+        &self,
+        items: &[Item<'_>],
+        states: Vec<(usize, Option<(Sealed, i64)>)>,
+    ) -> HashMap<[RowKey; 2], Result<Held, &'static Cause>> {
+        let mut held = HashMap::new();
+        for (index, row) in states {
+            let Some((sealed, version)) = row else { continue };
+            let keys = items[index].wanted.keys;
+            let state = match self.database.member_state(&keys[0], &keys[1], sealed) {
+                Ok((_, state)) => Ok((state, version)),
+                Err(error) => {
+                    tracing::warn!(code = error.cause().code, "{}", error.report());
+                    Err(error.cause())
+                }
+            };
+            held.insert(keys, state);
+        }
+        held
     }
 
     async fn replicas_for(

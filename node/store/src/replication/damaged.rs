@@ -14,13 +14,12 @@ use super::log::Log;
 use super::rows::{KNOWN_COLUMNS, signed};
 use crate::entity::EVENT;
 use crate::error::StoreError;
-use crate::seal::Unsealable;
 use crate::transaction::Transaction;
 
-/// Returns `None` for a row that is damaged beyond recovery. One with an unknown key or level may be readable later.
+/// Returns `None` for a row that is damaged beyond recovery.
 pub(super) fn unless_damaged<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match result {
-        Err(error @ StoreError::DamagedRow { reason, .. }) if reason != Unsealable::Key.reason() => {
+        Err(error) if error.is_permanent_damage() => {
             let code = error.cause().code;
             tracing::warn!(
                 code,

@@ -236,7 +236,10 @@ impl Transaction {
                     WHERE slot >= ? AND slot < ? ORDER BY slot";
         let rows = self.query(MEMBER_STATE.select(), text, range.values());
         for (slot, conversation, account, sealed) in rows.await? {
-            let (id, state) = self.database.member_state(&conversation, &account, sealed)?;
+            let stored = self
+                .database
+                .intact_member_state(&conversation, &account, sealed)?;
+            let Some((id, state)) = stored else { continue };
             let subject = Subject::MemberState(id);
             let key = self.database.subject_key(&subject);
             page.digests.push(Digest::of_member_state(slot, key, state));

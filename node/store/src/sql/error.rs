@@ -7,6 +7,7 @@ use tim_core::feature::FeatureLevel;
 use tim_core::id::{DatabaseName, Slot, Term};
 
 use crate::dsn::BadDsn;
+use crate::seal::Unsealable;
 use tim_core::conversation::FenceRefusal;
 
 pub use driver::DriverError;
@@ -327,6 +328,11 @@ impl StoreError {
             Self::StepFailed { error, .. } => error.changed(),
             _ => Changed::No,
         }
+    }
+
+    /// Returns whether a row is damaged beyond recovery. One with an unknown key or level may be readable later.
+    pub(crate) fn is_permanent_damage(&self) -> bool {
+        matches!(self, Self::DamagedRow { reason, .. } if *reason != Unsealable::Key.reason())
     }
 
     /// Returns when the same call may succeed.

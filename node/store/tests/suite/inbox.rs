@@ -95,7 +95,7 @@ async fn summary(database: &Database, pair: &Pair) -> Summary {
 }
 
 /// Returns the page as the pairs' second account sees it. A preview is the start of its body.
-async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<InboxDetails<String>>> {
+pub(crate) async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<InboxDetails<String>>> {
     let mut queries = Vec::new();
     for pair in pairs {
         let query = InboxQuery {

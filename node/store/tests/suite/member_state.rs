@@ -1,19 +1,22 @@
 //! Read positions and preferences.
 
 use bytes::Bytes;
+use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::conversation::{MemberState, MemberStateChange, RoomOperation};
 use tim_core::feature::Feature;
-use tim_core::id::{AccountId, ConversationId, Mid};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Mid};
 use tim_core::inbox::Visibility;
 use tim_store::replication::{OwedKind, Subject};
 use tim_store::{HistoryQuery, MemberStateId, MemberStateOutcome};
 
+use crate::inbox::details;
 use crate::replication::site::{Site, now_ns};
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, Pair, account, append_one, on_every_engine};
 
 on_every_engine!(
     batch_of_changes_is_validated_and_applied_in_order,
+    damaged_state_fails_only_its_own_account,
     concurrent_first_changes_are_both_kept,
     receipts_are_paged_and_list_current_members_only,
     states_converge_between_data_centers_and_are_relayed_once,
@@ -142,6 +145,40 @@ async fn batch_of_changes_is_validated_and_applied_in_order(engine: Engine) {
     assert_eq!(state(&site, &bob).await, None);
 }
 
+async fn damaged_state_fails_only_its_own_account(engine: Engine) {
+    use MemberStateOutcome::{Applied, Unreadable};
+    let fresh = Fresh::new(engine).await;
+    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let database = &site.database;
+    pair.befriend(database).await;
+    read_up_to(&site, &pair, &pair.one, Mid(1)).await;
+    fresh
+        .sql("UPDATE tim_member_state SET sealed = SUBSTR(sealed, 1, LENGTH(sealed) - 1)")
+        .await;
+    let ids = [id(pair.id, &pair.one), id(pair.id, &pair.other)];
+
+    let outcomes = change(&site, ids.clone().map(|id| (id, read(Mid(2)))).into()).await;
+    let [Unreadable(cause), Applied { after, .. }] = outcomes[..] else {
+        panic!("{outcomes:?}")
+    };
+    assert_eq!((cause, after.read), (&DAMAGED_ROW, Mid(2)));
+    let foreign = ids.clone().map(|id| ((id, after), EPOCH));
+    let merged = database
+        .merge_member_states(DataCenterNumber(2), &foreign)
+        .await
+        .unwrap();
+    assert!(
+        matches!(merged[..], [Ok(Unreadable(_)), Ok(Applied { .. })]),
+        "{merged:?}"
+    );
+
+    let states = database.member_states(&ids.map(|id| (id, EPOCH))).await;
+    assert_eq!(states.unwrap(), [Ok(None), Ok(Some(after))]);
+    let page = database.receipts(EPOCH, &pair.id, None, 10).await.unwrap();
+    assert_eq!(page.receipts, [(pair.other.clone(), Mid(2))]);
+    assert!(details(database, &[&pair]).await[0].is_some());
+}
+
 async fn concurrent_first_changes_are_both_kept(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (one, two) = (Site::open(&fresh, 1).await, Site::open(&fresh, 1).await);
@@ -216,22 +253,12 @@ async fn states_converge_between_data_centers_and_are_relayed_once(engine: Engin
         (east.owed(2, OwedKind::MemberState).await.len(), relayed.len()),
         (0, 1)
     );
-    assert_eq!(
-        east.database
-            .backlog(tim_core::id::DataCenterNumber(3))
-            .await
-            .unwrap()
-            .rows,
-        1
-    );
+    assert_eq!(east.database.backlog(DataCenterNumber(3)).await.unwrap().rows, 1);
     west.ship(&east).await;
 
     change(&west, vec![(bob.clone(), pin(false))]).await;
     change(&east, vec![(bob.clone(), pin(true))]).await;
-    east.database
-        .drop_owed(tim_core::id::DataCenterNumber(3))
-        .await
-        .unwrap();
+    east.database.drop_owed(DataCenterNumber(3)).await.unwrap();
     ship_states(&west, &east).await;
     assert_eq!(
         east.owed(3, OwedKind::MemberState).await,

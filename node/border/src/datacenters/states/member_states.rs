@@ -56,11 +56,11 @@ pub(crate) async fn merge(
         .merge_member_states(from, &received.items)
         .await;
     let outcomes = outcomes.map_err(|report| crate::status(&report))?;
+    for (index, outcome) in received.indexes.iter().zip(&outcomes) {
+        received.merged[*index] = !matches!(outcome, MemberStateOutcome::Unreadable(_));
+    }
     let ids = received.items.iter().map(|(id, _)| id);
     Box::pin(notify(border, ids.zip(outcomes).collect())).await;
-    for index in received.indexes {
-        received.merged[index] = true;
-    }
     Ok(received.merged)
 }
 

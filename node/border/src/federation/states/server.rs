@@ -118,16 +118,16 @@ impl Server {
         let subjects = items.iter().map(|(id, _)| (id.conversation, id.account.clone()));
         let (conversations, accounts): (Vec<_>, Vec<_>) = subjects.unzip();
         let verdicts = Box::pin(self.authorise(peer, &conversations, &accounts)).await?;
-        let merged = verdicts
+        let mut merged: Vec<bool> = verdicts
             .iter()
             .map(|one| !matches!(one, Verdict::Retry))
             .collect();
         let (mut chats, mut accepted) = (Vec::new(), Vec::new());
-        for ((id, state), verdict) in items.into_iter().zip(verdicts) {
+        for (index, ((id, state), verdict)) in items.into_iter().zip(verdicts).enumerate() {
             if let Verdict::Merge(role, chat) = verdict
                 && let Some(state) = role.share(state)
             {
-                chats.push(chat);
+                chats.push((index, chat));
                 accepted.push((id, state));
             }
         }
@@ -142,7 +142,8 @@ impl Server {
             .runtime
             .changes_now(accepted.iter().map(|(id, _)| &id.conversation.0[..]));
         let changes = changes.await;
-        for (((id, _), chat), outcome) in accepted.iter().zip(chats).zip(outcomes) {
+        for (((id, _), (index, chat)), outcome) in accepted.iter().zip(chats).zip(outcomes) {
+            merged[index] = !matches!(outcome, MemberStateOutcome::Unreadable(_));
             let MemberStateOutcome::Applied {
                 before,
                 after,
