@@ -6,6 +6,8 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::storage::DISK_FULL;
 use tim_core::id::DatabaseName;
 use tim_proto::control::v1::JobStatus;
 use tokio::time::Instant;
@@ -43,6 +45,20 @@ impl Kind {
         Self::SegmentIndex,
         Self::OnlineMigration,
     ];
+
+    /// Returns whether the job waits while its database has this error. No job that frees space waits on a full disk.
+    pub fn waits_during(self, error: &Report) -> bool {
+        match self {
+            Self::JournalTrimming | Self::FileCollection | Self::MailboxExpiry => false,
+            // In an outage, these would try and skip every conversation.
+            Self::AccountDeletion | Self::Retention => *error.cause() != DISK_FULL,
+            Self::KeyRotation
+            | Self::AccountIndex
+            | Self::NameIndex
+            | Self::SegmentIndex
+            | Self::OnlineMigration => true,
+        }
+    }
 
     /// Returns its name in the status and the metrics, from which the key of its record also derives.
     pub fn name(self) -> &'static str {

@@ -1,6 +1,6 @@
 //! One job on one node, from when it is due until a pass has handled every item.
 
-use super::{Job, Kind, POLL, Stopped};
+use super::{Job, POLL, Stopped};
 use crate::job_status::{OVERDUE, Progress};
 use crate::{Runtime, clock};
 use futures::future::BoxFuture;
@@ -124,12 +124,8 @@ impl<'a> Run<'a> {
         if !databases.is_open(&self.database) || !self.job.may_run(&self.database) {
             return Err(Stopped::HandedOver);
         }
-        // These free space, so they also try a failing database, whose disk may be full.
-        let frees_space = matches!(
-            self.job.kind(),
-            Kind::JournalTrimming | Kind::FileCollection | Kind::MailboxExpiry
-        );
-        let error = databases.error_at(&self.database).filter(|_| !frees_space);
+        let error = databases.error_at(&self.database);
+        let error = error.filter(|error| self.job.kind().waits_during(error));
         error.map_or(Ok(()), |report| Err(report.into()))
     }
 

@@ -1,6 +1,6 @@
 //! The job runner, and what the jobs do when an item fails.
 
-use super::{roster, start, user};
+use super::{direct, roster, send, start, start_with, user};
 use crate::support::{eventually, sqlite};
 use std::path::Path;
 use std::sync::Mutex;
@@ -130,4 +130,55 @@ async fn damaged_conversation_holds_up_only_the_end_of_its_own_deletion() {
     })
     .await;
     assert_eq!(sql(&service, &tombstones).unwrap(), "3");
+}
+
+#[tim_macros::scenario]
+async fn deletion_and_retention_run_on_a_full_disk() {
+    let (service, _node) = start_with(|config| {
+        config.accounts.deletion.settle_seconds = 1;
+        config.storage.retention.direct_seconds = 20;
+        config.storage.retention.interval_seconds = 1;
+    })
+    .await;
+    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let carol = user(&service, "carol").await;
+    for friend in [&bob, &carol] {
+        roster(&service, &alice, friend, Operation::AddFriend).await;
+        roster(&service, friend, &alice, Operation::AddFriend).await;
+        send(&service, friend, &alice, None).await.unwrap();
+    }
+    // SQLite reports a full disk when a table has used up its row IDs.
+    let is_message = format!("kind = {}", EntryKind::Message.to_code());
+    sql(
+        &service,
+        "CREATE TABLE disk (id INTEGER PRIMARY KEY AUTOINCREMENT)",
+    );
+    sql(&service, &format!("INSERT INTO disk VALUES ({})", i64::MAX));
+    let trigger = format!(
+        "CREATE TRIGGER disk_full AFTER INSERT ON tim_message WHEN NEW.{is_message} \
+         BEGIN INSERT INTO disk VALUES (NULL); END"
+    );
+    sql(&service, &trigger);
+    let message = direct(&bob, None, Operation::Message);
+    assert!(service.send_path.submit(&alice, message).await.is_err());
+    let messages = || {
+        sql(
+            &service,
+            &format!("SELECT COUNT(*) FROM tim_message WHERE {is_message}"),
+        )
+        .unwrap()
+    };
+
+    deletion::begin(&service.accounts, &carol.account, SentMessages::Erased)
+        .await
+        .unwrap();
+    eventually("the deletion", async || {
+        deletion::list(&service.runtime).await.unwrap().is_empty()
+    })
+    .await;
+    assert_eq!(messages(), "1");
+    eventually("retention", async || messages() == "0").await;
+    let databases = &service.runtime.databases;
+    let error = databases.error_at(&databases.migrated()[0]).unwrap();
+    assert_eq!(*error.cause(), storage::DISK_FULL);
 }

@@ -24,6 +24,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::SentMessages;
 use tim_core::duty::Duty;
 use tim_core::id::{AccountId, NodeName};
+use tim_node_runtime::jobs::Kind;
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Deletion, RareRows};
 use tokio::sync::{Notify, Semaphore};
@@ -177,7 +178,8 @@ async fn poll(
         let may_have = is_signalled
             || !detached.is_empty()
             || accounts.runtime.databases.may_have(&name, RareRows::Deletions);
-        if !may_have || accounts.runtime.databases.error_at(&name).is_some() {
+        let error = accounts.runtime.databases.error_at(&name);
+        if !may_have || error.is_some_and(|error| Kind::AccountDeletion.waits_during(&error)) {
             continue;
         }
         match accounts.runtime.databases.deletions(&name).await {
