@@ -173,8 +173,10 @@ pub(crate) struct Database {
     /// With one home per database there is a single writer, as in SQLite. Otherwise locks are per conversation.
     pub(crate) homes: HomePlacement,
     pub(crate) fences: BTreeMap<Slot, Fence>,
-    /// The change table.
-    pub(crate) changes: BTreeSet<Key>,
+    /// The change table: keys with the version that was written.
+    pub(crate) changes: BTreeMap<Key, u64>,
+    /// The number of writes that each key's rows reflect.
+    versions: BTreeMap<Key, u64>,
     /// The checkpoint of the incoming copy: the number of keys copied.
     pub(crate) copied: usize,
     rows: BTreeMap<ConversationId, Row>,
@@ -197,7 +199,8 @@ impl Database {
             name,
             homes,
             fences: BTreeMap::new(),
-            changes: BTreeSet::new(),
+            changes: BTreeMap::new(),
+            versions: BTreeMap::new(),
             copied: 0,
             rows: BTreeMap::new(),
             lists: BTreeMap::new(),

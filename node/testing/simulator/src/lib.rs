@@ -18,7 +18,6 @@ mod event;
 mod faults;
 pub mod federation;
 mod membership;
-pub mod moving;
 mod network;
 mod node;
 pub mod options;

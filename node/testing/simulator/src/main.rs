@@ -9,10 +9,10 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 use clap::Parser;
 use tim_simulator::checker::Violation;
-use tim_simulator::{Mutation, Options, Part, Report, datacenters, moving, registration, run, streaming};
+use tim_simulator::{Mutation, Options, Part, Report, datacenters, registration, run, streaming};
 
-/// Simulates nodes, clients and databases in virtual time and checks the invariants. Each seed covers chat, a range
-/// that moves under writes, a live stream, and replication and registration in several data centres.
+/// Simulates nodes, clients and databases in virtual time and checks the invariants. Each seed covers chat with
+/// repartitions, a live stream, and replication and registration in several data centres.
 #[derive(Debug, Parser)]
 #[command(name = "tim-simulator", version)]
 struct Arguments {
@@ -65,7 +65,6 @@ fn parse_mutation(name: &str) -> Result<Mutation, String> {
 struct Outcome {
     seed: u64,
     chat: Option<Report>,
-    moves: Option<moving::Report>,
     streams: Option<streaming::Report>,
     replication: Option<datacenters::Report>,
     registration: Option<registration::Report>,
@@ -77,7 +76,6 @@ impl Outcome {
         Self {
             seed: options.seed,
             chat: runs(Part::Chat).then(|| run(options)),
-            moves: runs(Part::Moving).then(|| moving::run(options)),
             streams: runs(Part::Streaming).then(|| streaming::run(options)),
             replication: runs(Part::DataCenters).then(|| datacenters::run(options)),
             registration: (runs(Part::Registration)
@@ -88,14 +86,10 @@ impl Outcome {
 
     fn violations(&self) -> impl Iterator<Item = &Violation> {
         let chat = self.chat.iter().flat_map(|chat| &chat.violations);
-        let moves = self.moves.iter().flat_map(|moves| &moves.violations);
         let streams = self.streams.iter().flat_map(|streams| &streams.violations);
         let replication = self.replication.iter().flat_map(|report| &report.violations);
         let registration = self.registration.iter().flat_map(|report| &report.violations);
-        chat.chain(moves)
-            .chain(streams)
-            .chain(replication)
-            .chain(registration)
+        chat.chain(streams).chain(replication).chain(registration)
     }
 
     fn is_good(&self) -> bool {
@@ -112,7 +106,6 @@ struct Sum {
     delivered: u64,
     faults: u64,
     repartitions: u64,
-    moves: u64,
     written: u64,
     pushed: u64,
     heard: u64,
@@ -129,14 +122,9 @@ impl Sum {
             self.delivered += chat.delivered;
             self.faults += chat.faults;
             let ended = chat.repartitions;
+            self.written += ended.writes;
             self.repartitions +=
                 ended.splits + ended.moves + ended.merges + ended.rollbacks + ended.cancellations;
-        }
-        if let Some(moves) = &outcome.moves {
-            self.events += moves.events;
-            self.faults += moves.elections;
-            self.moves += moves.completed + moves.canceled;
-            self.written += moves.written;
         }
         if let Some(streams) = &outcome.streams {
             self.events += streams.events;
@@ -230,7 +218,7 @@ fn summary(arguments: &Arguments, sum: &Sum, started: Instant) -> ExitCode {
     } else {
         println!(
             "{} seeds of {} virtual minutes in {:.1} s: {} events, {} faults, {} entries stored, {} handed to clients, \
-         {} repartitions during the chat, {} moves under {} writes, {} frames pushed and {} heard",
+         {} repartitions under {} writes, {} frames pushed and {} heard",
             sum.runs,
             arguments.minutes,
             started.elapsed().as_secs_f64(),
@@ -239,7 +227,6 @@ fn summary(arguments: &Arguments, sum: &Sum, started: Instant) -> ExitCode {
             sum.stored,
             sum.delivered,
             sum.repartitions,
-            sum.moves,
             sum.written,
             sum.pushed,
             sum.heard
@@ -268,12 +255,6 @@ fn show(outcome: &Outcome) {
         println!(
             "seed {seed}: {} events, trace {:016x}, {} stored, {} handed on",
             chat.events, chat.trace_hash, chat.stored, chat.delivered
-        );
-    }
-    if let Some(moves) = &outcome.moves {
-        println!(
-            "seed {seed}: {} events, trace {:016x}, {} moves completed, {} undone, {} writes",
-            moves.events, moves.trace_hash, moves.completed, moves.canceled, moves.written
         );
     }
     if let Some(report) = &outcome.registration {

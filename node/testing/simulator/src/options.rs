@@ -96,8 +96,6 @@ pub enum Mutation {
 pub enum Part {
     /// Clients that chat on one cluster.
     Chat,
-    /// A range that moves ([`crate::moving`]).
-    Moving,
     /// A live stream ([`crate::streaming`]).
     Streaming,
     /// Replication ([`crate::datacenters`]).
@@ -197,7 +195,6 @@ impl Mutation {
     #[must_use]
     pub fn part(self) -> Part {
         match self {
-            Self::FenceWithoutLock | Self::ChangesAsLog | Self::StaleCopier => Part::Moving,
             Self::HearAnyNumber | Self::KeepToRelay => Part::Streaming,
             Self::IgnoreDependencies
             | Self::AcknowledgeEventsEarly
@@ -352,8 +349,23 @@ impl Options {
     /// Returns whether ranges are split, moved and merged during the chat. This is off with a planted bug that does not
     /// need it.
     pub(crate) fn has_repartitions(&self) -> bool {
-        self.mutation
-            .is_none_or(|mutation| mutation == Mutation::LateReverseMark)
+        self.mutation.is_none_or(|mutation| {
+            matches!(
+                mutation,
+                Mutation::LateReverseMark
+                    | Mutation::FenceWithoutLock
+                    | Mutation::ChangesAsLog
+                    | Mutation::StaleCopier
+            )
+        })
+    }
+
+    /// Returns whether time passes between the transactions of a step that copies rows. In a quarter of the seeds it does
+    /// not, which leaves more time for cutovers.
+    pub(crate) fn has_slow_copies(&self) -> bool {
+        self.mutation.map_or(!self.seed.is_multiple_of(4), |mutation| {
+            matches!(mutation, Mutation::ChangesAsLog | Mutation::StaleCopier)
+        })
     }
 
     /// An account has at most three devices, so only a connection that its client has abandoned exceeds these limits. Odd

@@ -1,12 +1,14 @@
 //! Repartitions during the chat: `tim-core`'s coordinator and control state on the chat's nodes and databases.
 //!
 //! The chat's checker needs no knowledge of them: a lost or duplicated write breaks its invariants. This module adds that
-//! every repartition ends as requested and leaves the fences, the map and the rows consistent (I9).
+//! every write finds the previous write to its key, and that every repartition ends as requested and leaves the fences, the
+//! map and the rows consistent (I9).
 
 mod administrator;
 mod leader;
 mod steps;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tim_core::control::{Command, ControlState};
@@ -14,15 +16,15 @@ use tim_core::engine::Input;
 use tim_core::id::{Slot, Term};
 use tim_core::map::{PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
-use tim_core::repartition::{self, Ending, Kind, Phase, Plan, Progress, Step};
+use tim_core::repartition::{self, Ending, Kind, Phase, Plan, Progress};
 
 use crate::database::fence::{Fence, Key, State};
-use crate::event::{Event, NodeIndex};
+use crate::event::{DatabaseIndex, Event, NodeIndex};
 use crate::node::Status;
 use crate::options::{MILLISECOND, Mutation, SECOND};
 use crate::world::World;
 
-use self::leader::Leader;
+use self::leader::{Leader, RunningStep};
 
 /// Any node aborts a cutover that has paused writes for this long.
 const CLOSING_MAX: u64 = 3 * SECOND;
@@ -44,6 +46,8 @@ pub struct Counts {
     pub pauses: u64,
     /// Leader changes while a repartition was running.
     pub failovers: u64,
+    /// Committed writes, during and between repartitions.
+    pub writes: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -59,13 +63,8 @@ pub(crate) enum RepartitionEvent {
     },
     /// A coordinator's command reaches the control group.
     Propose { leader: usize, command: Command },
-    /// A coordinator's step reaches the databases.
-    Step {
-        leader: usize,
-        plan: Plan,
-        step: Step,
-        since: u64,
-    },
+    /// A transaction of a coordinator's step reaches its database.
+    Step(RunningStep),
 }
 
 /// The control group, without its consensus.
@@ -79,6 +78,8 @@ pub(crate) struct Repartitions {
     leaders: Vec<Leader>,
     /// The stored progress of the running repartition, oldest first.
     history: Vec<Progress>,
+    /// The version of each key's last committed write, in any database.
+    committed: BTreeMap<Key, u64>,
     pub(crate) counts: Counts,
 }
 
@@ -118,12 +119,7 @@ impl World {
             }
             RepartitionEvent::Notify { leader, event } => self.notify(leader, event),
             RepartitionEvent::Propose { leader, command } => self.propose(leader, command),
-            RepartitionEvent::Step {
-                leader,
-                plan,
-                step,
-                since,
-            } => self.run_step(leader, plan, step, since),
+            RepartitionEvent::Step(running) => self.run_step(running),
         }
     }
 
@@ -196,11 +192,29 @@ impl World {
         Key::Account(account, placement::slot(self.accounts[account].as_bytes()))
     }
 
-    fn keys_of(&self, plan: &Plan) -> Vec<Key> {
+    /// Records a committed write, and checks that it has found the previous one.
+    pub(crate) fn record_write(&mut self, database: DatabaseIndex, key: Key, is_marked: bool) {
+        self.check_version(database, key);
+        let version = self.databases[database].raise_version(key, is_marked);
+        self.repartitions.committed.insert(key, version);
+        self.repartitions.counts.writes += 1;
+    }
+
+    fn check_version(&mut self, database: DatabaseIndex, key: Key) {
+        let found = self.databases[database].version(key);
+        let committed = self.repartitions.committed.get(&key).copied().unwrap_or(0);
+        if found != committed {
+            self.violate_i9(format!(
+                "d{database} has version {found} of {key:?}, but {committed} was committed"
+            ));
+        }
+    }
+
+    fn keys_in(&self, slots: std::ops::Range<Slot>) -> Vec<Key> {
         let conversations = self.pairs.keys().chain(&self.rooms).copied();
         let accounts = (0..self.accounts.len()).map(|account| self.account_key(account));
         let mut keys: Vec<Key> = conversations.map(Key::Conversation).chain(accounts).collect();
-        keys.retain(|key| (plan.from..plan.until).contains(&key.slot()));
+        keys.retain(|key| slots.contains(&key.slot()));
         keys.sort_unstable();
         keys
     }
@@ -227,9 +241,8 @@ impl World {
             .databases
             .iter()
             .flat_map(|database| database.fences.values());
-        let problem = if matches!(progress.phase, Phase::Ended(Ending::Failed(_))) || progress.mismatches > 0
-        {
-            "it failed or found a mismatch"
+        let problem = if matches!(progress.phase, Phase::Ended(Ending::Failed(_))) {
+            "it failed"
         } else if wants_rollback && progress.phase != Phase::RolledBack {
             "an accepted rollback did not happen"
         } else if published != Some(self.map.ranges()) || owner != expected {
@@ -249,7 +262,7 @@ impl World {
         let others = [&plan.source, &plan.target]
             .into_iter()
             .filter(|name| *name != owner);
-        let keys = self.keys_of(plan);
+        let keys = self.keys_in(plan.from..plan.until);
         let abandoned = |fence: &Fence| fence.state == State::Incoming && !fence.belongs_to(plan);
         others
             .map(|name| &self.databases[self.database_index(name)])
@@ -260,10 +273,28 @@ impl World {
             })
     }
 
-    /// Checks that no repartition is still running at the end of the run.
+    /// Checks that no repartition is still running at the end of the run, and that each key is in exactly one database,
+    /// with its last write. Only an abandoned target may keep a copy.
     pub(crate) fn finish_repartitions(&mut self) {
         if let Some(held) = self.repartitions.control.running() {
             self.violate_i9(format!("a repartition did not end: {held:?}"));
+            return;
+        }
+        for key in self.keys_in(Slot(0)..Slot(SLOT_COUNT)) {
+            let mut serving = 0;
+            for index in 0..self.databases.len() {
+                let fence = self.databases[index].fence(key.slot());
+                let is_abandoned = fence.is_some_and(|fence| fence.state == State::Incoming);
+                if fence.is_some_and(Fence::serves) {
+                    serving += 1;
+                    self.check_version(index, key);
+                } else if !is_abandoned && self.databases[index].has_rows(key) {
+                    self.violate_i9(format!("rows of {key:?} are left in d{index}"));
+                }
+            }
+            if serving != 1 {
+                self.violate_i9(format!("{serving} databases serve {key:?}"));
+            }
         }
     }
 

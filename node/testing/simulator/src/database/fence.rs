@@ -82,11 +82,18 @@ impl Key {
 }
 
 /// Everything stored under a key. The default stands for no rows.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 pub(crate) struct Contents {
+    pub(crate) version: u64,
     row: Row,
     list: BTreeSet<ConversationId>,
     classes: Vec<Member>,
+}
+
+impl std::fmt::Debug for Contents {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "version {}", self.version)
+    }
 }
 
 impl Database {
@@ -129,15 +136,25 @@ impl Database {
         }
     }
 
-    /// Records a write in the change table if its range is marked.
-    pub(crate) fn record_change(&mut self, key: Key) {
+    /// Returns whether the fence requires a change record for a write.
+    pub(crate) fn is_marked(&self, key: Key) -> bool {
         let slot = key.slot();
-        if self
-            .fence(slot)
+        self.fence(slot)
             .is_some_and(|fence| fence.marked && fence.moves(slot))
-        {
-            self.changes.insert(key);
+    }
+
+    pub(crate) fn version(&self, key: Key) -> u64 {
+        self.versions.get(&key).copied().unwrap_or(0)
+    }
+
+    /// Raises a key's version and returns it. `is_marked` is the state of the fence when the writer read it.
+    pub(crate) fn raise_version(&mut self, key: Key, is_marked: bool) -> u64 {
+        let version = self.version(key) + 1;
+        self.versions.insert(key, version);
+        if is_marked {
+            self.changes.insert(key, version);
         }
+        version
     }
 
     /// Returns whether a transaction holds the fence over `slot`, so that it cannot be locked exclusively.
@@ -151,10 +168,12 @@ impl Database {
     pub(crate) fn read(&self, key: Key) -> Contents {
         match key {
             Key::Conversation(id) => Contents {
+                version: self.version(key),
                 row: self.rows.get(&id).cloned().unwrap_or_default(),
                 ..Contents::default()
             },
             Key::Account(account, _) => Contents {
+                version: self.version(key),
                 list: self.lists.get(&account).cloned().unwrap_or_default(),
                 classes: (self.classes.iter().copied())
                     .filter(|member| member.account == account)
@@ -165,10 +184,12 @@ impl Database {
     }
 
     pub(crate) fn has_rows(&self, key: Key) -> bool {
-        self.read(key) != Contents::default()
+        let contents = self.read(key);
+        contents.row != Row::default() || !contents.list.is_empty() || !contents.classes.is_empty()
     }
 
     pub(crate) fn replace(&mut self, key: Key, contents: Contents) {
+        self.versions.insert(key, contents.version);
         match key {
             Key::Conversation(id) => {
                 self.rows.insert(id, contents.row);

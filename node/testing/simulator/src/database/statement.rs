@@ -35,7 +35,8 @@ impl World {
             return;
         }
         for key in keys.into_iter().filter(|_| writes) {
-            self.databases[database].record_change(key);
+            let is_marked = self.databases[database].is_marked(key);
+            self.record_write(database, key, is_marked);
         }
         let failed = lost.then(|| failure(statement.clone()));
         let reply = self.run(database, statement);

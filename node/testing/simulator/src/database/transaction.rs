@@ -56,6 +56,8 @@ pub(crate) struct Transaction {
     asker: Requester,
     request: RequestId,
     conversations: Vec<ConversationId>,
+    /// Those whose fence required a change record when the transaction read it.
+    marked: Vec<ConversationId>,
     writes: Vec<Write>,
     outcomes: Vec<ConversationOutcome>,
     /// Whether the home has already received the result.
@@ -182,10 +184,13 @@ impl World {
         held.last_transaction += 1;
         let transaction = held.last_transaction;
         held.locked.extend(&conversations);
+        let mut marked = conversations.clone();
+        marked.retain(|id| held.is_marked(Key::Conversation(*id)));
         let running = Transaction {
             asker,
             request,
             conversations,
+            marked,
             writes,
             outcomes,
             answered: early,
@@ -308,7 +313,8 @@ impl World {
             for seq in &write.erased {
                 self.checker.erased(self.now, &write.conversation, seq.0);
             }
-            self.databases[database].record_change(Key::Conversation(write.conversation));
+            let is_marked = done.marked.contains(&write.conversation);
+            self.record_write(database, Key::Conversation(write.conversation), is_marked);
             let row = self.databases[database].row(write.conversation);
             row.state = write.state;
             for member in write.standings {

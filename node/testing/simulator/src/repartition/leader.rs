@@ -6,10 +6,10 @@ use tim_core::id::Term;
 use tim_core::repartition::{Config, Coordinator, Effect, Event, OperationId, Plan, Step, StepError};
 
 use super::RepartitionEvent;
-use super::steps::Move;
+use super::steps::{Move, Next, Stage};
 use crate::event::{self, NodeIndex};
 use crate::node::Status;
-use crate::options::{MILLISECOND, Mutation, SECOND};
+use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
 
 /// How long a step waits for the transactions that hold a fence.
@@ -22,6 +22,17 @@ pub(super) struct Leader {
     term: Term,
     operation: OperationId,
     coordinator: Coordinator,
+}
+
+/// A step on its way through the databases.
+#[derive(Debug, Clone)]
+pub(crate) struct RunningStep {
+    leader: usize,
+    plan: Plan,
+    step: Step,
+    stage: Stage,
+    /// When it first reached a database.
+    since: u64,
 }
 
 impl World {
@@ -118,12 +129,13 @@ impl World {
             let event = match effect {
                 Effect::Persist(progress) => propose(Command::Report { term, progress }),
                 Effect::Publish(change) => propose(Command::publish(operation.clone(), change)),
-                Effect::Run { plan, step, .. } => RepartitionEvent::Step {
+                Effect::Run { plan, step, .. } => RepartitionEvent::Step(RunningStep {
                     leader,
                     plan,
                     step,
+                    stage: Stage::Begin,
                     since: self.now + after,
-                },
+                }),
                 Effect::Stop => continue,
             };
             self.repartition_later(after, event);
@@ -152,6 +164,9 @@ impl World {
                 return self.violate_i9(format!("{command:?} was refused: {refused}"));
             }
             (Response::Done, Command::Report { progress, .. }) => {
+                if progress.mismatches > 0 {
+                    self.violate_i9(format!("a verification found a difference: {progress:?}"));
+                }
                 if !progress.phase.is_final() {
                     self.repartitions.history.push(progress);
                 } else if was_running && self.repartitions.control.running().is_none() {
@@ -168,37 +183,60 @@ impl World {
         self.respond(leader, if lost { Event::PersistFailed } else { event });
     }
 
-    pub(super) fn run_step(&mut self, leader: usize, plan: Plan, step: Step, since: u64) {
+    pub(super) fn run_step(&mut self, mut running: RunningStep) {
+        let leader = running.leader;
+        let Leader { node, boot, term, .. } = self.repartitions.leaders[leader];
+        let again = || event::Event::Repartition(Box::new(RepartitionEvent::Step(running.clone())));
+        // The first transaction has already left the node.
+        let needs_node = self.options.has_slow_copies() && !matches!(running.stage, Stage::Begin);
+        if needs_node && !self.is_awake(node, boot, again) {
+            return;
+        }
+        let (plan, step) = (&running.plan, running.step.clone());
         let mut moving = Move {
             source: self.database_index(&plan.source),
             target: self.database_index(&plan.target),
-            keys: self.keys_of(&plan),
-            term: self.repartitions.leaders[leader].term,
+            keys: self.keys_in(plan.from..plan.until),
+            term,
             now: self.now,
-            marks_late: self.options.mutation == Some(Mutation::LateReverseMark),
-            plan: &plan,
+            mutation: self.options.mutation,
+            plan,
             databases: &mut self.databases,
         };
         let retry = |reason: &str| Err(StepError::Retry(reason.to_owned()));
         let mut result = if moving.is_unreachable(&step) {
             retry("a database is down")
         } else if !moving.is_blocked(&step) {
-            moving.run(&step)
-        } else if self.now - since > LOCK_TIMEOUT {
+            match moving.run(&step, running.stage) {
+                Ok(Next::Stage(stage)) => {
+                    running.stage = stage;
+                    return self.continue_step(running);
+                }
+                Ok(Next::Done(done)) => Ok(done),
+                Err(error) => Err(error),
+            }
+        } else if self.now - running.since > LOCK_TIMEOUT {
             retry("the fence is held")
         } else {
-            let event = RepartitionEvent::Step {
-                leader,
-                plan,
-                step,
-                since,
-            };
-            return self.repartition_later(5 * MILLISECOND, event);
+            return self.repartition_later(5 * MILLISECOND, RepartitionEvent::Step(running));
         };
         self.follow_fences();
         if self.storm && self.chance(0.03) {
             result = retry("the response was lost");
         }
         self.respond(leader, Event::StepDone { step, result });
+    }
+
+    /// Runs a step's next transaction. A stall can outlast the leader's term and the whole repartition.
+    fn continue_step(&mut self, running: RunningStep) {
+        if !self.options.has_slow_copies() {
+            return self.run_step(running);
+        }
+        let after = if self.storm && self.chance(0.02) {
+            self.between(SECOND, 20 * SECOND)
+        } else {
+            self.between(MILLISECOND, 30 * MILLISECOND)
+        };
+        self.repartition_later(after, RepartitionEvent::Step(running));
     }
 }

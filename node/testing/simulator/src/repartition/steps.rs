@@ -1,11 +1,12 @@
-//! The coordinator's steps at the chat databases, as [`Step`] specifies them. Each is atomic here; [`crate::moving`]
-//! interleaves the transactions within a step.
+//! The coordinator's steps at the chat databases, as [`Step`] specifies them. A step that copies rows has several
+//! transactions, and the others have one.
 
 use tim_core::id::{Slot, Term};
 use tim_core::repartition::{Done, Plan, Step, StepError};
 
 use crate::database::Database;
 use crate::database::fence::{Contents, Fence, Key, State};
+use crate::options::Mutation;
 
 /// Keys copied, compared or deleted per step.
 const CHUNK: usize = 4;
@@ -14,6 +15,25 @@ type Outcome = Result<Done, StepError>;
 
 fn refused(reason: &str) -> StepError {
     StepError::Never(reason.to_owned())
+}
+
+/// A transaction of a step.
+#[derive(Debug, Clone)]
+pub(super) enum Stage {
+    Begin,
+    /// Writes rows that were read from the source. Only the initial copy has a checkpoint.
+    Write {
+        rows: Vec<(Key, Contents)>,
+        checkpoint: Option<usize>,
+    },
+    /// Removes the source's change records of these keys and versions.
+    RemoveChanges(Vec<(Key, u64)>),
+}
+
+/// The result of a [`Stage`].
+pub(super) enum Next {
+    Stage(Stage),
+    Done(Done),
 }
 
 /// One step's view of the databases.
@@ -26,11 +46,14 @@ pub(super) struct Move<'a> {
     pub(super) now: u64,
     /// Every key of the plan's range, in order.
     pub(super) keys: Vec<Key>,
-    /// The planted bug: the target is marked by the first reverse copy instead of when it is opened.
-    pub(super) marks_late: bool,
+    pub(super) mutation: Option<Mutation>,
 }
 
 impl Move<'_> {
+    fn has(&self, mutation: Mutation) -> bool {
+        self.mutation == Some(mutation)
+    }
+
     /// Returns whether a database that the step needs is down.
     pub(super) fn is_unreachable(&self, step: &Step) -> bool {
         let (source, target) = (self.databases[self.source].down, self.databases[self.target].down);
@@ -45,6 +68,7 @@ impl Move<'_> {
     pub(super) fn is_blocked(&self, step: &Step) -> bool {
         let (from, target) = (self.plan.from, &self.databases[self.target]);
         match step {
+            _ if self.has(Mutation::FenceWithoutLock) => false,
             Step::MarkSource
             | Step::Close { .. }
             | Step::Move { .. }
@@ -55,12 +79,20 @@ impl Move<'_> {
         }
     }
 
-    pub(super) fn run(&mut self, step: &Step) -> Outcome {
-        match step {
+    pub(super) fn run(&mut self, step: &Step, stage: Stage) -> Result<Next, StepError> {
+        match stage {
+            Stage::Begin => self.begin(step),
+            Stage::Write { rows, checkpoint } => self.write(rows, checkpoint),
+            Stage::RemoveChanges(copied) => self.remove_changes(&copied).map(Next::Done),
+        }
+    }
+
+    fn begin(&mut self, step: &Step) -> Result<Next, StepError> {
+        let outcome = match step {
             Step::PrepareTarget => self.prepare(),
             Step::MarkSource => self.mark(),
-            Step::CopyChunk => self.copy(),
-            Step::DrainChanges | Step::DrainExclusively { .. } => self.drain(),
+            Step::CopyChunk => return self.read_chunk(),
+            Step::DrainChanges | Step::DrainExclusively { .. } => return self.read_changes(),
             Step::Verify { after } => self.verify(after.first().map_or(0, |done| usize::from(*done))),
             Step::Close { attempt } => self.close(*attempt),
             Step::Move { attempt } => self.move_source(*attempt),
@@ -70,7 +102,8 @@ impl Move<'_> {
             Step::CleanSource => self.clean_source(),
             Step::UnmarkSource => self.unmark(),
             Step::CleanTarget => self.clean_target(),
-        }
+        };
+        outcome.map(Next::Done)
     }
 
     /// Returns the fence over the range, after checking and raising its term.
@@ -91,7 +124,7 @@ impl Move<'_> {
 
     /// Returns the result of a step whose source is not marked, or `None` if it is.
     fn unless_marked(&mut self) -> Result<Option<Done>, StepError> {
-        let (plan, marks_late) = (self.plan, self.marks_late);
+        let (plan, marks_late) = (self.plan, self.has(Mutation::LateReverseMark));
         let fence = self.fence(self.source)?;
         let ours = fence.serves() && fence.belongs_to(plan) && fence.epoch == plan.source_epoch;
         fence.marked |= ours && marks_late && plan.is_reverse();
@@ -115,9 +148,12 @@ impl Move<'_> {
             .ok_or_else(|| refused("the target does not accept this copy"))
     }
 
-    fn copy_key(&mut self, key: Key) {
-        let contents = self.databases[self.source].read(key);
-        self.databases[self.target].replace(key, contents);
+    fn read_source(&self, keys: &[Key]) -> Vec<(Key, Contents)> {
+        let source = &self.databases[self.source];
+        keys.iter()
+            .take(CHUNK)
+            .map(|key| (*key, source.read(*key)))
+            .collect()
     }
 
     fn prepare(&mut self) -> Outcome {
@@ -172,18 +208,18 @@ impl Move<'_> {
         Ok(Done::Ok)
     }
 
-    fn copy(&mut self) -> Outcome {
-        let (mut rows, mut finished) = (0, true);
-        if !self.has_moved()? {
-            self.check_accepts_copies()?;
-            let start = self.databases[self.target].copied.min(self.keys.len());
-            let end = self.keys.len().min(start + CHUNK);
-            (start..end).for_each(|index| self.copy_key(self.keys[index]));
-            self.databases[self.target].copied = end;
-            rows = (end - start) as u64;
-            finished = end == self.keys.len();
+    fn read_chunk(&mut self) -> Result<Next, StepError> {
+        if self.has_moved()? {
+            return Ok(Next::Done(Done::Copied {
+                rows: 0,
+                finished: true,
+            }));
         }
-        Ok(Done::Copied { rows, finished })
+        self.check_accepts_copies()?;
+        let start = self.databases[self.target].copied.min(self.keys.len());
+        let rows = self.read_source(&self.keys[start..]);
+        let checkpoint = Some(start + rows.len());
+        Ok(Next::Stage(Stage::Write { rows, checkpoint }))
     }
 
     fn changes(&self) -> Vec<Key> {
@@ -191,24 +227,62 @@ impl Move<'_> {
         self.keys
             .iter()
             .copied()
-            .filter(|key| changes.contains(key))
+            .filter(|key| changes.contains_key(key))
             .collect()
     }
 
-    fn drain(&mut self) -> Outcome {
+    fn read_changes(&mut self) -> Result<Next, StepError> {
         if self.has_moved()? {
-            return Ok(Done::Drained { left: 0 });
+            return Ok(Next::Done(Done::Drained { left: 0 }));
         }
         if let Some(done) = self.unless_marked()? {
-            return Ok(done);
+            return Ok(Next::Done(done));
         }
         self.check_accepts_copies()?;
-        let changes = self.changes();
-        for key in changes.iter().take(CHUNK) {
-            self.copy_key(*key);
-            self.databases[self.source].changes.remove(key);
+        let rows = self.read_source(&self.changes());
+        if rows.is_empty() {
+            return Ok(Next::Done(Done::Drained { left: 0 }));
         }
-        let left = changes.len().saturating_sub(CHUNK) as u64;
+        Ok(Next::Stage(Stage::Write {
+            rows,
+            checkpoint: None,
+        }))
+    }
+
+    /// Writes copied rows under the target's fence. A lower version never overwrites a higher one.
+    fn write(&mut self, rows: Vec<(Key, Contents)>, checkpoint: Option<usize>) -> Result<Next, StepError> {
+        if !self.has(Mutation::StaleCopier) {
+            self.check_accepts_copies()?;
+        }
+        let target = &mut self.databases[self.target];
+        let mut copied = Vec::new();
+        for (key, contents) in rows {
+            copied.push((key, contents.version));
+            if contents.version >= target.version(key) {
+                target.replace(key, contents);
+            }
+        }
+        let Some(checkpoint) = checkpoint else {
+            return Ok(Next::Stage(Stage::RemoveChanges(copied)));
+        };
+        target.copied = checkpoint;
+        Ok(Next::Done(Done::Copied {
+            rows: copied.len() as u64,
+            finished: checkpoint == self.keys.len(),
+        }))
+    }
+
+    /// Removes the change records of the keys that have not been written since they were read.
+    fn remove_changes(&mut self, copied: &[(Key, u64)]) -> Outcome {
+        self.fence(self.source)?;
+        let ignores_version = self.has(Mutation::ChangesAsLog);
+        let changes = &mut self.databases[self.source].changes;
+        for (key, version) in copied {
+            if ignores_version || changes.get(key) == Some(version) {
+                changes.remove(key);
+            }
+        }
+        let left = self.changes().len() as u64;
         Ok(Done::Drained { left })
     }
 
@@ -219,7 +293,7 @@ impl Move<'_> {
             self.check_accepts_copies()?;
             let (source, target) = (&self.databases[self.source], &self.databases[self.target]);
             for key in self.keys.iter().skip(chunks * CHUNK).take(CHUNK) {
-                equal &= source.changes.contains(key) || source.read(*key) == target.read(*key);
+                equal &= source.changes.contains_key(key) || source.read(*key) == target.read(*key);
                 rows += 1;
             }
             next = ((chunks + 1) * CHUNK < self.keys.len()).then(|| vec![chunks as u8 + 1]);
@@ -283,7 +357,8 @@ impl Move<'_> {
         let moved = self.databases[self.source].fence(self.plan.from);
         let moved = moved.filter(|fence| fence.has_moved(self.plan)).cloned();
         let moved = moved.ok_or_else(|| refused("the source has not moved the range"))?;
-        open_target(&mut self.databases[self.target], &moved, self.marks_late)
+        let marks_late = self.has(Mutation::LateReverseMark);
+        open_target(&mut self.databases[self.target], &moved, marks_late)
             .then_some(Done::Ok)
             .ok_or_else(|| refused("the target was not prepared for this move"))
     }
@@ -312,7 +387,7 @@ impl Move<'_> {
         if fence.belongs_to(plan) && fence.serves() {
             *fence = Fence::open(fence.from, fence.until, fence.epoch, fence.term);
             let changes = &mut self.databases[self.source].changes;
-            changes.retain(|key| !self.keys.contains(key));
+            changes.retain(|key, _| !self.keys.contains(key));
         }
         Ok(Done::Ok)
     }

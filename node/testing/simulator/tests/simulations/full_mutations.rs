@@ -119,6 +119,24 @@ fn a_target_opened_without_the_reverse_mark_is_found() {
 
 #[test]
 #[ignore = "slow"]
+fn a_fence_that_is_read_without_its_lock_is_found() {
+    is_found(Mutation::FenceWithoutLock, &["I9"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn removing_a_newer_change_record_is_found() {
+    is_found(Mutation::ChangesAsLog, &["I9"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_copier_of_an_older_term_is_found() {
+    is_found(Mutation::StaleCopier, &["I9"]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn ignoring_evictions_is_found() {
     is_found(Mutation::IgnoreEvictions, &["devices"]);
 }

@@ -3,7 +3,6 @@
 mod datacenters;
 mod federation;
 mod full_mutations;
-mod moving;
 mod registration;
 mod runs;
 mod scale;

@@ -99,6 +99,11 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
             !ended.contains(&0) && ran.pauses > 0 && ran.failovers > 0,
             "{ran:?}"
         );
+        let completed = ran.splits + ran.moves + ran.merges;
+        assert!(
+            ran.writes > 1_000 && completed > 10 && ran.cancellations > 3 && ran.failovers > 10,
+            "{ran:?}"
+        );
     }
 }
 
