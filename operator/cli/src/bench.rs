@@ -10,7 +10,6 @@
 mod accounts;
 mod app;
 mod arriving;
-mod checker;
 mod direct;
 mod encrypted;
 mod existing;

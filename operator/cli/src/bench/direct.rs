@@ -2,7 +2,6 @@
 
 use super::Bench;
 use super::arriving::{self, Inbox};
-use super::checker::{Findings, Lane};
 use super::measured::{Live, Times};
 use super::pairs::{self, Pair};
 use super::payload;
@@ -13,6 +12,7 @@ use crate::failure::{Failure, Outcome};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tim_checker::{Findings, Stream};
 use tim_client::wire::TimMessage;
 use tim_client::wire::structs::operation;
 use tim_local::directory::ClusterDirectory;
@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 
 /// State shared by the sender and receiver of a pair.
 pub(super) struct Shared {
-    pub(super) lane: Mutex<Lane>,
+    pub(super) lane: Mutex<Stream>,
     pub(super) delivery: Mutex<Times>,
     pub(super) live: Arc<Live>,
     pub(super) start: Instant,
@@ -65,7 +65,7 @@ pub(super) async fn collect(
     }
     let elapsed = period.start.elapsed();
     let taken = server.since(before);
-    let n_delivered = |both: &Arc<Shared>| both.lane.lock().n_delivered() as u64;
+    let n_delivered = |both: &Arc<Shared>| both.lane.lock().found().delivered;
     arriving::await_all(
         || shared.iter().map(n_delivered).sum(),
         || shared.iter().all(|both| both.lane.lock().is_complete()),
@@ -151,7 +151,7 @@ async fn tell_supervisor(folder: ClusterDirectory, shared: Vec<Arc<Shared>>) {
 impl Shared {
     pub(super) fn new(live: &Arc<Live>, start: Instant) -> Self {
         Self {
-            lane: Mutex::default(),
+            lane: Mutex::new(Stream::new(1)),
             delivery: Mutex::new(Times::new()),
             live: Arc::clone(live),
             start,
@@ -164,13 +164,7 @@ impl Shared {
         let Some((sequence, sent)) = text.and_then(payload::read) else {
             return;
         };
-        let first = {
-            let mut lane = self.lane.lock();
-            let before = lane.n_delivered();
-            lane.delivered(sequence, mid);
-            lane.n_delivered() > before
-        };
-        if first {
+        if self.lane.lock().delivered(0, sequence, mid) {
             Live::raise(&self.live.delivered);
             self.delivery.lock().record(elapsed.saturating_sub(sent));
         }
@@ -183,6 +177,6 @@ impl Inbox for Arc<Shared> {
     }
 
     fn reconnected(&self) {
-        self.lane.lock().reconnected();
+        self.lane.lock().reconnected(0);
     }
 }

@@ -1,7 +1,6 @@
 //! End-to-end encryption: the size of a message, history on a new device, and the first message to a room.
 
 use super::accounts::LoggedIn;
-use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, EncryptionFigures, Figures};
 use super::server_load::ServerLoad;
@@ -12,6 +11,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
+use tim_checker::Findings;
 use tim_client::encryption::{Content, DeviceStore, Encryption, RecoveryKey};
 use tim_client::messenger::Chat;
 use tim_client::wire::extension::TimHistoryItem;

@@ -1,11 +1,11 @@
 //! The idle workload: measures the memory and CPU time that a connected, inactive client costs the server.
 
-use super::checker::Findings;
 use super::report::{Checks, Figures};
 use super::server_load::ServerLoad;
 use super::{Bench, sessions};
 use crate::failure::Outcome;
 use std::time::Instant;
+use tim_checker::Findings;
 use tim_client::Event;
 
 pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figures> {

@@ -4,7 +4,6 @@
 //! verified passwords.
 
 use super::Bench;
-use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, Figures, FirstLogins};
 use super::sending::sleep_until;
@@ -12,6 +11,7 @@ use super::server_load::ServerLoad;
 use crate::failure::Outcome;
 use futures::stream::{self, FuturesUnordered, StreamExt};
 use std::time::{Duration, Instant};
+use tim_checker::Findings;
 
 /// Time limit for the logins that are in flight at the end.
 const FINISH_MAX: Duration = Duration::from_secs(30);

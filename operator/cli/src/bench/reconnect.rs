@@ -5,7 +5,6 @@
 
 use super::Bench;
 use super::accounts::LoggedIn;
-use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, Figures, Reconnects};
 use super::server_load::{ProcessMemory, Sample, ServerLoad};
@@ -19,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tim_catalogue::command_line;
+use tim_checker::Findings;
 use tim_client::messenger::ConversationList;
 use tim_client::{Client, Event, Events, ReconnectPolicy, RequestError};
 

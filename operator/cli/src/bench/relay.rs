@@ -2,7 +2,6 @@
 
 use super::Bench;
 use super::accounts::LoggedIn;
-use super::checker::Findings;
 use super::direct::Shared;
 use super::measured::{Live, Times};
 use super::pace::Pace;
@@ -13,6 +12,7 @@ use super::{pairs, payload};
 use crate::failure::{Failure, Outcome};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tim_checker::Findings;
 use tim_client::wire::structs::operation;
 use tim_client::{Client, Event};
 use tokio::sync::Notify;
@@ -95,7 +95,7 @@ impl Sender {
     async fn run(self) {
         let mut number = 0_u64;
         while Instant::now() < self.end {
-            let delivered = u64::try_from(self.pair.shared.lane.lock().n_delivered()).unwrap_or(u64::MAX);
+            let delivered = self.pair.shared.lane.lock().found().delivered;
             let under_way = usize::try_from(number.saturating_sub(delivered)).unwrap_or(usize::MAX);
             let due = match self.pace.due(number, under_way) {
                 Some(due) => due.max(self.allowed(number)),
@@ -149,7 +149,7 @@ async fn receive(mut receiver: LoggedIn, pair: Arc<RelayPair>) {
             .as_deref()
             .and_then(|data| std::str::from_utf8(data).ok());
         if let Some((sequence, sent)) = text.and_then(payload::read) {
-            pair.shared.lane.lock().delivered(sequence, None);
+            pair.shared.lane.lock().delivered(0, sequence, None);
             Live::raise(&pair.shared.live.delivered);
             let elapsed = pair.shared.start.elapsed().saturating_sub(sent);
             pair.shared.delivery.lock().record(elapsed);

@@ -3,7 +3,6 @@
 mod lines;
 
 use super::app::AppOptions;
-use super::checker::Findings;
 use super::measured::{Live, Percentiles};
 use super::server_load::{ProcessMemory, ServerFigures};
 use crate::arguments::{BenchArguments, BenchLoad};
@@ -12,6 +11,7 @@ use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::atomic::Ordering;
+use tim_checker::Findings;
 use tim_client::Address;
 
 const SCHEMA_VERSION: u32 = 1;

@@ -2,10 +2,9 @@
 
 use super::accounts::LoggedIn;
 use super::arriving::{self, Inbox};
-use super::checker::Findings;
 use super::measured::{Live, Times};
 use super::report::{Checks, Figures};
-use super::room_lane::{MemberLane, RoomLane};
+use super::room_lane::RoomLane;
 use super::sending::{Echoes, Period, Sender, sleep_until};
 use super::server_load::ServerLoad;
 use super::{Bench, payload, room_setup};
@@ -13,6 +12,7 @@ use crate::failure::{Failure, Outcome};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
+use tim_checker::Findings;
 use tim_client::wire::TimMessage;
 use tim_client::wire::structs::operation;
 use tokio::task::JoinHandle;
@@ -20,7 +20,6 @@ use tokio::task::JoinHandle;
 /// One room under load.
 struct Room {
     lane: Mutex<RoomLane>,
-    members: Vec<Mutex<MemberLane>>,
     live: Arc<Live>,
     start: Instant,
 }
@@ -64,8 +63,13 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     sleep_until(Some(period.end)).await;
     bench.terminal.message("phase ended");
     arriving::await_all(
-        || rooms.iter().map(|room| room.lane.lock().n_arrivals()).sum(),
-        || rooms.iter().all(|room| room.lane.lock().is_complete()),
+        || {
+            rooms
+                .iter()
+                .map(|room| room.lane.lock().stream.found().delivered)
+                .sum()
+        },
+        || rooms.iter().all(|room| room.lane.lock().stream.is_complete()),
     )
     .await;
     drop(silent);
@@ -115,8 +119,7 @@ fn write(
 impl Room {
     fn new(reading: usize, live: &Arc<Live>, start: Instant) -> Self {
         Self {
-            lane: Mutex::new(RoomLane::new(u32::try_from(reading).unwrap_or(u32::MAX))),
-            members: (0..reading).map(|_| Mutex::default()).collect(),
+            lane: Mutex::new(RoomLane::new(reading)),
             live: Arc::clone(live),
             start,
         }
@@ -124,24 +127,17 @@ impl Room {
 
     /// Records an acknowledgement, which also counts as the delivery to the sender.
     fn stored(&self, sequence: u64, mid: Option<i64>, begun: Instant) {
-        let arrived = self.members.first();
-        let first = arrived.is_some_and(|member| member.lock().stored(sequence, mid));
+        let elapsed = begun.elapsed();
         let mut lane = self.lane.lock();
-        lane.stored(sequence, mid);
-        if first {
+        if lane.stored(sequence, mid) {
             Live::raise(&self.live.delivered);
-            lane.arrived(sequence, begun.elapsed());
+            lane.arrived(sequence, elapsed);
         }
     }
 
     fn add_to(&self, found: &mut Findings, delivery: &mut Times, last: &mut Times) {
         let lane = self.lane.lock();
-        let members: Vec<MemberLane> = self
-            .members
-            .iter()
-            .map(|member| std::mem::take(&mut *member.lock()))
-            .collect();
-        found.add(lane.found(members.iter()));
+        found.add(lane.stream.found());
         delivery.add(&lane.delivery);
         last.add(&lane.last);
     }
@@ -161,16 +157,14 @@ impl Inbox for Place {
         let Some((sequence, sent)) = text.and_then(payload::read) else {
             return;
         };
-        let member = room.members.get(self.place);
-        if member.is_some_and(|member| member.lock().delivered(sequence, message.mid)) {
+        let mut lane = room.lane.lock();
+        if lane.delivered(self.place, sequence, message.mid) {
             Live::raise(&room.live.delivered);
-            room.lane.lock().arrived(sequence, elapsed.saturating_sub(sent));
+            lane.arrived(sequence, elapsed.saturating_sub(sent));
         }
     }
 
     fn reconnected(&self) {
-        if let Some(lane) = self.room.members.get(self.place) {
-            lane.lock().reconnected();
-        }
+        self.room.lane.lock().stream.reconnected(self.place);
     }
 }

@@ -5,9 +5,9 @@ mod tests;
 
 use super::schedule::Schedule;
 use super::topology::Conversation;
-use crate::bench::checker::{Findings, Lane};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
+use tim_checker::{Delivery, Findings, Outcome};
 
 /// The server's unread counts stop here.
 const UNREAD_MAX: usize = 100;
@@ -65,8 +65,7 @@ pub(super) struct Verdict {
 struct Checker<'a> {
     schedule: &'a Schedule,
     records: &'a [Record],
-    /// By message number: the acknowledged `mid`, or else a delivered one.
-    mids: Vec<Option<i64>>,
+    /// By message number.
     is_acknowledged: Vec<bool>,
     /// Each conversation's messages, in order of `mid`.
     histories: HashMap<Conversation, Vec<Numbered>>,
@@ -75,9 +74,11 @@ struct Checker<'a> {
 /// Takes the records in the order of their accounts.
 pub(super) fn check(schedule: &Schedule, records: &[Record]) -> Verdict {
     let checker = Checker::new(schedule, records);
-    let mut verdict = Verdict::default();
+    let mut verdict = Verdict {
+        findings: checker.deliveries(),
+        ..Verdict::default()
+    };
     for (account, record) in records.iter().enumerate() {
-        verdict.findings.add(checker.deliveries(account));
         let own: BTreeSet<Conversation> = schedule.topology.conversations(account).collect();
         let listed = record.after.keys().copied().collect();
         for conversation in own.union(&listed) {
@@ -92,8 +93,6 @@ pub(super) fn check(schedule: &Schedule, records: &[Record]) -> Verdict {
             );
         }
     }
-    verdict.findings.stored = checker.is_acknowledged.iter().filter(|is| **is).count() as u64;
-    verdict.findings.reordered += checker.n_stored_out_of_order();
     verdict
 }
 
@@ -141,7 +140,6 @@ impl<'a> Checker<'a> {
         Self {
             schedule,
             records,
-            mids,
             is_acknowledged,
             histories,
         }
@@ -155,51 +153,61 @@ impl<'a> Checker<'a> {
         self.schedule.messages[message.number].sender
     }
 
-    /// Checks that an account has received the others' messages once, and in each conversation in order of `mid`.
-    fn deliveries(&self, account: usize) -> Findings {
-        let mut lanes: HashMap<Conversation, Lane> = HashMap::new();
-        for conversation in self.schedule.topology.conversations(account) {
-            let lane = lanes.entry(conversation).or_default();
-            for message in self.history(conversation) {
-                if self.is_acknowledged[message.number] && self.sender(message) != account {
-                    lane.stored(message.mid.cast_unsigned(), Some(message.mid));
-                }
-            }
+    /// Returns a checker that has the conversation's sent messages.
+    fn sent(&self, conversation: Conversation) -> tim_checker::Conversation<usize> {
+        let mut messages = self.history(conversation).to_vec();
+        messages.sort_by_key(|message| message.number);
+        let mut checker = tim_checker::Conversation::default();
+        for message in messages {
+            let outcome = if self.is_acknowledged[message.number] {
+                Outcome::Stored(message.mid)
+            } else {
+                Outcome::Waiting
+            };
+            checker.sent(self.sender(&message), message.number, outcome);
         }
-        let (record, mut findings) = (&self.records[account], Findings::default());
-        for (index, message) in record.delivered.iter().enumerate() {
-            if record.reconnected_at == Some(index) {
-                lanes.values_mut().for_each(Lane::reconnected);
-            }
-            let position = self.mids[message.number].unwrap_or(message.mid).cast_unsigned();
-            match lanes.get_mut(&self.schedule.messages[message.number].conversation) {
-                // A copy for an account outside the conversation.
-                None => findings.duplicated += 1,
-                Some(lane) if self.sender(message) != account => lane.delivered(position, Some(message.mid)),
-                // The sender's own copy, which normally is its echo.
-                Some(_) if !self.is_acknowledged[message.number] => findings.unacknowledged += 1,
-                Some(_) if record.reconnected_at.is_some_and(|first| first <= index) => {
-                    findings.redelivered += 1
-                }
-                Some(_) => findings.duplicated += 1,
-            }
-        }
-        lanes.values().for_each(|lane| findings.add(lane.found()));
-        findings
+        checker
     }
 
-    /// Counts the messages that were stored after a later one of the same sender and conversation.
-    fn n_stored_out_of_order(&self) -> u64 {
-        let mut count = 0;
-        for history in self.histories.values() {
-            let mut latest: HashMap<usize, usize> = HashMap::new();
-            for message in history {
-                let latest = latest.entry(self.sender(message)).or_default();
-                count += u64::from(message.number < *latest);
-                *latest = message.number.max(*latest);
-            }
+    /// Checks the deliveries of all conversations. Each is finished at its last member, which frees its memory.
+    fn deliveries(&self) -> Findings {
+        let topology = &self.schedule.topology;
+        let mut last_members: HashMap<Conversation, usize> = HashMap::new();
+        for account in 0..self.records.len() {
+            last_members.extend(
+                topology
+                    .conversations(account)
+                    .map(|conversation| (conversation, account)),
+            );
         }
-        count
+        let mut findings = Findings::default();
+        let mut open = HashMap::new();
+        for (account, record) in self.records.iter().enumerate() {
+            let mut received: HashMap<Conversation, Vec<_>> = HashMap::new();
+            for (index, message) in record.delivered.iter().enumerate() {
+                let conversation = self.schedule.messages[message.number].conversation;
+                received.entry(conversation).or_default().push(Delivery {
+                    key: message.number,
+                    mid: message.mid,
+                    id: None,
+                    after_reconnect: record.reconnected_at.is_some_and(|first| first <= index),
+                });
+            }
+            for conversation in topology.conversations(account) {
+                let mut checker = open
+                    .remove(&conversation)
+                    .unwrap_or_else(|| self.sent(conversation));
+                checker.received(account, &received.remove(&conversation).unwrap_or_default());
+                if last_members[&conversation] == account {
+                    findings.add(checker.finish().findings);
+                } else {
+                    open.insert(conversation, checker);
+                }
+            }
+            // The rest are copies from conversations that the account is not in.
+            findings.duplicated += received.values().flatten().count() as u64;
+        }
+        findings
     }
 
     /// Returns the read positions that an account may have at the end.
