@@ -1,5 +1,5 @@
-//! Generates continuous chat between pairs of users while the cluster is disturbed, and checks that no message is lost,
-//! duplicated or reordered.
+//! Generates continuous chat between pairs of users while the cluster is disturbed, and checks with [`tim_checker`] that no
+//! message is lost, duplicated or reordered.
 //!
 //! ```text
 //! Chat::start ─▶ (scale, split, kill, …) ─▶ Chat::until_all_chat ─▶ Chat::end ─▶ Tally, or every violation
@@ -11,7 +11,6 @@
 
 #![allow(missing_docs, reason = "internal crate")]
 
-mod history;
 mod person;
 
 use std::sync::Arc;
@@ -19,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use parking_lot::Mutex;
+use tim_checker::{Conversation, Delivery, Fault, Outcome, Verdict};
 use tim_client::wire::Encoding;
 use tim_client::{
     AccountError, Client, Credentials, Events, Limits, Options, ReconnectPolicy, Rejection, Server,
@@ -26,8 +26,6 @@ use tim_client::{
 use tim_test_support::{Progress, STALL_LIMIT};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
-pub use history::{Conversation, Direction, Outcome, Received, SentMessage, judge};
 
 /// Every user's password. It is also a canary that must not appear in telemetry.
 pub const PASSWORD: &str = "canary-password-7f3a91";
@@ -83,11 +81,15 @@ pub struct Tally {
     pub longest_pause: Duration,
 }
 
+/// Identifies a message by its sender's side of the pair (0 or 1) and its sequence number.
+type Key = (usize, usize);
+
 /// One user's record of the chat.
 #[derive(Debug, Default)]
 struct Log {
-    sent: Vec<SentMessage>,
-    received: Vec<Received>,
+    /// By sequence number.
+    sent: Vec<Outcome>,
+    received: Vec<Delivery<Key>>,
     breaks: usize,
     slowest: Duration,
     last_acknowledged: Option<Instant>,
@@ -140,6 +142,7 @@ impl Chat {
                 let log = Arc::new(Mutex::new(Log::default()));
                 let habits = person::UserSettings {
                     partner: nodes[1 - index].clone(),
+                    partner_side: 1 - index,
                     interval: plan.interval,
                     phases: phases.clone(),
                     change: Arc::clone(&change),
@@ -162,7 +165,7 @@ impl Chat {
 
     /// Returns how many messages of each person have been acknowledged.
     pub fn acknowledged(&self) -> Vec<usize> {
-        let count = |log: &Log| log.sent.iter().filter(|sent| sent.outcome.is_stored()).count();
+        let count = |log: &Log| log.sent.iter().filter(|sent| sent.is_stored()).count();
         self.people
             .iter()
             .map(|person| count(&person.log.lock()))
@@ -177,7 +180,7 @@ impl Chat {
         let counts = |person: &Person| {
             let log = person.log.lock();
             (
-                log.sent.iter().filter(|sent| sent.outcome.is_stored()).count(),
+                log.sent.iter().filter(|sent| sent.is_stored()).count(),
                 log.received.len(),
             )
         };
@@ -215,7 +218,6 @@ impl Chat {
             .collect();
         let mut tally = Tally::default();
         for pair in self.people.chunks(2) {
-            let [left, right] = pair else { continue };
             for person in pair {
                 let log = person.log.lock();
                 violations.extend(
@@ -225,7 +227,11 @@ impl Chat {
                 );
                 tally.add(&person.name, &log);
             }
-            violations.extend(judge(&conversation(left, right)));
+            let verdict = check(pair);
+            tally.redelivered += verdict.findings.redelivered as usize;
+            for violation in verdict.violations {
+                violations.push(format!("{}: {violation:?}", pair[violation.member].name));
+            }
         }
         anyhow::ensure!(
             violations.is_empty(),
@@ -255,25 +261,20 @@ impl Chat {
 
 impl Tally {
     fn add(&mut self, name: &str, log: &Log) {
-        for sent in &log.sent {
+        for (number, outcome) in log.sent.iter().enumerate() {
             let told = |reason: &str| {
-                let SentMessage { number, .. } = sent;
                 format!(
                     "message {number} of 0 to {} by {name}: {reason}",
                     log.sent.len() - 1
                 )
             };
-            match &sent.outcome {
-                Outcome::Stored { .. } => self.acknowledged += 1,
+            match outcome {
+                Outcome::Stored(_) => self.acknowledged += 1,
                 Outcome::Refused(reason) => self.refused.push(reason.clone()),
                 Outcome::Unknown(reason) => self.unknown.push(told(reason)),
                 Outcome::Waiting => self.unknown.push(told("still waiting")),
             }
         }
-        let mut first: Vec<u64> = log.received.iter().map(|received| received.number).collect();
-        first.sort_unstable();
-        first.dedup();
-        self.redelivered += log.received.len() - first.len();
         self.breaks += log.breaks;
         self.slowest = self.slowest.max(log.slowest);
         self.longest_pause = self.longest_pause.max(log.longest_pause);
@@ -331,21 +332,14 @@ async fn register(server: &Server, credentials: &Credentials) -> Result<(), Acco
 fn missing(people: &[Person]) -> Vec<String> {
     let mut missing = Vec::new();
     for pair in people.chunks(2) {
-        let [left, right] = pair else { continue };
-        for (sender, receiver) in [(left, right), (right, left)] {
-            let (sent, received) = (sender.log.lock(), receiver.log.lock());
-            let waiting = sent
-                .sent
-                .iter()
-                .filter(|sent| sent.outcome == Outcome::Waiting)
-                .count();
-            let arrived: std::collections::BTreeSet<u64> =
-                received.received.iter().map(|each| each.number).collect();
-            let lost = sent
-                .sent
-                .iter()
-                .filter(|sent| sent.outcome.is_stored() && !arrived.contains(&sent.number))
-                .count();
+        let violations = check(pair).violations;
+        for (side, sender) in pair.iter().enumerate() {
+            let count = |fault: Fault| {
+                let own = violations.iter().filter(|violation| violation.key.0 == side);
+                own.filter(|violation| violation.fault == fault).count()
+            };
+            let waiting = count(Fault::NoOutcome);
+            let lost = count(Fault::Lost);
             if waiting + lost > 0 {
                 missing.push(format!(
                     "{}: {waiting} messages without an outcome, {lost} acknowledged ones have not arrived",
@@ -357,13 +351,16 @@ fn missing(people: &[Person]) -> Vec<String> {
     missing
 }
 
-fn conversation(left: &Person, right: &Person) -> Conversation {
-    let direction = |sender: &Person, receiver: &Person| Direction {
-        name: format!("{} to {}", sender.name, receiver.name),
-        sent: sender.log.lock().sent.clone(),
-        received: receiver.log.lock().received.clone(),
-    };
-    Conversation {
-        directions: [direction(left, right), direction(right, left)],
+fn check(pair: &[Person]) -> Verdict<Key> {
+    let logs: Vec<_> = pair.iter().map(|person| person.log.lock()).collect();
+    let mut conversation = Conversation::default();
+    for (side, log) in logs.iter().enumerate() {
+        for (number, outcome) in log.sent.iter().enumerate() {
+            conversation.sent(side, (side, number), outcome.clone());
+        }
     }
+    for (side, log) in logs.iter().enumerate() {
+        conversation.received(side, &log.received);
+    }
+    conversation.finish()
 }

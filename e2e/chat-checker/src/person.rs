@@ -8,6 +8,7 @@ use futures::StreamExt as _;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use tim_checker::{Delivery, Outcome};
 use tim_client::wire::TimMessage;
 use tim_client::wire::structs::{business, operation};
 use tim_client::{Client, Event, Events, SendError, Sent};
@@ -15,7 +16,7 @@ use tim_test_support::STALL_LIMIT;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
-use super::{Log, Outcome, Phase, Received, SentMessage, TEXT_CANARY};
+use super::{Log, Phase, TEXT_CANARY};
 
 /// A user pauses while this many messages have no outcome.
 const IN_FLIGHT_MAX: usize = 32;
@@ -23,6 +24,7 @@ const IN_FLIGHT_MAX: usize = 32;
 /// A user's settings and shared state.
 pub(super) struct UserSettings {
     pub(super) partner: String,
+    pub(super) partner_side: usize,
     pub(super) interval: Duration,
     pub(super) phases: watch::Receiver<Phase>,
     pub(super) change: Arc<watch::Sender<u64>>,
@@ -108,11 +110,7 @@ impl UserSettings {
             if *self.phases.borrow() != Phase::Chat {
                 return Ok(None);
             }
-            let number = log.sent.len() as u64;
-            log.sent.push(SentMessage {
-                number,
-                outcome: Outcome::Waiting,
-            });
+            log.sent.push(Outcome::Waiting);
             log.sent.len() - 1
         };
         let text = format!("{TEXT_CANARY} {index}");
@@ -133,8 +131,8 @@ impl UserSettings {
         {
             log.longest_pause = log.longest_pause.max(previous.elapsed());
         }
-        log.sent[index].outcome = match outcome {
-            Ok(Sent { mid: Some(mid), .. }) => Outcome::Stored { mid },
+        log.sent[index] = match outcome {
+            Ok(Sent { mid: Some(mid), .. }) => Outcome::Stored(mid),
             Ok(Sent { mid: None, .. }) => Outcome::Unknown("acknowledged without a number".to_owned()),
             Err(SendError::Rejected(rejection)) => Outcome::Refused(rejection.to_string()),
             Err(error) => Outcome::Unknown(error.to_string()),
@@ -170,7 +168,11 @@ impl UserSettings {
             .and_then(|text| text.strip_prefix(TEXT_CANARY)?.trim().parse().ok());
         // Notifications arrive as messages too, but have no sequence number.
         let Some(number) = number else { return };
-        let (mid, id) = (message.mid.unwrap_or_default(), message.id.unwrap_or_default());
-        self.log.lock().received.push(Received { number, mid, id });
+        self.log.lock().received.push(Delivery {
+            key: (self.partner_side, number),
+            mid: message.mid.unwrap_or_default(),
+            id: Some(message.id.unwrap_or_default()),
+            after_reconnect: true,
+        });
     }
 }

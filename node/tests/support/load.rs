@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
+use tim_checker::{Conversation, Delivery, Outcome};
 use tim_client::{Address, Client, Credentials, Event, Events, Limits, Options, Server};
 use tim_wire::TimMessage;
 use tim_wire::structs::operation;
@@ -19,12 +20,15 @@ pub const TRICKLE: Duration = Duration::from_millis(200);
 /// The pause between a sender's messages. A change also ends the current pause.
 pub(super) type Pause = watch::Sender<Duration>;
 
+/// Texts with their `mid`s.
+pub(super) type Texts = Vec<(String, i64)>;
+
 /// A sender and a receiver.
 pub struct Pair {
     /// The IDs of the sender and the receiver.
     pub accounts: (String, String),
-    sent: JoinHandle<Vec<(String, i64)>>,
-    received: JoinHandle<Vec<(String, i64)>>,
+    sent: JoinHandle<Texts>,
+    received: JoinHandle<Texts>,
     progress: Arc<AtomicUsize>,
     stop: Arc<AtomicBool>,
     pause: Pause,
@@ -153,7 +157,7 @@ impl Pair {
         assert_eq!(stored, sent, "the history of pair {number}");
     }
 
-    async fn finish(self) -> Vec<(String, i64)> {
+    async fn finish(self) -> Texts {
         self.stop.store(true, Ordering::Relaxed);
         let sent = tokio::time::timeout(super::PATIENCE, self.sent)
             .await
@@ -163,16 +167,8 @@ impl Pair {
             .await
             .expect("every message arrives")
             .unwrap();
-        let order = in_order(received);
-        let expected: Vec<(String, i64)> = sent;
-        let texts = |list: &[(String, i64)]| list.iter().map(|(text, _)| text.clone()).collect::<Vec<_>>();
-        assert_eq!(
-            texts(&order),
-            texts(&expected),
-            "nothing lost, duplicated or reordered"
-        );
-        assert_eq!(order, expected, "echo and delivery have the same number");
-        expected
+        assert_delivered(&[(sent.clone(), Vec::new()), (Vec::new(), received)]);
+        sent
     }
 }
 
@@ -188,25 +184,25 @@ pub async fn more_of_each(pairs: &[Pair], count: usize) {
     futures::future::join_all(pairs.iter().map(|pair| pair.more(count))).await;
 }
 
-/// Returns the first delivery of each text and `mid`, and asserts that the `mid`s rise. A message may be delivered
-/// again, with the same `mid`, until its confirmation is durable.
-pub(super) fn in_order(received: Vec<(String, i64)>) -> Vec<(String, i64)> {
-    let mut first_seen: BTreeMap<i64, String> = BTreeMap::new();
-    let mut order = Vec::new();
-    for (text, mid) in received {
-        match first_seen.get(&mid) {
-            Some(known) => assert_eq!(*known, text, "one number, one message"),
-            None => {
-                first_seen.insert(mid, text.clone());
-                order.push((text, mid));
-            }
+/// Checks a conversation, given what each member has sent and received. Redeliveries are allowed throughout.
+pub(super) fn assert_delivered(members: &[(Texts, Texts)]) {
+    let mut conversation = Conversation::default();
+    for (member, (sent, _)) in members.iter().enumerate() {
+        for (text, mid) in sent {
+            conversation.sent(member, text.as_str(), Outcome::Stored(*mid));
         }
     }
-    assert!(
-        order.windows(2).all(|pair| pair[0].1 < pair[1].1),
-        "handed on in the order of their numbers"
-    );
-    order
+    for (member, (_, received)) in members.iter().enumerate() {
+        let deliveries = received.iter().map(|(text, mid)| Delivery {
+            key: text.as_str(),
+            mid: *mid,
+            id: None,
+            after_reconnect: true,
+        });
+        conversation.received(member, &Vec::from_iter(deliveries));
+    }
+    let verdict = conversation.finish();
+    assert!(verdict.violations.is_empty(), "{verdict:?}");
 }
 
 /// The suffix of a sender's last message.
@@ -217,7 +213,7 @@ pub(super) async fn receive_until(
     client: &Client,
     events: &mut Events,
     mut is_last: impl FnMut(&str) -> bool,
-) -> Vec<(String, i64)> {
+) -> Texts {
     let mut all = Vec::new();
     while let Some(event) = events.next().await {
         if matches!(event, Event::Connected { .. }) {
@@ -245,7 +241,7 @@ pub(super) async fn send_until_stopped(
     stop: &AtomicBool,
     progress: &AtomicUsize,
     pause: &Pause,
-) -> Vec<(String, i64)> {
+) -> Texts {
     const IN_FLIGHT: usize = 8;
     let mut pause = pause.subscribe();
     let mut waiting = VecDeque::new();

@@ -1,7 +1,7 @@
 //! Background load: a room whose members all write continuously, and the check that each receives every message once
 //! and in the same order.
 
-use super::load::{LAST, Pause, client, in_order, receive_until, send_until_stopped};
+use super::load::{LAST, Pause, Texts, assert_delivered, client, receive_until, send_until_stopped};
 use super::{PATIENCE, TestCluster};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,9 +11,6 @@ use tim_client::Client;
 use tim_wire::TimMessage;
 use tim_wire::structs::operation;
 use tokio::task::JoinHandle;
-
-/// Texts with their `mid`s.
-type Texts = Vec<(String, i64)>;
 
 pub struct TalkingRoom {
     room: String,
@@ -79,26 +76,21 @@ impl TalkingRoom {
     pub async fn check(self) -> usize {
         self.stop.store(true, Ordering::Relaxed);
         let mut said: BTreeMap<i64, String> = BTreeMap::new();
-        let mut heard = Vec::new();
+        let mut records = Vec::new();
         let mut clients = Vec::new();
         for member in self.members {
             let sent = in_time(member.sent, "every message has an outcome").await;
+            let heard = in_time(member.heard, "every message arrives").await;
+            let own: BTreeSet<&String> = sent.iter().map(|(text, _)| text).collect();
             assert!(
-                sent.windows(2).all(|pair| pair[0].1 < pair[1].1),
-                "one sender's messages keep the order sent"
+                heard.iter().all(|(text, _)| !own.contains(text)),
+                "a member's own message came from another account"
             );
-            let own: BTreeSet<i64> = sent.iter().map(|(_, mid)| *mid).collect();
-            for (text, mid) in sent {
-                assert_eq!(said.insert(mid, text), None, "one number, one message");
-            }
-            heard.push((own, in_time(member.heard, "every message arrives").await));
+            said.extend(sent.iter().map(|(text, mid)| (*mid, text.clone())));
+            records.push((sent, heard));
             clients.push(member.client);
         }
-        for (own, heard) in heard {
-            let of_others = said.iter().filter(|(mid, _)| !own.contains(mid));
-            let expected: Texts = of_others.map(|(mid, text)| (text.clone(), *mid)).collect();
-            assert_eq!(in_order(heard), expected, "nothing lost, duplicated or reordered");
-        }
+        assert_delivered(&records);
         // Clients leave out a message that was stored twice. The history does not.
         assert_eq!(history(&clients[0], &self.room).await, said);
         said.len()
