@@ -4,18 +4,21 @@
 //! clause in scope, rustc cannot reuse its proofs that the awaited futures are `Send`, and repeats them in every function.
 
 use proc_macro::TokenStream;
-use proc_macro2::Span;
+use proc_macro2::{Span, TokenTree};
 use quote::{format_ident, quote};
 use syn::visit_mut::{self, VisitMut};
 use syn::{
-    FnArg, ImplItem, ImplItemFn, ItemImpl, Lifetime, ParenthesizedGenericArguments, Path, ReceiverKind,
-    ReturnType, Signature, Type, TypeFnPtr, TypePath, TypeReference, parse_macro_input, parse_quote,
+    FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, Lifetime, ParenthesizedGenericArguments, PatIdent, Path,
+    ReceiverKind, ReturnType, Signature, Type, TypeFnPtr, TypePath, TypeReference, parse_macro_input,
+    parse_quote,
 };
 
 /// Makes an `async fn` return a boxed `Send` future, so that the crates that await it do not compile its body again.
 ///
-/// All elided lifetimes of the arguments become one. An argument that is invariant in a lifetime, such as `&mut Foo<'_>`,
-/// needs a named lifetime or a function without this attribute.
+/// The arguments' elided lifetimes become the lifetime of the future, unless they are behind a reference. No other bound is
+/// added: write `impl Trait + Send + '_`, and take `&self` if `Self` has a lifetime.
+///
+/// The future owns the arguments, except what a pattern discards with `_` or `..`.
 #[proc_macro_attribute]
 pub fn boxed(_: TokenStream, function: TokenStream) -> TokenStream {
     let mut function = parse_macro_input!(function as ImplItemFn);
@@ -66,8 +69,9 @@ pub fn scenario(_: TokenStream, function: TokenStream) -> TokenStream {
 
 fn box_future(function: &mut ImplItemFn) {
     let signature = &mut function.sig;
-    let lifetime = name_lifetimes(signature, |_| parse_quote!('boxed)).pop();
+    let lifetime = name_lifetimes(signature, Depth::Outermost, |_| parse_quote!('boxed)).pop();
     let output = return_boxed(signature, lifetime);
+    let owned = owned_arguments(function);
     let statements = &function.block.stmts;
     // An async block infers its type from its first `return`. This one makes later values coerce to the declared type.
     function.block = parse_quote!({
@@ -75,12 +79,53 @@ fn box_future(function: &mut ImplItemFn) {
             if let Some(output) = None::<#output> {
                 return output;
             }
+            #(let _ = &#owned;)*
             #(#statements)*
         })
     });
     function.attrs.push(parse_quote! {
         #[allow(clippy::type_complexity, reason = "the declared return type is simple")]
     });
+}
+
+/// Returns the arguments that the future must capture whole. An async block alone captures only the fields that it uses,
+/// and would release a guard before the body runs.
+fn owned_arguments(function: &mut ImplItemFn) -> Vec<Ident> {
+    let mut bindings = Bindings(Vec::new());
+    for input in &mut function.sig.inputs {
+        match input {
+            FnArg::Receiver(receiver) if !matches!(receiver.kind, ReceiverKind::Reference(..)) => {
+                bindings.0.push(receiver.self_token.into());
+            }
+            FnArg::Typed(typed) if !matches!(*typed.ty, Type::Reference(_)) => {
+                bindings.visit_pat_mut(&mut typed.pat);
+            }
+            _ => {}
+        }
+    }
+    // Capturing an argument that is unused by mistake would hide rustc's warning.
+    let body = &function.block;
+    bindings
+        .0
+        .retain(|name| name == "self" || name.to_string().starts_with('_') || mentions(quote!(#body), name));
+    bindings.0
+}
+
+fn mentions(tokens: proc_macro2::TokenStream, name: &Ident) -> bool {
+    tokens.into_iter().any(|token| match token {
+        TokenTree::Ident(ident) => ident == *name,
+        TokenTree::Group(group) => mentions(group.stream(), name),
+        _ => false,
+    })
+}
+
+/// The variables that patterns bind.
+struct Bindings(Vec<Ident>);
+
+impl VisitMut for Bindings {
+    fn visit_pat_ident_mut(&mut self, pattern: &mut PatIdent) {
+        self.0.push(pattern.ident.clone());
+    }
 }
 
 /// Returns a boxed inherent method with the body of `method`, and makes `method` call it.
@@ -111,7 +156,7 @@ fn move_body(method: &mut ImplItemFn, trait_path: &Path) -> ImplItemFn {
     method.block = parse_quote!({ Self::#name(#(#arguments),*) });
 
     // The signature that `async_trait` gives the method in the trait.
-    let lifetimes = name_lifetimes(&mut method.sig, |index| {
+    let lifetimes = name_lifetimes(&mut method.sig, Depth::All, |index| {
         Lifetime::new(&format!("'life{index}"), Span::call_site())
     });
     let generics = &mut method.sig.generics;
@@ -136,8 +181,9 @@ fn return_boxed(signature: &mut Signature, lifetime: Option<Lifetime>) -> Type {
 }
 
 /// Replaces the n-th elided lifetime of the arguments with `name(n)`. Declares and returns the distinct names.
-fn name_lifetimes(signature: &mut Signature, name: fn(usize) -> Lifetime) -> Vec<Lifetime> {
+fn name_lifetimes(signature: &mut Signature, depth: Depth, name: fn(usize) -> Lifetime) -> Vec<Lifetime> {
     let mut borrows = Borrows {
+        depth,
         name,
         named: Vec::new(),
     };
@@ -151,7 +197,16 @@ fn name_lifetimes(signature: &mut Signature, name: fn(usize) -> Lifetime) -> Vec
     borrows.named
 }
 
+/// Which elided lifetimes get a name.
+#[derive(PartialEq)]
+enum Depth {
+    /// Not those behind a reference. They outlive it anyway, and may be invariant, as in `&mut Foo<'_>`.
+    Outermost,
+    All,
+}
+
 struct Borrows {
+    depth: Depth,
     name: fn(usize) -> Lifetime,
     named: Vec<Lifetime>,
 }
@@ -179,8 +234,11 @@ impl VisitMut for Borrows {
     }
 
     fn visit_type_reference_mut(&mut self, reference: &mut TypeReference) {
-        reference.lifetime.get_or_insert_with(|| self.lifetime());
-        visit_mut::visit_type_reference_mut(self, reference);
+        let lifetime = reference.lifetime.get_or_insert_with(|| parse_quote!('_));
+        self.visit_lifetime_mut(lifetime);
+        if self.depth == Depth::All {
+            self.visit_type_mut(&mut reference.elem);
+        }
     }
 
     // The lifetimes in `Fn(&T)` and `fn(&T)` belong to the callback.
@@ -219,10 +277,23 @@ mod tests {
         box_future(&mut function);
         let expected: Signature = parse_quote! {
             fn change<'boxed>(
-                &'boxed self, name: &'static str, rows: &'boxed [Row<'boxed>], change: &'boxed dyn Fn(&mut Row)
+                &'boxed self, name: &'static str, rows: &'boxed [Row<'_>], change: &'boxed dyn Fn(&mut Row)
             ) -> ::core::pin::Pin<Box<dyn ::core::future::Future<Output = ()> + Send + 'boxed>>
         };
         let signature = &function.sig;
         assert_eq!(quote!(#signature).to_string(), quote!(#expected).to_string());
+    }
+
+    #[test]
+    fn future_captures_guards_and_partly_used_arguments() {
+        let mut function: ImplItemFn = parse_quote! {
+            async fn store(self, (batch, _permit): (Batch, Permit), unused: u8, table: &Table) {
+                table.write(batch.rows).await;
+            }
+        };
+        box_future(&mut function);
+        let captures = quote!(let _ = &self; let _ = &batch; let _ = &_permit; table);
+        let expanded = quote!(#function).to_string();
+        assert!(expanded.contains(&captures.to_string()), "{expanded}");
     }
 }
