@@ -290,6 +290,7 @@ struct Outcomes {
 }
 
 impl Transaction {
+    #[tim_macros::boxed]
     async fn append(&mut self, prepared: &[Prepared<'_>], now: AppendTime) -> Result<Outcomes, StoreError> {
         let topology = self.database.topology();
         let mut loaded = self.load(prepared, topology.is_some()).await?;
@@ -301,12 +302,13 @@ impl Transaction {
             .await?;
         let has_signed = prepared.iter().any(|one| one.is_signed);
         let mut logged = if has_signed {
-            Box::pin(self.logged(prepared, &loaded)).await?
+            self.logged(prepared, &loaded).await?
         } else {
             HashMap::new()
         };
         if has_signed {
-            Box::pin(self.load_twins(prepared, &logged, (&mut loaded, &mut targets))).await?;
+            self.load_twins(prepared, &logged, (&mut loaded, &mut targets))
+                .await?;
         }
         let mut writes = write::Writes::default();
         let mut outcomes = Vec::with_capacity(prepared.len());
@@ -324,15 +326,15 @@ impl Transaction {
         }
         let changed = !writes.is_empty();
         let annotations = std::mem::take(&mut writes.annotations);
-        Box::pin(self.write_annotated(prepared, annotations)).await?;
+        self.write_annotated(prepared, annotations).await?;
         for (one, outcome) in prepared.iter().zip(&outcomes) {
             let mut submissions = one.batch.submissions.iter();
             if submissions.any(|submission| submission.operation.on_keys().is_some()) {
-                Box::pin(self.write_key_material(one.batch, outcome, now.wall_ns)).await?;
+                self.write_key_material(one.batch, outcome, now.wall_ns).await?;
             }
         }
         if has_signed {
-            Box::pin(self.write_signed(std::mem::take(&mut writes.signed))).await?;
+            self.write_signed(std::mem::take(&mut writes.signed)).await?;
         }
         let states = std::mem::take(&mut writes.states);
         self.write_appended(writes).await?;

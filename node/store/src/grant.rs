@@ -206,6 +206,7 @@ impl Transaction {
     }
 
     /// Returns the key material of the entry at `seq`, without the parts that were stored earlier, replaced or deleted.
+    #[tim_macros::boxed]
     pub(crate) async fn key_material(
         &self,
         conversation: &RowKey,

@@ -247,7 +247,7 @@ impl Transaction {
             return Ok(found);
         }
         // Imported messages may follow a newer notice. Times rise from the beginning of each of their runs to that of the next.
-        let mut beginnings = Box::pin(self.runs_of(conversation)).await?.beginnings();
+        let mut beginnings = self.runs_of(conversation).await?.beginnings();
         beginnings.retain(|seq| found < *seq && *seq <= newest);
         if beginnings.is_empty() {
             return Ok(found);

@@ -155,6 +155,7 @@ impl Database {
     }
 
     /// Returns a conversation's runs of imported messages.
+    #[tim_macros::boxed]
     pub async fn imported_runs(
         &self,
         epoch: Epoch,
@@ -177,6 +178,7 @@ impl Transaction {
         self.runs_of(id).await
     }
 
+    #[tim_macros::boxed]
     pub(crate) async fn runs_of(&self, id: &ConversationId) -> Result<Runs, StoreError> {
         let conversation = self.database.keys().conversation(id);
         let system = self.database.keys().account(&AccountId::system());
@@ -199,7 +201,7 @@ impl Transaction {
             .collect();
         order.sort_unstable_by_key(|index| (prepared[*index].slot, prepared[*index].key));
         let ordered: Vec<&Prepared> = order.iter().map(|index| &prepared[*index]).collect();
-        let loaded = Box::pin(self.load_imports(&ordered, options)).await?;
+        let loaded = self.load_imports(&ordered, options).await?;
         let mut results: Vec<Admitted<Vec<Verdict>>> = Vec::with_capacity(admitted.len());
         results.extend(admitted.into_iter().map(|admitted| admitted.map(|()| Vec::new())));
         let mut writes = Writes::default();

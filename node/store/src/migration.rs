@@ -54,16 +54,18 @@ impl Database {
     /// Connection errors such as [`StoreError::Unreachable`] are transient. [`StoreError::ForeignCluster`],
     /// [`StoreError::ForeignName`], [`StoreError::WrongStorageKey`], [`StoreError::OtherAccountIds`] and
     /// [`StoreError::SchemaTooNew`] need action. None of them changes anything.
+    #[tim_macros::boxed]
     pub async fn prepare(&self) -> Result<(), StoreError> {
         if self.inner.is_prepared.load(Ordering::Relaxed) && self.content().await? == Content::Empty {
             return Err(self.empty("has become empty"));
         }
-        Box::pin(self.migrate_and_check()).await?;
+        self.migrate_and_check().await?;
         self.inner.is_prepared.store(true, Ordering::Relaxed);
         self.inner.is_unchecked.store(false, Ordering::Relaxed);
         Ok(())
     }
 
+    #[tim_macros::boxed]
     async fn migrate_and_check(&self) -> Result<(), StoreError> {
         let mut backoff = Backoff::new(self.engine());
         loop {
@@ -77,7 +79,7 @@ impl Database {
         if let Some(rule) = &self.inner.shared.account_rule {
             self.keep_account_rule(rule).await?;
         }
-        Box::pin(self.keep_protections()).await
+        self.keep_protections().await
     }
 
     async fn prepare_once(&self) -> Result<(), StoreError> {
@@ -158,13 +160,14 @@ impl Transaction {
                 )
                 .await?;
             }
-            Engine::MySql => Box::pin(self.take_named_lock()).await?,
+            Engine::MySql => self.take_named_lock().await?,
         }
         Ok(())
     }
 
     /// The name is shared by all databases of a server. Released nodes take only this lock, so a name per database would not
     /// exclude them. It is polled, because the statement timeout would cut a wait inside `GET_LOCK` short.
+    #[tim_macros::boxed]
     async fn take_named_lock(&self) -> Result<(), StoreError> {
         self.release_named_locks_at_end().await;
         let started = tokio::time::Instant::now();

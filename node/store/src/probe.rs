@@ -43,6 +43,7 @@ impl Database {
     /// the error that storing a message would get.
     ///
     /// SQLite is only read, because a write would lock the whole file.
+    #[tim_macros::boxed]
     pub async fn probe(&self) -> Result<(), StoreError> {
         let mut checked = self.probe_once().await;
         if let Err(StoreError::Engine { .. } | StoreError::DamagedRow { .. }) = checked {

@@ -55,6 +55,7 @@ impl Database {
     }
 
     /// Returns the epoch of a database that has a fence, and whether the restore of a backup began it. It adopts nothing.
+    #[tim_macros::boxed]
     pub async fn stored_epoch(&self) -> Result<Option<(u64, bool)>, StoreError> {
         self.transact(Access::Read, async |transaction| {
             let text = "SELECT mark, rewind_epoch, repair_since_ms FROM tim_timeline \
@@ -188,6 +189,7 @@ impl Database {
     }
 
     /// Raises the high-water mark, which every existing copy of the database then lacks.
+    #[tim_macros::boxed]
     pub async fn raise_high_water_mark(&self) -> Result<(), StoreError> {
         let seen = &self.inner.timeline;
         let began = seen.receipts().position();

@@ -126,6 +126,7 @@ impl AnnotationWrites {
 }
 
 impl Transaction {
+    #[tim_macros::boxed]
     pub(super) async fn write_annotated(
         &mut self,
         prepared: &[Prepared<'_>],

@@ -166,7 +166,7 @@ impl Transaction {
     ) -> Result<Outcomes, StoreError> {
         let confirmed = self.move_heads(prepared, now).await?;
         if confirmed.is_empty() {
-            return Box::pin(self.append(prepared, now)).await;
+            return self.append(prepared, now).await;
         }
         let mut decided = vec![None; prepared.len()];
         let (mut writes, mut states) = (Writes::default(), Vec::with_capacity(prepared.len()));
@@ -202,7 +202,7 @@ impl Transaction {
         let others: Vec<Prepared<'_>> = others.map(|(one, _)| one.clone()).collect();
         let mut loaded = Vec::new().into_iter();
         if !others.is_empty() {
-            let others = Box::pin(self.append(&others, now)).await?;
+            let others = self.append(&others, now).await?;
             states.extend(others.states);
             loaded = others.outcomes.into_iter();
         }

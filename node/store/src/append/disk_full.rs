@@ -15,6 +15,7 @@ impl Database {
     ///
     /// The version cannot be raised, so an earlier attempt that is still under way on another node may commit once
     /// there is space.
+    #[tim_macros::boxed]
     pub async fn refuse_for_full_disk(
         &self,
         batches: &[ConversationBatch],

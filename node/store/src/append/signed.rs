@@ -111,6 +111,7 @@ fn targets(submission: &Submission, known: &[KnownEvent]) -> Vec<MessageKey> {
 
 impl Transaction {
     /// Reads the state that admission needs of the stored conversations between addresses, by their index in the batch.
+    #[tim_macros::boxed]
     pub(super) async fn logged(
         &self,
         prepared: &[Prepared<'_>],
@@ -167,6 +168,7 @@ impl Transaction {
     }
 
     /// Adds the twins of those logged targets that are not stored as messages, because they are void or erased.
+    #[tim_macros::boxed]
     pub(super) async fn load_twins(
         &self,
         prepared: &[Prepared<'_>],
@@ -223,6 +225,7 @@ impl Transaction {
         })
     }
 
+    #[tim_macros::boxed]
     pub(super) async fn write_signed(&mut self, mut writes: SignedWrites) -> Result<(), StoreError> {
         self.insert_new(writes.events).await?;
         self.upsert(writes.records).await?;

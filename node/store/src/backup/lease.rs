@@ -129,6 +129,7 @@ impl Restore {
     ///
     /// # Errors
     /// A database holds other data, or is unusable.
+    #[tim_macros::boxed]
     pub async fn inspect(&self) -> Result<Option<Lease>, Report> {
         let contents = try_join_all(self.databases.iter().map(|database| self.content(database))).await;
         let contents = contents.map_err(|error| error.report())?;
@@ -136,7 +137,7 @@ impl Restore {
             .iter()
             .any(|content| matches!(content, Content::Restored))
         {
-            return Box::pin(self.complete_committed()).await.map(|()| None);
+            return self.complete_committed().await.map(|()| None);
         }
         let mut first: Option<Lease> = None;
         for (database, content) in self.databases.iter().zip(contents) {
@@ -156,6 +157,7 @@ impl Restore {
     }
 
     /// Binds the remaining databases. Until a node has run, all must be restored: nodes would create a missing range empty.
+    #[tim_macros::boxed]
     async fn complete_committed(&self) -> Result<(), Report> {
         let failed = |error: StoreError| error.report();
         let mut other = None;
@@ -180,11 +182,12 @@ impl Restore {
         // Only a writer creates a missing SQLite file.
         database
             .transact(Access::Write, async |transaction| {
-                Box::pin(self.read_content(transaction)).await
+                self.read_content(transaction).await
             })
             .await
     }
 
+    #[tim_macros::boxed]
     async fn read_content(&self, transaction: &Transaction) -> Result<Content, StoreError> {
         let Some(owner) = transaction.owner().await? else {
             for table in MOVING {
@@ -220,9 +223,10 @@ impl Restore {
     }
 
     /// Creates the tables and takes the lease, unless it is no longer `seen`. Returns the fencing token.
+    #[tim_macros::boxed]
     pub(super) async fn take_lease(&self, seen: Lease) -> Result<Option<i64>, StoreError> {
         for database in &self.databases {
-            Box::pin(database.prepare()).await?;
+            database.prepare().await?;
         }
         let token = seen.highest_token + 1;
         for (index, database) in self.databases.iter().enumerate() {

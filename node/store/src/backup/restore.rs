@@ -65,7 +65,7 @@ impl Restore {
         map: &'a PartitionMap,
         settings: &'a Settings,
     ) -> Result<Option<Writer<'a>>, Report> {
-        match Box::pin(self.take_lease(seen)).await {
+        match self.take_lease(seen).await {
             Ok(token) => Ok(token.map(|token| Writer {
                 restore: self,
                 token,
@@ -161,7 +161,7 @@ impl Writer<'_> {
                 match change {
                     Change::Heartbeat => {}
                     Change::Release => transaction.release_lease().await?,
-                    Change::Reset => Box::pin(self.reset(transaction)).await?,
+                    Change::Reset => self.reset(transaction).await?,
                     Change::Save(table, records) => {
                         for (subject, record) in records {
                             transaction.save_restore_progress(*subject, table, record).await?;
@@ -171,7 +171,7 @@ impl Writer<'_> {
                     Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
                     Change::Truncate(table) => truncate(transaction, table).await?,
                     Change::DeferIndexes(table) => transaction.defer_indexes(table).await?,
-                    Change::Complete => Box::pin(self.complete(transaction)).await?,
+                    Change::Complete => self.complete(transaction).await?,
                 }
                 Ok(())
             })
@@ -179,6 +179,7 @@ impl Writer<'_> {
     }
 
     /// Removes an earlier attempt's settings, and records which keys the rows have. Nodes finish a rotation by themselves.
+    #[tim_macros::boxed]
     async fn reset(&self, transaction: &Transaction) -> Result<(), StoreError> {
         for table in ["tim_fence", "tim_data_center", "tim_storage_key"] {
             transaction
@@ -210,6 +211,7 @@ impl Writer<'_> {
     }
 
     /// Writes the fences, the feature level and the data centre's record, and declares the rewind.
+    #[tim_macros::boxed]
     async fn complete(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
         for range in self.map.ranges() {
             if range.database == *transaction.database.name() {

@@ -74,15 +74,9 @@ impl Store {
         }
         let (mut write_pause, mut reason) = (Duration::ZERO, String::new());
         for limit in PAUSE_LIMITS_MS {
-            match Box::pin(attempt(
-                &databases,
-                Duration::from_millis(limit),
-                &mut write_pause,
-            ))
-            .await
-            {
+            match attempt(&databases, Duration::from_millis(limit), &mut write_pause).await {
                 Ok(snapshot) => {
-                    let settings = Box::pin(snapshot.settings()).await?;
+                    let settings = snapshot.settings().await?;
                     return Ok((snapshot, settings));
                 }
                 Err(Failure::Store(error)) if error.retry() == Retry::AfterRemedy => {
@@ -97,6 +91,7 @@ impl Store {
     }
 }
 
+#[tim_macros::boxed]
 async fn attempt(
     databases: &[Database],
     limit: Duration,
@@ -185,13 +180,14 @@ impl Source {
     async fn lock(&self, limit: Duration) -> Result<Transaction, Failure> {
         let mut backoff = Backoff::new(self.database.engine());
         loop {
-            match Box::pin(self.try_lock(limit)).await {
+            match self.try_lock(limit).await {
                 Ok(transaction) => return Ok(transaction),
                 Err(error) => backoff.next(&self.database, error).await?,
             }
         }
     }
 
+    #[tim_macros::boxed]
     async fn try_lock(&self, limit: Duration) -> Result<Transaction, StoreError> {
         let mut transaction = self.database.begin(Access::Write).await?;
         if transaction.engine() == Engine::Postgres {
@@ -246,6 +242,7 @@ impl Transaction {
     }
 
     /// Widens `settings` to cover this database.
+    #[tim_macros::boxed]
     async fn add_settings(&self, settings: &mut Settings) -> Result<(), StoreError> {
         self.check_binding().await?;
         // A restore is not repaired.
@@ -273,6 +270,7 @@ impl Transaction {
 
 impl Snapshot {
     /// Fails unless the schema is exactly this version's: other tables or columns would be left out.
+    #[tim_macros::boxed]
     async fn settings(&self) -> Result<Settings, Report> {
         let mut settings = Settings {
             level: FeatureLevel::BASE,
@@ -305,7 +303,8 @@ impl Snapshot {
                     StoreError::UnknownSchema { .. } => refused(error.to_string()),
                     _ => error.report(),
                 })?;
-            Box::pin(transaction.add_settings(&mut settings))
+            transaction
+                .add_settings(&mut settings)
                 .await
                 .map_err(|error| error.report())?;
         }

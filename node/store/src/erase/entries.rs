@@ -152,7 +152,8 @@ impl Transaction {
             changed.extend(erased);
         }
         if erases_content {
-            Box::pin(self.change_erasure_marker(conversation, &deletion.account, until)).await?;
+            self.change_erasure_marker(conversation, &deletion.account, until)
+                .await?;
         }
         let mut orphans = Vec::new();
         if deletion.sent == SentMessages::Erased {

@@ -56,6 +56,7 @@ impl Transaction {
     /// Records the erasure of an account's entries up to `until` in a locked conversation.
     ///
     /// The value is a hash chain. Counters of two data centres could be equal after different erasures.
+    #[tim_macros::boxed]
     pub(super) async fn change_erasure_marker(
         &mut self,
         conversation: &ConversationId,

@@ -68,6 +68,7 @@ impl Database {
 
 impl Transaction {
     /// Stores the grants and member lists of a conversation's stored submissions. The caller holds its lock.
+    #[tim_macros::boxed]
     pub(crate) async fn write_key_material(
         &mut self,
         batch: &ConversationBatch,

@@ -83,6 +83,7 @@ fn read_states(engine: Engine, rows: &[QueryResult], loaded: &mut [Loaded]) -> R
 
 impl Transaction {
     /// Reads the rows of `imports`, which are in key order. For writing, it locks the conversations and the member states.
+    #[tim_macros::boxed]
     pub(super) async fn load_imports(
         &self,
         imports: &[&Prepared],

@@ -207,7 +207,7 @@ impl Transaction {
         }
         let (states, memberships) = (rows.states, rows.memberships);
         let replicas = self.replicas_of(&replicated(&targets)).await?;
-        let markers = Box::pin(self.inbox_markers(&targets, &replicas, erasures)).await?;
+        let markers = self.inbox_markers(&targets, &replicas, erasures).await?;
         let mut recents = Vec::with_capacity(targets.len());
         for (index, target) in targets.iter().enumerate() {
             let membership = memberships[index].as_ref();

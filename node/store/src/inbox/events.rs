@@ -53,6 +53,7 @@ impl Transaction {
 
     /// Returns the open friend request, if it is among the events with the highest `mid`s. Its entry has another kind where a
     /// concurrent change had arrived before it.
+    #[tim_macros::boxed]
     pub(super) async fn open_request(&self, target: &Target<'_>) -> Result<Option<Entry>, StoreError> {
         let relations = match target.query.summary.relationship {
             Relationship::Direct(relations) if target.query.has_open_request => relations,

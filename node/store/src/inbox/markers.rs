@@ -33,6 +33,7 @@ impl Transaction {
     }
 
     /// Completes the result of [`Self::inbox_erasures`].
+    #[tim_macros::boxed]
     pub(super) async fn inbox_markers(
         &self,
         targets: &[Target<'_>],

@@ -428,7 +428,7 @@ impl Transaction {
         if query.summary.is_replicated {
             let (read, is_complete) = self.count_events(recent).await?;
             bytes += read;
-            if let Some(request) = Box::pin(self.open_request(recent.target)).await? {
+            if let Some(request) = self.open_request(recent.target).await? {
                 bytes += request.body.len();
                 recent.offer(&request);
             }

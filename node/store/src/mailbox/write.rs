@@ -120,7 +120,7 @@ impl Transaction {
             entries.extend(self.database.mailbox_entry_rows(at, &held.effects)?);
         }
         self.insert_new(entries).await?;
-        let changed = Box::pin(self.write_mailboxes(held, context.today)).await?;
+        let changed = self.write_mailboxes(held, context.today).await?;
         self.owe(&changed, from).await?;
         let record = self.written.report(&[Kind::Mailbox]);
         for (((id, operation), _), outcome) in changes.iter().zip(&outcomes) {
@@ -132,6 +132,7 @@ impl Transaction {
     }
 
     /// Returns the mailboxes that have changed.
+    #[tim_macros::boxed]
     async fn write_mailboxes(
         &mut self,
         held: BTreeMap<Location, Held>,

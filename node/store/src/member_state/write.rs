@@ -152,6 +152,7 @@ impl Database {
 
     /// Merges states from the peer `from`. Only a state that changes becomes owed to the other peers, so relaying ends.
     /// Safe to repeat.
+    #[tim_macros::boxed]
     pub async fn merge_member_states(
         &self,
         from: DataCenterNumber,

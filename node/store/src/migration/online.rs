@@ -190,6 +190,7 @@ impl Database {
     /// Returns once all `steps` are complete, whichever node runs them. It can be cancelled at any point.
     ///
     /// Lock conflicts and timeouts are retried. After any other error the progress is kept; call it again.
+    #[tim_macros::boxed]
     pub async fn migrate_online(
         &self,
         steps: &[Step],
@@ -213,7 +214,7 @@ impl Database {
                 tim.database.name = self.name().as_str(),
                 tim.migration.name = step.name,
             );
-            Box::pin(runner.run()).instrument(span).await?;
+            runner.run().instrument(span).await?;
         }
         observe(Event::Pending(0));
         Ok(())
@@ -221,6 +222,7 @@ impl Database {
 }
 
 impl Runner<'_> {
+    #[tim_macros::boxed]
     async fn run(&self) -> Result<(), StoreError> {
         let (database, migration) = (self.database.name(), self.step.name);
         tracing::info!(%database, migration, level = self.step.level.0, "online migration pending");
@@ -235,26 +237,26 @@ impl Runner<'_> {
             let outcome = match self.step.change {
                 Change::Index { name, columns } => {
                     let index = Index::plain(self.database.engine(), table, name, columns);
-                    Box::pin(self.change_index(&index)).await
+                    self.change_index(&index).await
                 }
                 Change::PostgresUniqueIndex {
                     name,
                     columns,
                     condition,
                 } => {
-                    Box::pin(self.change_index(&Index::partial_unique(table, name, columns, condition))).await
+                    self.change_index(&Index::partial_unique(table, name, columns, condition))
+                        .await
                 }
                 Change::PostgresPartialIndex {
                     name,
                     columns,
                     condition,
-                } => Box::pin(self.change_index(&Index::partial(table, name, columns, condition))).await,
-                Change::PostgresDropIndex { name } => {
-                    Box::pin(self.change_index(&Index::unwanted(name))).await
+                } => {
+                    self.change_index(&Index::partial(table, name, columns, condition))
+                        .await
                 }
-                Change::Backfill { set, condition } => {
-                    Box::pin(self.backfill(set, condition, &mut batches)).await
-                }
+                Change::PostgresDropIndex { name } => self.change_index(&Index::unwanted(name)).await,
+                Change::Backfill { set, condition } => self.backfill(set, condition, &mut batches).await,
             };
             let pause = match outcome {
                 Ok(Outcome::Done) => break,

@@ -27,6 +27,7 @@ impl Database {
     ///
     /// # Errors
     /// [`StoreError::ProtectionOmitted`], which needs action.
+    #[tim_macros::boxed]
     pub async fn keep_protections(&self) -> Result<(), StoreError> {
         let Some(protections) = self.inner.shared.protections.get() else {
             return Ok(());

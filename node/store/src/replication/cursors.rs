@@ -67,6 +67,7 @@ impl Database {
 
     /// Advances cursors over the entries that the peer `from` has confirmed. Returns `false` for one that names an event that has
     /// yet to arrive. Only a cursor that moves becomes owed to the other peers, so relaying ends. Safe to repeat.
+    #[tim_macros::boxed]
     pub async fn merge_cursors(
         &self,
         from: DataCenterNumber,

@@ -50,6 +50,7 @@ pub(super) fn entry_of(known: KnownEvent) -> Entry {
 
 impl Transaction {
     /// Returns the stand-in for the record at `seq`, made from unencrypted columns.
+    #[tim_macros::boxed]
     pub(super) async fn record_of(
         &self,
         log: &Log,

@@ -179,7 +179,7 @@ impl Transaction {
             Kind::Conversations => self.add_conversations(&mut page, range).await?,
             Kind::MemberStates => self.add_member_states(&mut page, range).await?,
             Kind::Registers => self.add_registers(&mut page, range).await?,
-            Kind::Cursors => Box::pin(self.add_cursors(&mut page, range)).await?,
+            Kind::Cursors => self.add_cursors(&mut page, range).await?,
         }
         Ok(page)
     }

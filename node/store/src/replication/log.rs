@@ -133,12 +133,11 @@ impl Transaction {
         let (entry, hash) = entry.unwrap_or_else(|| (damaged::entry_of(known), ContentHash::default()));
         let record = match unless_damaged(record)? {
             Some(record) => record,
-            None => Box::pin(self.record_of(log, seq, known, &entry)).await?,
+            None => self.record_of(log, seq, known, &entry).await?,
         };
         let mut submission = record.to_submission(id, &entry, hash);
         if let Some(KeyOperation::Grants | KeyOperation::MemberList) = record.operation.on_keys()
-            && let Some(Some(material)) =
-                unless_damaged(Box::pin(self.key_material(&log.key, record.content)).await)?
+            && let Some(Some(material)) = unless_damaged(self.key_material(&log.key, record.content).await)?
         {
             submission.body = material.to_body();
         }

@@ -90,13 +90,16 @@ impl Database {
                     refused,
                 });
             }
-            Box::pin(transaction.changed_conversations(position, since_ns, addressee)).await
+            transaction
+                .changed_conversations(position, since_ns, addressee)
+                .await
         })
         .await
     }
 }
 
 impl Transaction {
+    #[tim_macros::boxed]
     async fn changed_conversations(
         &self,
         position: &ScanPosition,

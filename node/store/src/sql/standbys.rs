@@ -37,6 +37,7 @@ pub enum Standbys {
 
 impl Database {
     /// Returns how far the standbys are. A server that refuses the query has [`Standbys::Unknown`].
+    #[tim_macros::boxed]
     pub async fn standbys(&self) -> Result<Standbys, StoreError> {
         let text = match self.engine() {
             Engine::Sqlite => return Ok(Standbys::None),

@@ -73,6 +73,7 @@ struct Batch<'a> {
 
 impl Runner<'_> {
     /// Runs the next batch.
+    #[tim_macros::boxed]
     pub(super) async fn backfill(
         &self,
         set: &str,

@@ -89,6 +89,7 @@ enum State {
 
 impl Runner<'_> {
     /// Takes the next step towards the wanted state of an index.
+    #[tim_macros::boxed]
     pub(super) async fn change_index(&self, index: &Index<'_>) -> Result<Outcome, StoreError> {
         let state = match self.poll(index).await? {
             (Some(instead), _) => return Ok(instead),
@@ -106,14 +107,15 @@ impl Runner<'_> {
         };
         let lineage = inner.timeline.lineage(self.database.engine());
         let result = tokio::select! {
-            result = Box::pin(run_ddl(&inner.dsn.target, lineage, inner.limits, lock_wait, Speed::Full, statement)) => result,
-            () = Box::pin(self.supervise(index)) => Err(DriverError::timeout()),
+            result = run_ddl(&inner.dsn.target, lineage, inner.limits, lock_wait, Speed::Full, statement) => result,
+            () = self.supervise(index) => Err(DriverError::timeout()),
         };
         result.map_err(|error| self.database.driver_error(error))?;
         Ok(Outcome::Continue(Duration::ZERO))
     }
 
     /// Renews the lease during a statement. Returns if the server no longer runs it.
+    #[tim_macros::boxed]
     async fn supervise(&self, index: &Index<'_>) {
         if self.database.engine() == Engine::Sqlite {
             // The build holds the file's write lock, so no node can renew or take the lease.

@@ -47,7 +47,7 @@ impl Database {
             transaction.admit_all(slots, epoch, Access::Read).await?;
             let mut subjects = Vec::new();
             for cursor in cursors {
-                let account = Box::pin(transaction.account_of(cursor)).await?;
+                let account = transaction.account_of(cursor).await?;
                 subjects.extend(account.map(|account| {
                     Subject::Cursor(CursorId {
                         conversation: cursor.conversation,
@@ -64,6 +64,7 @@ impl Database {
 
 impl Transaction {
     /// Adds the cursors of the conversations that have events.
+    #[tim_macros::boxed]
     pub(super) async fn add_cursors(
         &self,
         page: &mut DigestPage,
@@ -125,6 +126,7 @@ impl Transaction {
     }
 
     /// Looks among the room's members, or the parties of the newest event.
+    #[tim_macros::boxed]
     async fn account_of(&self, cursor: &KeyedCursor) -> Result<Option<AccountId>, StoreError> {
         let (database, id) = (&self.database, &cursor.conversation);
         let key = database.keys().conversation(id);

@@ -49,7 +49,7 @@ impl Database {
     ) -> Result<Option<Page>, StoreError> {
         let mut transaction = self.begin_isolated(Access::Read, Isolation::Snapshot).await?;
         let range = transaction.admit_range(position.slot, until, epoch).await?;
-        let read = Box::pin(transaction.read_page(position, range)).await?;
+        let read = transaction.read_page(position, range).await?;
         transaction.rollback().await;
         let Some((tables, next)) = read else {
             return Ok(None);
@@ -80,6 +80,7 @@ impl Database {
 }
 
 impl Transaction {
+    #[tim_macros::boxed]
     async fn read_page(
         &self,
         position: &Position,

@@ -26,6 +26,7 @@ pub(crate) enum Speed {
 ///
 /// Behind a PostgreSQL pooler nothing can be set for a statement outside a transaction. The role's defaults apply there, and
 /// the caller must cancel a statement that waits too long.
+#[tim_macros::boxed]
 pub(crate) async fn run_ddl(
     target: &Target,
     lineage: Lineage,

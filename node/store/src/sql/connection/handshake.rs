@@ -147,6 +147,7 @@ impl Connector {
 
     /// Connects to the host that has the highest mark or, without a lineage, to the first suitable one. A host in read-only
     /// mode is used only if none accepts writes.
+    #[tim_macros::boxed]
     pub(super) async fn connect(&self) -> Result<Connection, DriverError> {
         for file in &self.server.files {
             // The driver would fail in mid-handshake, and would not name the file.
@@ -163,7 +164,7 @@ impl Connector {
         let (mut failures, mut writable) = (Vec::new(), Vec::new());
         let mut read_only = None;
         for index in (first..hosts.len()).chain(0..first) {
-            let opened = within(self.limits.connect, Box::pin(self.open(&hosts[index]))).await;
+            let opened = within(self.limits.connect, self.open(&hosts[index])).await;
             match opened.unwrap_or_else(|| Err(self.timed_out())) {
                 Ok((_, connection)) if connection.is_read_only => {
                     failures.push((index, DriverError::read_only(Fault::ReadOnly)));
@@ -196,10 +197,11 @@ impl Connector {
             }
             close_later(connection);
         }
-        Box::pin(self.choose(writable, failures)).await
+        self.choose(writable, failures).await
     }
 
     /// Keeps the best connection. A superseded host is used only if all others have responded, and none is better.
+    #[tim_macros::boxed]
     async fn choose(
         &self,
         mut writable: Vec<(Standing, usize, Connection)>,
@@ -246,10 +248,11 @@ impl Connector {
         DriverError::new(fault.unwrap_or(Fault::Refused), text.join("; "))
     }
 
+    #[tim_macros::boxed]
     async fn open(&self, host: &Host) -> Result<(Standing, Connection), DriverError> {
         let connected = match &host.options {
-            Options::Postgres(options) => Box::pin(options.connect()).await.map(Driver::Postgres),
-            Options::MySql(options) => Box::pin(options.connect()).await.map(Driver::MySql),
+            Options::Postgres(options) => options.connect().await.map(Driver::Postgres),
+            Options::MySql(options) => options.connect().await.map(Driver::MySql),
         };
         let mut driver = connected.map_err(DriverError::of_handshake)?;
         let prepared = match host.options {

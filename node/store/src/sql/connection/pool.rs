@@ -430,7 +430,7 @@ impl Pool {
         }
         drop(state);
         if starts_checker && let Ok(runtime) = Handle::try_current() {
-            runtime.spawn(Box::pin(check(Arc::downgrade(&self.0))));
+            runtime.spawn(check(Arc::downgrade(&self.0)));
         }
         self.0.changed.notify_one();
     }
@@ -474,6 +474,7 @@ pub(super) fn close_later(connection: Connection) {
 }
 
 /// Checks the abandoned sessions until none is left or the pool is closed.
+#[tim_macros::boxed]
 async fn check(shared: Weak<Shared>) {
     while let Some(pool) = shared.upgrade().map(Pool) {
         pool.check_abandoned().await;
