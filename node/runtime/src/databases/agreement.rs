@@ -84,7 +84,7 @@ impl Peers {
         let asked = names
             .clone()
             .into_iter()
-            .map(|name| within(PEER_TIMEOUT, Box::pin(self.ask(name, request.clone()))));
+            .map(|name| within(PEER_TIMEOUT, self.ask(name, request.clone())));
         let replies = join_all(asked).await;
         names
             .into_iter()
@@ -92,6 +92,7 @@ impl Peers {
             .collect()
     }
 
+    #[crate::boxed]
     async fn ask(&self, peer: NodeName, request: DatabaseUseRequest) -> Option<DatabaseUseReply> {
         let mut client = self.links.link(&peer).await.ok()?.overview();
         Some(client.database_use(request).await.ok()?.into_inner())
@@ -229,7 +230,7 @@ impl Databases {
             && let Ok(database) = self.store.database(&name)
         {
             let before = self.health.answers(&name);
-            let works = match within(QUERY_TIMEOUT, Box::pin(database.probe())).await {
+            let works = match within(QUERY_TIMEOUT, database.probe()).await {
                 Some(Ok(())) => true,
                 // Its reads would be stale if the peer wrote elsewhere.
                 Some(Err(error)) => error.is_read_only_mode(),

@@ -94,7 +94,7 @@ impl Databases {
         if matches!(result, Err(StoreError::DiskFull { .. }))
             && self.store.features().enables(Feature::DiskFullRefusal)
         {
-            let refused = Box::pin(database.refuse_for_full_disk(&conversations)).await;
+            let refused = database.refuse_for_full_disk(&conversations).await;
             return (batch_result(refused), cause);
         }
         let fenced = |outcome: &ConversationOutcome| matches!(outcome, ConversationOutcome::Fenced(_));

@@ -89,9 +89,7 @@ impl Databases {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move {
                 let is_full = jobs.len() == CURSORS_PER_TRANSACTION;
-                Priority::Cursor
-                    .scope(Box::pin(databases.move_cursors(&name, jobs)))
-                    .await;
+                Priority::Cursor.scope(databases.move_cursors(&name, jobs)).await;
                 // Lets confirmations accumulate for the next transaction.
                 let pause = databases.gather(last);
                 tokio::time::sleep(if is_full { pause.min(BUSY_GATHER) } else { pause }).await;
@@ -114,6 +112,7 @@ impl Databases {
     }
 
     /// Returns the jobs whose entries exist in the database, and fails the others.
+    #[crate::boxed]
     async fn within_heads(&self, name: &DatabaseName, jobs: Vec<MoveJob>) -> Vec<MoveJob> {
         let query = |job: &MoveJob| PositionQuery {
             conversation: job.conversation,
@@ -139,12 +138,13 @@ impl Databases {
         jobs.into_iter().filter(is_within).collect()
     }
 
+    #[crate::boxed]
     async fn move_cursors(self: &Arc<Self>, name: &DatabaseName, mut jobs: Vec<MoveJob>) {
         // These positions may name other entries by now. Their sessions have ended, or discard them.
         let rewind_epoch = self.rewind_epoch();
         jobs.retain(|job| job.rewind_epoch == rewind_epoch);
         if self.queues(name).cursor_failure.is_recent() {
-            jobs = Box::pin(self.within_heads(name, jobs)).await;
+            jobs = self.within_heads(name, jobs).await;
         }
         if jobs.is_empty() {
             return;

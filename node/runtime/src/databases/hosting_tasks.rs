@@ -22,6 +22,7 @@ forward! {
 
 impl Databases {
     /// See [`tim_store::Database::change_host_queuing`].
+    #[crate::boxed]
     pub async fn change_host_queuing(
         &self,
         address: &Address,

@@ -120,21 +120,22 @@ impl Manager {
             ))),
             content => {
                 if !matches!(content, Content::Empty) {
-                    let stored = Box::pin(database.stored_epoch()).await;
+                    let stored = database.stored_epoch().await;
                     match stored {
-                        Ok(Some((epoch, true))) => Box::pin(self.check_whole_restore(epoch)).await?,
+                        Ok(Some((epoch, true))) => self.check_whole_restore(epoch).await?,
                         // An old schema has no timeline.
                         Err(error) if !matches!(content, Content::Outdated) => return Err(error),
                         _ => {}
                     }
                 }
-                Box::pin(database.prepare()).await?;
+                database.prepare().await?;
                 database.check_hidden_sequence().await.map(|()| true)
             }
         }
     }
 
     /// Refuses a restore that is new to the cluster while another DSN leads to data from before it. Its epoch starts no repair.
+    #[crate::boxed]
     async fn check_whole_restore(&self, epoch: u64) -> Result<(), StoreError> {
         if epoch <= self.databases.rewind_epoch() {
             return Ok(());
@@ -182,7 +183,7 @@ impl Manager {
         let Some(theirs) = candidate.ancestry().await? else {
             return Ok(());
         };
-        let Some(Ok(Some(own))) = within(SILENCE_MAX, Box::pin(current.ancestry())).await else {
+        let Some(Ok(Some(own))) = within(SILENCE_MAX, current.ancestry()).await else {
             return Ok(());
         };
         let Some(part) = theirs.foreign_part(&own, self.databases.rewind_epoch()) else {
@@ -226,6 +227,7 @@ impl Manager {
     }
 
     /// Tries to open the database. Until one `is_hidden`, requests get its connection errors, but pass no fence.
+    #[crate::boxed]
     async fn open(&self, held: &mut Option<Opened>, is_hidden: &mut bool) -> Result<Option<Opened>, Finding> {
         let dsn = self
             .read_dsn()
@@ -306,7 +308,7 @@ impl Manager {
     async fn open_until_ready(&self, mut held: Option<Opened>) -> Opened {
         let mut is_hidden = self.databases.is_open(&self.name);
         loop {
-            let mut attempt = Box::pin(self.open(&mut held, &mut is_hidden)).await;
+            let mut attempt = self.open(&mut held, &mut is_hidden).await;
             if let Some(opened) = self.fall_back(&attempt).await {
                 attempt = Ok(Some(opened));
             }
@@ -337,7 +339,8 @@ impl Manager {
             self.save_dsn(&current, &mut saved).await;
             self.databases.resize_pool(&current.database);
             let requested = self.databases.need_probe.notified();
-            if Box::pin(self.probe(&current.database))
+            if self
+                .probe(&current.database)
                 .await
                 .is_err_and(|error| is_refusal(&error))
             {
@@ -350,7 +353,7 @@ impl Manager {
                 None => HEALTHY_INTERVAL,
             };
             let _ = tokio::time::timeout(interval, requested).await;
-            match Box::pin(self.replacement(&current, &mut candidate)).await {
+            match self.replacement(&current, &mut candidate).await {
                 Some((Replacement::Same, opened)) => {
                     self.databases.store().insert(opened.database.clone());
                     tracing::info!(database = %self.name, "database reopened");
@@ -382,6 +385,7 @@ impl Manager {
     }
 
     /// Returns the handle of a changed DSN once it may be used. Until then it is reported, and kept in `candidate`.
+    #[crate::boxed]
     async fn replacement(
         &self,
         current: &Opened,
@@ -429,7 +433,7 @@ impl Manager {
         let has_data = self.databases.should_hold_data(&self.name);
         if has_data {
             // Only the same database sees the new mark. This fails if the old DSN no longer works.
-            let _ = within(SILENCE_MAX, Box::pin(current.raise_high_water_mark())).await;
+            let _ = within(SILENCE_MAX, current.raise_high_water_mark()).await;
         }
         if candidate.is_intact(has_data).await? && (!has_data || candidate.check_all_receipts().await?) {
             return Ok(Replacement::Same);
@@ -453,11 +457,11 @@ impl Manager {
         };
         match probed {
             Ok(()) => {}
-            Err(StoreError::ServerChanged { .. }) => Box::pin(self.check_again(database)).await?,
+            Err(StoreError::ServerChanged { .. }) => self.check_again(database).await?,
             Err(error @ (StoreError::Engine { .. } | StoreError::DamagedRow { .. })) => {
                 match database.content().await {
                     Ok(Content::Empty) => return Err(database.empty("has become empty")),
-                    Ok(Content::Outdated) => Box::pin(self.check_again(database)).await?,
+                    Ok(Content::Outdated) => self.check_again(database).await?,
                     _ => return Err(error),
                 }
             }
@@ -467,6 +471,7 @@ impl Manager {
         Ok(())
     }
 
+    #[crate::boxed]
     async fn check_again(&self, database: &Database) -> Result<(), StoreError> {
         // A connection that still leads to the previous server must not be taken for that server's return.
         database.reconnect();
@@ -475,6 +480,7 @@ impl Manager {
     }
 
     /// Runs one probe to its end, so that the pool sees its timeout, but reports silence earlier.
+    #[crate::boxed]
     async fn probe(&self, database: &Database) -> Result<(), StoreError> {
         let health = &self.databases.health;
         let before = health.answers(&self.name);
@@ -519,10 +525,10 @@ pub(super) async fn keep(manager: Manager) {
         }
     };
     tokio::select! {
-        () = Box::pin(stats) => {}
-        () = Box::pin(stats::analyze_outgrown(&manager.databases, &manager.name)) => {}
+        () = stats => {}
+        () = stats::analyze_outgrown(&manager.databases, &manager.name) => {}
         () = Box::pin(monitoring) => {}
-        () = Box::pin(manager.databases.keep_writers(&manager.name)) => {}
-        () = Box::pin(manager.databases.advance_high_water_marks(&manager.name)) => {}
+        () = manager.databases.keep_writers(&manager.name) => {}
+        () = manager.databases.advance_high_water_marks(&manager.name) => {}
     }
 }

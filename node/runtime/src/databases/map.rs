@@ -314,7 +314,7 @@ impl Databases {
         let present = self.map();
         let seen = read_fences(&self.store, &self.declared()).await;
         self.end_stuck_closings(&seen.fences, closings).await;
-        if Box::pin(self.repair_fences(&seen, &present)).await {
+        if self.repair_fences(&seen, &present).await {
             self.need_map.notify_one();
             return (None, seen.error.is_none());
         }

@@ -60,11 +60,7 @@ impl Databases {
         let queue = Arc::clone(&self.queues(&name).member_states);
         queue.add(job, self.first_gather(), CHANGES_PER_TRANSACTION, move |jobs| {
             let databases = Arc::clone(&databases);
-            async move {
-                Priority::Cursor
-                    .scope(Box::pin(databases.commit_member_states(jobs)))
-                    .await
-            }
+            async move { Priority::Cursor.scope(databases.commit_member_states(jobs)).await }
         });
         let stopped = || {
             Report::new(
@@ -75,6 +71,7 @@ impl Databases {
         outcome.await.unwrap_or_else(|_| Err(stopped()))
     }
 
+    #[crate::boxed]
     async fn commit_member_states(&self, jobs: Vec<MemberStateJob>) {
         // Skipping abandoned requests bounds the queue by the number of callers that still wait.
         let awaited = jobs.into_iter().filter(|job| !job.reply.is_closed());
@@ -103,7 +100,7 @@ impl Databases {
         self.of_each(
             states,
             |(id, _)| &id.conversation.0[..],
-            |database, states| async move { Box::pin(database.merge_member_states(from, &states)).await },
+            |database, states| async move { database.merge_member_states(from, &states).await },
         )
         .await
     }

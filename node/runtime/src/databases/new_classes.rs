@@ -65,6 +65,7 @@ impl Databases {
 
     /// Returns the starting cursor of a session that was notified of a conversation before its search for undelivered
     /// messages ended.
+    #[crate::boxed]
     pub(super) async fn begins_at(
         &self,
         name: &DatabaseName,

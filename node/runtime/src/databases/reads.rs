@@ -160,14 +160,15 @@ impl Databases {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move {
                 if !jobs.is_empty() {
-                    priority.scope(Box::pin(databases.fetch_all(&name, &jobs))).await;
+                    priority.scope(databases.fetch_all(&name, &jobs)).await;
                 }
             }
         });
     }
 
+    #[crate::boxed]
     async fn fetch_all(&self, name: &DatabaseName, jobs: &[FetchJob]) {
-        let shared = Box::pin(self.prefetch(name, jobs)).await;
+        let shared = self.prefetch(name, jobs).await;
         // One account's damaged row fails the shared statement, and must not block the others.
         let is_damaged = matches!(
             shared,
@@ -177,13 +178,13 @@ impl Databases {
         let mut shared = shared.and_then(Result::ok).unwrap_or_default().into_iter();
         for job in jobs {
             let prefetched = if reads_singly {
-                let own = Box::pin(self.prefetch(name, std::slice::from_ref(job))).await;
+                let own = self.prefetch(name, std::slice::from_ref(job)).await;
                 own.and_then(|own| own.ok()?.pop())
             } else {
                 shared.next()
             };
             let event = match prefetched {
-                Some((Ok(position), page)) => Box::pin(self.fetch(name, job, position, page)).await,
+                Some((Ok(position), page)) => self.fetch(name, job, position, page).await,
                 Some((Err(_), _)) => {
                     self.need_map.notify_one();
                     None
@@ -199,6 +200,7 @@ impl Databases {
 
     /// Returns the position of each job, and as much of its first page as one statement for all of them yields. Returns
     /// `None` if the database is known to be unavailable.
+    #[crate::boxed]
     async fn prefetch(
         &self,
         name: &DatabaseName,
@@ -235,6 +237,7 @@ impl Databases {
         Some(result.map(|pages| positions.into_iter().zip(pages).collect()))
     }
 
+    #[crate::boxed]
     async fn fetch(
         &self,
         name: &DatabaseName,
@@ -253,7 +256,7 @@ impl Databases {
         }
         let cursor = match job.after {
             Some(_) => position.cursor(&job.account, job.class),
-            None => Box::pin(self.begins_at(name, job, &position)).await?,
+            None => self.begins_at(name, job, &position).await?,
         };
         let from = job.after.unwrap_or(cursor);
         let reader = job.reader(&position);

@@ -106,7 +106,7 @@ impl Databases {
         self.of_each(
             cursors,
             |cursor| &cursor.id.conversation.0[..],
-            |database, cursors| async move { Box::pin(database.merge_cursors(from, &cursors)).await },
+            |database, cursors| async move { database.merge_cursors(from, &cursors).await },
         )
         .await
     }

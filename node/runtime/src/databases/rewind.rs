@@ -207,6 +207,7 @@ impl Databases {
     }
 
     /// Advances a database's high-water mark. Of the nodes that write, one is enough. Never returns.
+    #[crate::boxed]
     pub(super) async fn advance_high_water_marks(&self, name: &DatabaseName) {
         let (mut previous, mut interval) = (HighWaterMark::default(), MARK_INTERVAL);
         loop {

@@ -26,7 +26,7 @@ impl Databases {
     pub async fn holders(&self, conversations: &[Conversation]) -> Result<Vec<Holders>, Report> {
         let mut all = Vec::with_capacity(conversations.len());
         for conversation in conversations.iter().copied() {
-            let participants = Box::pin(self.participants(conversation)).await?;
+            let participants = self.participants(conversation).await?;
             all.push(Holders {
                 conversation,
                 participants,
@@ -151,6 +151,7 @@ impl Databases {
     }
 
     /// Returns the participants without their records.
+    #[crate::boxed]
     async fn participants(&self, conversation: Conversation) -> Result<Vec<Participant>, Report> {
         let founder = match conversation {
             Conversation::Direct(one, other) => return Ok(vec![permanent(one), permanent(other)]),

@@ -108,7 +108,7 @@ impl Reader<'_> {
         let Some(last) = last.filter(|last| *last < self.position.head && entries.iter().all(is_read)) else {
             return Ok(None);
         };
-        let runs = Box::pin(database.imported_runs(self.epoch, self.conversation)).await?;
+        let runs = database.imported_runs(self.epoch, self.conversation).await?;
         let end = runs.skip_forward(last, self.position.unread_import);
         Ok(Some(end.min(self.position.head)).filter(|end| *end > last))
     }
@@ -117,7 +117,7 @@ impl Reader<'_> {
     async fn erase_imported(&self, database: &Database, entries: &mut [Entry]) -> Result<(), StoreError> {
         let mut unread = self.position.unread_import;
         if unread != Unread::default() && entries.iter().any(Entry::is_imported) {
-            let runs = Box::pin(database.imported_runs(self.epoch, self.conversation)).await?;
+            let runs = database.imported_runs(self.epoch, self.conversation).await?;
             unread = runs.unread(unread);
         }
         for entry in entries {

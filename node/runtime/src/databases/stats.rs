@@ -76,6 +76,7 @@ pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
 }
 
 /// Polls the statistics of an open database until it is closed.
+#[crate::boxed]
 pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
     let known = &databases.stats;
     if let Ok(database) = databases.store.database(&name) {
@@ -86,7 +87,7 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
     loop {
         let size_bytes = size(&databases, &name).await;
         known.change(&name, |stats| stats.size_bytes = size_bytes);
-        let standbys = Box::pin(standbys(&databases, &name)).await;
+        let standbys = standbys(&databases, &name).await;
         known.change(&name, |stats| stats.standbys = standbys);
         if let Ok(database) = databases.store.database(&name)
             && databases.error_at(&name).is_none()
@@ -99,6 +100,7 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
 }
 
 /// Keeps the planner's statistics current while this node uses the database. Never returns.
+#[crate::boxed]
 pub(super) async fn analyze_outgrown(databases: &Databases, name: &DatabaseName) {
     let mut checked_at = 0;
     loop {
@@ -124,6 +126,7 @@ async fn size(databases: &Databases, name: &DatabaseName) -> Option<u64> {
     ok_or_log(name, database.size_bytes(QUERY_TIMEOUT).await)
 }
 
+#[crate::boxed]
 async fn standbys(databases: &Databases, name: &DatabaseName) -> Option<Standbys> {
     if databases.error_at(name).is_some() {
         return None;

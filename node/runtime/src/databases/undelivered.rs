@@ -157,15 +157,12 @@ impl Databases {
         let databases = Arc::clone(self);
         queue.add(job, gather, SEARCHES_AT_ONCE, move |jobs| {
             let (databases, name) = (Arc::clone(&databases), name.clone());
-            async move {
-                priority
-                    .scope(Box::pin(databases.undelivered(&name, priority, jobs)))
-                    .await
-            }
+            async move { priority.scope(databases.undelivered(&name, priority, jobs)).await }
         });
     }
 
     /// Runs the searches in groups whose lists fit into one statement.
+    #[crate::boxed]
     async fn undelivered(&self, name: &DatabaseName, priority: Priority, mut jobs: Vec<UndeliveredJob>) {
         jobs.retain(|job| !job.session.mailbox.is_closed());
         let mut count = jobs.len();
@@ -182,7 +179,7 @@ impl Databases {
             match result {
                 Ok(Some(lists)) => {
                     let group = jobs.drain(..count).collect();
-                    Box::pin(self.search_lists(name, priority, group, lists)).await;
+                    self.search_lists(name, priority, group, lists).await;
                 }
                 Ok(None) => count = count.div_ceil(4),
                 Err(_) => break,
@@ -193,6 +190,7 @@ impl Databases {
         }
     }
 
+    #[crate::boxed]
     async fn search_lists(
         &self,
         name: &DatabaseName,
@@ -236,7 +234,7 @@ impl Databases {
         }
         let stands = queries
             .into_iter()
-            .map(|(database, queries)| Box::pin(self.stands(database, priority, &searches, queries)));
+            .map(|(database, queries)| self.stands(database, priority, &searches, queries));
         let stands = join_all(stands).await;
         for stand in stands.into_iter().flatten() {
             let search = &mut searches[stand.search];
@@ -315,6 +313,7 @@ impl Databases {
     }
 
     /// Reads the positions of the searches in one database's conversations, and creates the cursors of new classes.
+    #[crate::boxed]
     async fn stands(
         &self,
         name: DatabaseName,

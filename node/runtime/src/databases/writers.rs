@@ -45,6 +45,7 @@ impl Databases {
     }
 
     /// Registers this process, checks its receipts after a change of server, and closes the rows of dead nodes. Never returns.
+    #[crate::boxed]
     pub(super) async fn keep_writers(&self, name: &DatabaseName) {
         let mut suspects = Suspects::new();
         let mut reviewed: Option<(u64, Instant)> = None;
@@ -107,11 +108,12 @@ impl Databases {
     pub async fn close_writers(&self) {
         let mut closing = Vec::new();
         for name in self.migrated() {
-            closing.push(within(CLOSE_TIMEOUT, Box::pin(self.close_writer(name))));
+            closing.push(within(CLOSE_TIMEOUT, self.close_writer(name)));
         }
         join_all(closing).await;
     }
 
+    #[crate::boxed]
     async fn close_writer(&self, name: DatabaseName) {
         while let Ok(database) = self.store.database(&name) {
             match database.close_writer().await {

@@ -228,7 +228,7 @@ async fn connection(mut socket: TcpStream, mut arrival: Arrival, router: Router,
     arrival.remote = source;
     let stream = match door.tls {
         None => Either::Left(socket),
-        Some(tls) => match tokio::time::timeout(HEADER_LIMIT, Box::pin(handshake(socket, tls))).await {
+        Some(tls) => match tokio::time::timeout(HEADER_LIMIT, handshake(socket, tls)).await {
             Ok(Some(stream)) => Either::Right(stream),
             _ => return,
         },
@@ -277,6 +277,7 @@ async fn until_it_yields(arrival: Arrival, mut served: BoxFuture<'static, ()>) {
     .await;
 }
 
+#[crate::boxed]
 async fn handshake(socket: TcpStream, tls: Arc<dyn TlsSource>) -> Option<Box<TlsStream<TcpStream>>> {
     let mut first = [0_u8];
     match socket.peek(&mut first).await {

@@ -51,7 +51,7 @@ impl Proxies {
         if !self.proxy_protocol || !self.trusts(peer.ip()) {
             return Some(peer);
         }
-        let read = tokio::time::timeout(HEADER_TIMEOUT, Box::pin(read_header(socket, peer)));
+        let read = tokio::time::timeout(HEADER_TIMEOUT, read_header(socket, peer));
         match read.await.ok()? {
             Ok(source) => source,
             Err(error) => {
@@ -97,6 +97,7 @@ impl Proxies {
 
 /// Peeks, so that no byte after the header is consumed. Returns `peer` if there is no header or it has no address, as in
 /// a proxy's health check, and `None` if the connection is closed.
+#[crate::boxed]
 async fn read_header(
     socket: &mut TcpStream,
     peer: SocketAddr,

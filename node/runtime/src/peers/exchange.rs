@@ -32,6 +32,7 @@ pub(super) enum Transport {
 
 impl Transport {
     /// Returns `None` if the peer is unreachable.
+    #[crate::boxed]
     pub(super) async fn open(way: &PeerContext, presence: &mpsc::Sender<ToPeer>) -> Option<Self> {
         let link = way.links.link(&way.to).await.ok()?;
         let (requests, receiver) = mpsc::channel(STREAM_QUEUE);
@@ -64,7 +65,7 @@ impl Transport {
     pub(super) async fn send(&mut self, to: &NodeName, request: Request) {
         let sent = match self {
             Self::Stream(stream, _) => write(stream, 0, request).await,
-            Self::Calls(link, _) => Box::pin(call(link, request)).await,
+            Self::Calls(link, _) => call(link, request).await,
         };
         if !sent {
             tracing::debug!(peer = %to, "a delivery did not arrive");
@@ -102,6 +103,7 @@ async fn write(stream: &mut Stream<ExchangeRequest>, id: u64, request: Request) 
     tokio::time::timeout(CALL_TIMEOUT, sent).await.unwrap_or(false)
 }
 
+#[crate::boxed]
 async fn call(link: &Link, request: Request) -> bool {
     match request {
         Request::Deliver(request) => link.delivery().deliver(request).await.is_ok(),

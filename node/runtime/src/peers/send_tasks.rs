@@ -32,7 +32,7 @@ pub(super) async fn carry_deliveries(
     while let Some(batch) = queue.next().await {
         let mut bytes = 0;
         if transport.as_ref().is_none_or(Transport::is_over) {
-            transport = Box::pin(Transport::open(&way, &presence)).await;
+            transport = Transport::open(&way, &presence).await;
         }
         let (mut delivered, mut relayed, mut sessions) = (Vec::new(), Vec::new(), Vec::new());
         for message in batch {
@@ -97,7 +97,7 @@ pub(super) async fn carry_presence(way: PeerContext, mut queue: mpsc::Receiver<T
         tokio::spawn(async move {
             let link = way.links.link(&way.to).await;
             match (message, link) {
-                (ToPeer::Engine(message, _), Ok(link)) => match Box::pin(call(&link, &message)).await {
+                (ToPeer::Engine(message, _), Ok(link)) => match call(&link, &message).await {
                     Ok(Some(response)) => way.engine.post(Input::Received(way.to, response)),
                     Ok(None) => {}
                     Err(_) => way.engine.post(Input::SendFailed(way.to, message)),
@@ -115,6 +115,7 @@ pub(super) async fn carry_presence(way: PeerContext, mut queue: mpsc::Receiver<T
 }
 
 /// Makes the RPC for a presence message, and returns the response if the message has one.
+#[crate::boxed]
 async fn call(link: &Link, message: &PeerMessage) -> Result<Option<PeerMessage>, tonic::Status> {
     let mut client = link.presence();
     match message {

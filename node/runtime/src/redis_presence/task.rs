@@ -94,15 +94,15 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
     };
     task.resets.add(0, &[]);
     // Requests wait for the first attempt, and for the one after a change of the URL.
-    let (mut attempt, mut failures) = (Box::pin(connect(&parts, &target)).await, 0);
+    let (mut attempt, mut failures) = (connect(&parts, &target).await, 0);
     loop {
         let begun = Instant::now();
         let outcome = match attempt {
-            Ok(connection) => Box::pin(task.use_redis(connection)).await,
+            Ok(connection) => task.use_redis(connection).await,
             Err(report) => Err(report),
         };
         let Err(report) = outcome else {
-            attempt = Box::pin(connect(&parts, &target)).await;
+            attempt = connect(&parts, &target).await;
             continue;
         };
         if begun.elapsed() >= STABLE_AFTER {
@@ -126,6 +126,7 @@ fn trial<T>(result: &Result<T, Report>) -> Trial {
     }
 }
 
+#[crate::boxed]
 async fn connect(parts: &Parts, target: &Reloaded<Target>) -> Result<Connection, Report> {
     target.reload();
     let opened = target
@@ -135,6 +136,7 @@ async fn connect(parts: &Parts, target: &Reloaded<Target>) -> Result<Connection,
 }
 
 /// Adopts or refuses the replacement of `connected`.
+#[crate::boxed]
 async fn try_replacement(parts: Arc<Parts>, target: Arc<Reloaded<Target>>, connected: Target) {
     let (parts, connected) = (&*parts, &connected);
     let check = |target: Target| async move {
@@ -160,6 +162,7 @@ async fn open(parts: &Parts, target: Target, name: &str) -> Result<Connection, R
 
 impl Task {
     /// Serves requests from Redis. Returns `Ok` when a new URL or new certificates have worked.
+    #[crate::boxed]
     async fn use_redis(&mut self, mut connection: Connection) -> Result<(), Report> {
         self.post(StoreEvent::Reset(StoreKind::External), None);
         self.is_connected.store(true, Ordering::Relaxed);
@@ -194,7 +197,7 @@ impl Task {
                 {
                     let trial =
                         try_replacement(Arc::clone(&self.parts), Arc::clone(&self.target), target.clone());
-                    self.trial = Some(tokio::spawn(Box::pin(trial)));
+                    self.trial = Some(tokio::spawn(trial));
                 }
                 self.report_resets();
                 registries.find_owners().await?;

@@ -107,6 +107,7 @@ impl Databases {
     }
 
     /// Makes at most one change. Returns whether the fences should be read again.
+    #[crate::boxed]
     pub(super) async fn repair_fences(&self, seen: &Seen, map: &PartitionMap) -> bool {
         for (name, fence, repair) in self.fence_repairs(seen, map) {
             match self.repair_fence(name, fence, &repair).await {
