@@ -69,6 +69,7 @@ pub(crate) struct Audit<'a> {
 
 impl Audit<'_> {
     /// Takes the next batch, and the number of files before it.
+    #[crate::boxed]
     pub(crate) async fn add_batch(&mut self, batch: &Batch, files_before: u64) -> Result<(), Report> {
         self.findings.add_damaged(self.store.damaged_rows(batch));
         if !batch.is_of_attachments() {

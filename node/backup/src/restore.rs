@@ -48,7 +48,7 @@ pub struct Target {
 #[crate::boxed]
 pub async fn restore(target: &Target, place: &Place) -> Result<Option<Manifest>, Report> {
     let mut span = Span::root_always(&names::BACKUP_RESTORE, Kind::Internal);
-    let result = Box::pin(target.restore(place)).await;
+    let result = target.restore(place).await;
     if let Err(report) = &result {
         span.fail(report.cause().name);
     }
@@ -56,6 +56,7 @@ pub async fn restore(target: &Target, place: &Place) -> Result<Option<Manifest>,
 }
 
 impl Target {
+    #[crate::boxed]
     async fn restore(&self, place: &Place) -> Result<Option<Manifest>, Report> {
         let Some(mut lease) = self.await_lease().await? else {
             return Ok(None);
@@ -74,7 +75,7 @@ impl Target {
                     .await?;
             }
             Some(_) => {}
-            None => Box::pin(backup.verify()).await?,
+            None => backup.verify().await?,
         }
         let writer = loop {
             if let Some(writer) = self.databases.claim(lease, &self.map, &settings).await? {
@@ -143,7 +144,7 @@ impl Target {
     async fn await_lease(&self) -> Result<Option<Lease>, Report> {
         let mut seen: Option<(Lease, Instant)> = None;
         loop {
-            let Some(lease) = Box::pin(self.databases.inspect()).await? else {
+            let Some(lease) = self.databases.inspect().await? else {
                 return Ok(None);
             };
             match seen {
@@ -249,7 +250,7 @@ async fn copy_format_1(
                 number += 1;
             }
             (Record::File { id, size }, Some(files)) => {
-                Box::pin(copy_file(&mut reader, files, MessageKey(id), size)).await?
+                copy_file(&mut reader, files, MessageKey(id), size).await?
             }
             // The content of a file that already exists.
             _ => {}
@@ -288,6 +289,7 @@ pub(crate) async fn create_file(
 }
 
 /// Writes the file whose content the reader yields next.
+#[crate::boxed]
 async fn copy_file(
     reader: &mut Reader<'_>,
     files: &Objects,

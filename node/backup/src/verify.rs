@@ -176,6 +176,7 @@ impl<'a> Opened<'a> {
         checked.map_err(|error| self.place.invalid_manifest(error))
     }
 
+    #[crate::boxed]
     pub(crate) async fn verify(&self) -> Result<(), Report> {
         self.read_all(None).await
     }
@@ -198,7 +199,7 @@ impl<'a> Opened<'a> {
             let batch = to_batch(table, rows);
             check_schema(self.place, &batch)?;
             if let Some(audit) = &mut audit {
-                Box::pin(audit.add_batch(&batch, reader.stream.tally.files)).await?;
+                audit.add_batch(&batch, reader.stream.tally.files).await?;
             }
         }
         self.check_totals(&reader)
