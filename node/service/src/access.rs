@@ -149,6 +149,7 @@ impl AccessControl {
     }
 
     /// Applies the checks that a message would have to pass, for an operation that stores no entry.
+    #[crate::boxed]
     pub async fn require_writable(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         self.require_writable_at(Pace::Now, principal, chat).await
     }

@@ -132,7 +132,7 @@ async fn send_pins(runtime: &Arc<Runtime>) {
 
 /// Sends an event of this `kind` for each changed conversation.
 async fn send_changes(runtime: &Arc<Runtime>, kind: &'static str, batch: HashMap<ConversationId, Change>) {
-    let send = |(id, change)| attempt(runtime, kind, Box::pin(send_change(runtime, kind, id, change)));
+    let send = |(id, change)| attempt(runtime, kind, send_change(runtime, kind, id, change));
     let batch = futures::stream::iter(batch);
     batch.for_each_concurrent(CONCURRENCY, send).await;
 }
@@ -147,6 +147,7 @@ async fn attempt(runtime: &Runtime, kind: &'static str, send: impl Future<Output
     runtime.metrics.client_events(1, kind, outcome);
 }
 
+#[crate::boxed]
 async fn send_change(
     runtime: &Arc<Runtime>,
     kind: &str,
@@ -191,7 +192,7 @@ async fn members_up_to(runtime: &Runtime, room: &Room, members_max: u32) -> Resu
         return Ok(Vec::new());
     }
     let members = runtime.databases.room_accounts(&room.id, &[Standing::MEMBER]);
-    Ok(Box::pin(members).await?)
+    Ok(members.await?)
 }
 
 fn outgoing(event: &TimEvent) -> Outgoing {

@@ -58,9 +58,7 @@ impl Service {
             Kind::Rooms => {
                 let page = self.account_index.rooms(selection).await?;
                 for listed in &page.items {
-                    if let Some(resume) =
-                        Box::pin(output.room(&listed.room, cursor.within(listed.position))).await?
-                    {
+                    if let Some(resume) = output.room(&listed.room, cursor.within(listed.position)).await? {
                         return Ok(output.finish(Some(cursor.inside(listed.position, resume))));
                     }
                 }
@@ -69,9 +67,7 @@ impl Service {
             kind => {
                 let page = self.account_index.accounts(kind, selection).await?;
                 for listed in &page.items {
-                    if let Some(resume) =
-                        Box::pin(output.account(listed, cursor.within(listed.position))).await?
-                    {
+                    if let Some(resume) = output.account(listed, cursor.within(listed.position)).await? {
                         return Ok(output.finish(Some(cursor.inside(listed.position, resume))));
                     }
                 }
@@ -93,12 +89,14 @@ impl Service {
         let entry = entry
             .filter(|entry| entry.kind.is_message())
             .ok_or(AttachmentError::NotFound)?;
-        let download = Box::pin(self.attachments.locate(&entry)).await?;
+        let download = self.attachments.locate(&entry).await?;
         if offset >= download.size {
             return Ok(Vec::new());
         }
         let range = offset..download.size.min(offset + FILE_PIECE_BYTES);
-        let pieces: Vec<Bytes> = Box::pin(self.attachments.read(&download, range))
+        let pieces: Vec<Bytes> = self
+            .attachments
+            .read(&download, range)
             .await?
             .try_collect()
             .await?;

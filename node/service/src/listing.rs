@@ -30,6 +30,7 @@ pub(crate) async fn list_direct(
 }
 
 /// Lists an account's conversation with itself.
+#[crate::boxed]
 pub(crate) async fn list_own(databases: &Databases, owner: &AccountId) -> Result<(), Error> {
     list_direct(databases, owner, owner).await
 }

@@ -116,6 +116,7 @@ impl Lists {
     }
 
     /// Adds the top of the `pending` indexes to a page, and returns whether any remain.
+    #[crate::boxed]
     async fn fill(
         &self,
         page: &mut Page,
@@ -138,7 +139,7 @@ impl Lists {
             );
             if details.is_empty() {
                 let queries = Vec::from_iter(wanted.iter().map(|index| candidates[*index].query(principal)));
-                details = Box::pin(self.inbox_details(&principal.account, &queries)).await?;
+                details = self.inbox_details(&principal.account, &queries).await?;
             }
             let is_last = round == SPARE_PER_READ.len() || details.len() < wanted.len();
             pending = &pending[details.len()..];
@@ -161,13 +162,14 @@ impl Lists {
     }
 
     /// Returns the most recent conversations that the server can search, each with its key and its newest timestamp.
+    #[crate::boxed]
     pub(crate) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
         let list = self
             .runtime
             .databases
             .inbox_list(Changes::default(), account)
             .await?;
-        let (all, external) = (list.conversations(), Box::pin(self.external(account)).await?);
+        let (all, external) = (list.conversations(), self.external(account).await?);
         let (active, _) = self.active(account, &all, false).await?;
         let mut candidates = self.candidates(account, &active, &external, Urgency::Now).await?;
         candidates.retain(|Candidate { summary, .. }| {
@@ -190,6 +192,7 @@ impl Lists {
             .collect())
     }
 
+    #[crate::boxed]
     async fn external(&self, account: &AccountId) -> Result<External, Error> {
         let friends = self.accounts.external_roster(account).await.transpose()?;
         let rooms = self.accounts.external_rooms(account).await.transpose()?;
@@ -278,6 +281,7 @@ impl Lists {
     }
 
     /// Returns the details of a non-empty prefix of the queries, with the latest edits in their previews.
+    #[crate::boxed]
     async fn inbox_details(
         &self,
         account: &AccountId,
@@ -285,7 +289,7 @@ impl Lists {
     ) -> Result<Vec<InboxDetails<TimMessage>>, Report> {
         let databases = &self.runtime.databases;
         let mut details = databases.inbox_details(queries, PREVIEWS).await?;
-        Box::pin(drop_blocked(databases, account, &mut details)).await;
+        drop_blocked(databases, account, &mut details).await;
         let (mut indexes, mut messages) = (Vec::new(), Vec::new());
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
             if let Some(preview) = &details.preview

@@ -97,7 +97,7 @@ pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
                         database: database.clone(),
                         head: PollPosition::default(),
                     };
-                    tokio::spawn(Box::pin(outbox.serve()));
+                    tokio::spawn(outbox.serve());
                 }
             }
         }
@@ -121,6 +121,7 @@ pub(crate) async fn pause(millis: u64) {
 }
 
 impl Outbox {
+    #[crate::boxed]
     async fn serve(self) {
         loop {
             self.deliver().await;

@@ -76,13 +76,11 @@ impl Presence {
         if self.addresses.address_of(&from.account).is_some()
             || presence.encode_payload(Encoding::Thrift).len() > PRESENCE_BYTES_MAX
         {
-            let friends = Box::pin(self.accounts.friends(&from.account)).await?;
+            let friends = self.accounts.friends(&from.account).await?;
             accounts.retain(|account| friends.contains(account));
-            Box::pin(
-                self.addresses
-                    .signal_presence(&from.account, &accounts, &presence),
-            )
-            .await?;
+            self.addresses
+                .signal_presence(&from.account, &accounts, &presence)
+                .await?;
         }
         let found = self.runtime.look_up_all(accounts).await;
         // An account that is online exists.
@@ -142,6 +140,7 @@ impl Presence {
 
     /// Notifies an account's friends that its last session has ended, or that it is online after all. Returns whether
     /// that succeeded. Each data centre detects this itself and notifies its own sessions.
+    #[crate::boxed]
     pub(crate) async fn send_notice(
         &self,
         account: &AccountId,
@@ -171,7 +170,9 @@ impl Presence {
         is_recipient: fn(&SessionEntry) -> bool,
     ) -> Result<(), Error> {
         let friends = self.accounts.friends(account).await?;
-        Box::pin(self.addresses.signal_presence(account, &friends, presence)).await?;
+        self.addresses
+            .signal_presence(account, &friends, presence)
+            .await?;
         let mut found = self.runtime.look_up_all(friends).await;
         for (_, sessions) in &mut found {
             sessions.retain(is_recipient);
@@ -193,7 +194,7 @@ impl Presence {
         found.retain(|(_, sessions)| !sessions.is_empty());
         if let Some(sender) = sender {
             let online: Vec<AccountId> = found.iter().map(|(account, _)| account.clone()).collect();
-            let blockers = Box::pin(self.runtime.databases.blockers_of(sender, &online)).await?;
+            let blockers = self.runtime.databases.blockers_of(sender, &online).await?;
             found.retain(|(account, _)| !blockers.contains(account));
         }
         let mut presence = presence.clone();

@@ -210,6 +210,7 @@ impl Push {
 }
 
 /// Tries changed keys until the process ends.
+#[crate::boxed]
 async fn try_new_keys(push: Arc<Push>) {
     let apps: Vec<_> = push.apps.all().cloned().collect();
     loop {
@@ -227,7 +228,7 @@ pub async fn run(push: Arc<Push>) {
         return std::future::pending().await;
     }
     push.export_metrics();
-    tokio::spawn(Box::pin(try_new_keys(Arc::clone(&push))));
+    tokio::spawn(try_new_keys(Arc::clone(&push)));
     let healths: Vec<Arc<Health>> = push.healths().into_values().flatten().collect();
     let mut started = BTreeSet::new();
     loop {
@@ -237,9 +238,9 @@ pub async fn run(push: Arc<Push>) {
         // Databases may be added while the node runs.
         for name in push.runtime.databases.migrated() {
             if started.insert(name.clone()) {
-                tokio::spawn(Box::pin(checker::run(Arc::clone(&push), name.clone())));
+                tokio::spawn(checker::run(Arc::clone(&push), name.clone()));
                 for provider in &push.providers {
-                    tokio::spawn(Box::pin(sender::run(Arc::clone(&push), name.clone(), *provider)));
+                    tokio::spawn(sender::run(Arc::clone(&push), name.clone(), *provider));
                 }
             }
         }

@@ -87,11 +87,12 @@ impl Job for Scan {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.scan(run))
+        self.scan(run)
     }
 }
 
 impl Scan {
+    #[crate::boxed]
     async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let (databases, name) = (&self.runtime.databases, run.database());
         let pause = Duration::from_millis(self.runtime.config.storage.retention.pause_millis);

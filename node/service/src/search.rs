@@ -131,7 +131,7 @@ impl Search {
             limit: limit.clamp(1, PAGE_MESSAGES_MAX) as usize,
         };
         let overhead = RESPONSE_OVERHEAD_BYTES + TOKEN_OVERHEAD_BYTES;
-        let messages = Box::pin(scanner.page(overhead + token.len(), bytes_max)).await?;
+        let messages = scanner.page(overhead + token.len(), bytes_max).await?;
         let token = scanner
             .merge
             .cursor()
@@ -155,7 +155,7 @@ impl Search {
     /// Returns the conversations to scan, each with its key and an upper bound for its timestamps.
     async fn scope(&self, viewer: &AccountId, chat: Option<Chat>) -> Result<Vec<(Chat, (Key, i64))>, Error> {
         let Some(chat) = chat else {
-            return Box::pin(self.lists.searchable(viewer)).await;
+            return self.lists.searchable(viewer).await;
         };
         let conversation = chat.conversation(viewer);
         let state = self.runtime.databases.conversation_state(&conversation);
@@ -183,6 +183,7 @@ fn decode(token: &str, identity: &[u8]) -> Result<Option<Cursor>, Error> {
 impl Scanner<'_> {
     /// Collects matches while the response, which begins with `bytes`, stays within `bytes_max`. The first scan and the first
     /// match ignore the limits, so that every request makes progress.
+    #[crate::boxed]
     async fn page(&mut self, mut bytes: usize, bytes_max: usize) -> Result<Vec<TimHistoryItem>, Error> {
         let (mut page, mut pause) = (Vec::new(), None);
         while page.len() < self.limit {

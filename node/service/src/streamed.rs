@@ -97,7 +97,7 @@ impl Streams {
         let access = (!from.is_administered).then(|| self.accounts.access_of(&from));
         let (access, audience, repeated) = join3(
             OptionFuture::from(access),
-            Box::pin(audience::find(&self, &from, &start, None)),
+            audience::find(&self, &from, &start, None),
             Repeated::find(&self, &from.account, &start),
         )
         .await;
@@ -129,7 +129,7 @@ impl Streams {
             moderation_interval,
         };
         tokio::spawn(async move {
-            let outcome = Box::pin(task.run(audience)).await;
+            let outcome = task.run(audience).await;
             task.streams.open.registry.remove(&name, &stoppable);
             drop(slot);
             // The writer may be gone.

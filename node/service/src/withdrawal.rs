@@ -163,8 +163,7 @@ pub(crate) async fn follow(runtime: &Runtime) {
         let began = Instant::now();
         if has_invitations(runtime) {
             for (conversation, barred) in batch {
-                let swept =
-                    tokio::time::timeout(TIMEOUT, Box::pin(sweep(runtime, conversation, barred))).await;
+                let swept = tokio::time::timeout(TIMEOUT, sweep(runtime, conversation, barred)).await;
                 if !matches!(swept, Ok(Ok(()))) {
                     tracing::debug!("ended invitations to a room stay listed until they are used");
                 }
@@ -176,6 +175,7 @@ pub(crate) async fn follow(runtime: &Runtime) {
 }
 
 /// `barred` has the timestamp at which each account was banned or muted.
+#[crate::boxed]
 async fn sweep(
     runtime: &Runtime,
     conversation: ConversationId,

@@ -37,7 +37,7 @@ impl AccessControl {
             by_administrator: from.is_administered,
             names_room: within.is_some(),
             burns_room_message: match burnt {
-                Some(mid) => Some(Box::pin(self.was_sent_within_room(sender, to, mid)).await),
+                Some(mid) => Some(self.was_sent_within_room(sender, to, mid).await),
                 None => None,
             },
             has_policy: self.has_messaging_policy(from).await?,
@@ -45,9 +45,9 @@ impl AccessControl {
         match authorisation::basis(request) {
             Basis::Friendship => return Ok(false),
             Basis::EarlierMessage => {}
-            Basis::Policy => Box::pin(self.accounts.may_message(sender, to)).await?,
-            Basis::SharedRoom => Box::pin(self.require_members(within, sender, to)).await?,
-            Basis::Administrator => Box::pin(self.introduce(sender, to)).await?,
+            Basis::Policy => self.accounts.may_message(sender, to).await?,
+            Basis::SharedRoom => self.require_members(within, sender, to).await?,
+            Basis::Administrator => self.introduce(sender, to).await?,
         }
         Ok(true)
     }
@@ -65,6 +65,7 @@ impl AccessControl {
     }
 
     /// A database error counts as `false`: a friend's burn is retried later and must not fail here.
+    #[crate::boxed]
     async fn was_sent_within_room(&self, from: &AccountId, to: &AccountId, mid: Mid) -> bool {
         let conversation = placement::direct_conversation(from, to);
         let found = self.runtime.databases.entry_by_mid(&conversation, mid).await;
@@ -72,6 +73,7 @@ impl AccessControl {
     }
 
     /// A message that has passed this check can still overtake a removal from the room.
+    #[crate::boxed]
     async fn require_members(
         &self,
         room: Option<&RoomId>,
@@ -92,6 +94,7 @@ impl AccessControl {
     }
 
     /// Lists the conversation for two accounts. Friends have it already.
+    #[crate::boxed]
     async fn introduce(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
         let databases = &self.runtime.databases;
         let state = databases

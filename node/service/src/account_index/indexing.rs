@@ -38,7 +38,7 @@ impl Job for Backfill<'_> {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.account_index.backfill(run))
+        self.account_index.backfill(run)
     }
 }
 
@@ -57,6 +57,7 @@ impl AccountIndex {
         }
     }
 
+    #[crate::boxed]
     pub(super) async fn backfill(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let databases = &self.runtime.databases;
         loop {

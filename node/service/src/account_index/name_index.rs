@@ -42,7 +42,7 @@ impl Job for Indexing<'_> {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.0.complete_names(run))
+        self.0.complete_names(run)
     }
 }
 
@@ -128,6 +128,7 @@ impl AccountIndex {
         self.runtime.databases.replace_name_scan(stored, scan).await
     }
 
+    #[crate::boxed]
     async fn complete_names(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         self.begin_due_pass(false).await?;
         let Some(scan) = self.runtime.databases.name_scan().await? else {

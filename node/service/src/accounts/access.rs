@@ -60,6 +60,7 @@ impl Accounts {
     }
 
     /// [`Self::is_revoked`] for the access of a session, which a later login of its device does not end.
+    #[crate::boxed]
     pub(crate) async fn is_logged_out(&self, account: &AccountId, access: Access) -> Result<bool, Error> {
         if self.is_outdated(account, access.stamp).await? {
             return Ok(true);
@@ -72,9 +73,10 @@ impl Accounts {
     }
 
     /// Returns whether an earlier access of an account has been revoked.
+    #[crate::boxed]
     pub(crate) async fn is_revoked(&self, account: &AccountId, access: Access) -> Result<bool, Error> {
         if self.is_outdated(account, access.stamp).await?
-            || (self.is_address(account) && !Box::pin(self.has_valid_owner(account)).await?)
+            || (self.is_address(account) && !self.has_valid_owner(account).await?)
         {
             return Ok(true);
         }

@@ -22,6 +22,7 @@ impl Accounts {
     }
 
     /// Returns whether an address may have sessions here: its owner exists and is not blocked.
+    #[crate::boxed]
     pub(super) async fn has_valid_owner(&self, account: &AccountId) -> Result<bool, Report> {
         let databases = &self.runtime.databases;
         let Some(address) = Address::of(account) else {

@@ -125,13 +125,13 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
     {
         return Ok(true);
     }
-    let is_elsewhere = Box::pin(accounts.is_external_user(account)).await;
+    let is_elsewhere = accounts.is_external_user(account).await;
     let is_elsewhere = is_elsewhere.map_err(BlockError::Users)?;
     if is_elsewhere && accounts.replicates() {
         // A block is replicated with its account's row. Rows without a password cannot conflict, so a block need not wait for
         // other data centres.
         let row = users::without_password(account);
-        let created = Box::pin(accounts.runtime.databases.create_account(&row)).await;
+        let created = accounts.runtime.databases.create_account(&row).await;
         created.map_err(BlockError::Database)?;
     }
     Ok(is_elsewhere)
@@ -155,6 +155,7 @@ pub async fn list(runtime: &Runtime) -> Result<Vec<Block>, Report> {
     Ok(all)
 }
 
+#[crate::boxed]
 pub(super) async fn notify_all(accounts: &Accounts, account: &AccountId, until_ms: i64) -> Vec<NodeName> {
     end_here(accounts, account, until_ms);
     let unreached = notify_peers(&accounts.runtime, account, Ending::Blocked { until_ms }).await;

@@ -53,7 +53,7 @@ impl Accounts {
             name: login.binding(),
             domain: login.domain().map(str::to_owned),
         };
-        if Box::pin(self.create_account(&account)).await? == Created::Exists {
+        if self.create_account(&account).await? == Created::Exists {
             return Err(Error::AccountExists);
         }
         self.cache_existing(&account.id, true);

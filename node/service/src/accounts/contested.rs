@@ -85,7 +85,7 @@ pub(super) async fn block_among(
                 until_ms: BLOCKED_UNTIL_MS,
             };
             databases.block_account(&block).await?;
-            Box::pin(blocks::notify_all(accounts, account, BLOCKED_UNTIL_MS)).await;
+            blocks::notify_all(accounts, account, BLOCKED_UNTIL_MS).await;
             databases.dismiss_witness(account).await?;
             tracing::warn!(
                 code = REWOUND.code,

@@ -95,6 +95,7 @@ fn refused(code: ErrorCode, detail: &str) -> Error {
 
 impl Accounts {
     /// Issues a login credential for the caller's device, in place of its earlier one.
+    #[crate::boxed]
     pub(crate) async fn issue_device_credential(&self, principal: &Principal) -> Result<Issued, Error> {
         let account = &principal.account;
         self.refuse_address(account, "a device credential")?;
@@ -118,7 +119,7 @@ impl Accounts {
             device: device.id.clone(),
             class: principal.class,
         };
-        Box::pin(self.issue(holder, Purpose::Login, seconds, Some(stamp))).await
+        self.issue(holder, Purpose::Login, seconds, Some(stamp)).await
     }
 
     /// Registers a named device and issues a bot credential for it, replacing any earlier one.
@@ -155,7 +156,7 @@ impl Accounts {
         self.require(account).await?;
         self.introduce(account).await?;
         let named = LoginDevice::bot(&self.runtime, account, device).await?;
-        let class = match Box::pin(named.register(&self.runtime, account, Proof::Token)).await {
+        let class = match named.register(&self.runtime, account, Proof::Token).await {
             Err(Error::WrongPassword) => return Err(Error::NoSuchAccount),
             registered => registered?,
         };
@@ -166,10 +167,10 @@ impl Accounts {
             class,
         };
         let is_bot = self.is_bot(account).await?;
-        let issued = Box::pin(self.issue(holder, Purpose::Bot, seconds, None)).await?;
+        let issued = self.issue(holder, Purpose::Bot, seconds, None).await?;
         if is_bot {
             // The session of the replaced credential.
-            Box::pin(devices::log_out_classes(&self.runtime, account, &[class])).await;
+            devices::log_out_classes(&self.runtime, account, &[class]).await;
         }
         Ok(issued)
     }
@@ -186,11 +187,7 @@ impl Accounts {
                 .as_ref()
                 .map(|(account, _)| databases.blocked_until(account)),
         );
-        let (verified, block) = join(
-            Box::pin(self.verify_credential(Purpose::Bot, token, requester)),
-            block,
-        )
-        .await;
+        let (verified, block) = join(self.verify_credential(Purpose::Bot, token, requester), block).await;
         let (holder, ..) = verified?;
         let block = match block {
             Some(block) => block,
@@ -206,6 +203,7 @@ impl Accounts {
     }
 
     /// Authenticates a login by its device credential.
+    #[crate::boxed]
     pub(super) async fn by_credential(
         &self,
         (auth, token): (&TimAuth, &str),
@@ -217,7 +215,7 @@ impl Accounts {
         } else {
             Purpose::Login
         };
-        let (holder, stamp, read) = Box::pin(self.verify_credential(purpose, token, requester)).await?;
+        let (holder, stamp, read) = self.verify_credential(purpose, token, requester).await?;
         if named_device(auth) != Some(holder.device.as_str()) {
             self.count_failed_login(requester);
             return Err(Error::WrongToken);
@@ -240,12 +238,13 @@ impl Accounts {
     }
 
     /// Authenticates the login of a bot account. The credential of an ordinary account's bot must not read its messages.
+    #[crate::boxed]
     pub(super) async fn by_bot_credential(
         &self,
         (auth, token): (&TimAuth, &str),
         requester: Requester,
     ) -> Result<Authenticated, Error> {
-        let (holder, stamp, read) = Box::pin(self.verify_credential(Purpose::Bot, token, requester)).await?;
+        let (holder, stamp, read) = self.verify_credential(Purpose::Bot, token, requester).await?;
         if !self.is_bot(&holder.account).await? {
             return Err(Error::WrongToken);
         }
@@ -275,6 +274,7 @@ impl Accounts {
     }
 
     /// `granted` is the stamp of the requesting session.
+    #[crate::boxed]
     async fn issue(
         &self,
         holder: Holder,
@@ -316,6 +316,7 @@ impl Accounts {
         Ok(Issued { token, expires_ms })
     }
 
+    #[crate::boxed]
     pub(super) async fn verify_credential(
         &self,
         purpose: Purpose,
@@ -327,7 +328,7 @@ impl Accounts {
         if let Some(claims) = claims(purpose, token) {
             checked = self.check_credential(purpose, token, &claims).await?;
             if matches!(checked, Checked::Unknown) && self.replicates() {
-                refreshed = Box::pin(self.refresh(&claims.0)).await;
+                refreshed = self.refresh(&claims.0).await;
                 checked = self.check_credential(purpose, token, &claims).await?;
             }
         }

@@ -38,6 +38,7 @@ pub fn limits(config: &tim_config::Sessions) -> DeviceLimits {
 
 /// Checks the session limits, waiting briefly for sessions that are ending. Returns the login time in Unix
 /// milliseconds, which orders the account's sessions.
+#[crate::boxed]
 pub(super) async fn admit(
     runtime: &Runtime,
     account: &AccountId,
@@ -88,12 +89,13 @@ pub(super) async fn admit(
 }
 
 /// Logs out an account's sessions of the given classes in this data centre.
+#[crate::boxed]
 pub(super) async fn log_out_classes(runtime: &Runtime, account: &AccountId, classes: &[DeviceClass]) {
     if classes.is_empty() {
         return;
     }
     let mut ended = Vec::new();
-    for entry in Box::pin(known(runtime, account)).await {
+    for entry in known(runtime, account).await {
         if classes.contains(&entry.class) {
             runtime.log_out_session(&entry);
             let account = account.clone();
@@ -102,7 +104,7 @@ pub(super) async fn log_out_classes(runtime: &Runtime, account: &AccountId, clas
     }
     if !ended.is_empty() {
         // Otherwise they could still count when the next session registers, and another device would be evicted.
-        let forget = Box::pin(runtime.forget_sessions(account, ended));
+        let forget = runtime.forget_sessions(account, ended);
         let _ = tokio::time::timeout(peer_timeout(runtime), forget).await;
     }
 }
@@ -131,6 +133,7 @@ fn refusal(runtime: &Runtime, too_many: TooManyDevices) -> Error {
 }
 
 /// The account's sessions in this data centre, according to the registry.
+#[crate::boxed]
 pub(super) async fn known(runtime: &Runtime, account: &AccountId) -> Vec<SessionEntry> {
     let found = tokio::time::timeout(peer_timeout(runtime), runtime.look_up(account)).await;
     found

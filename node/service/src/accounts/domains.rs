@@ -25,10 +25,7 @@ impl Accounts {
         if databases.is_account_in(tenant, account).await? {
             return Ok(true);
         }
-        Ok(
-            Box::pin(self.fetch(account)).await?.is_some()
-                && databases.is_account_in(tenant, account).await?,
-        )
+        Ok(self.fetch(account).await?.is_some() && databases.is_account_in(tenant, account).await?)
     }
 
     /// Records a domain for an account that has none. Returns whether the account has this one afterwards.

@@ -78,7 +78,7 @@ impl Accounts {
                 _ => unknown.push(account.clone()),
             }
         }
-        let found = Box::pin(self.runtime.databases.deleted_accounts(&unknown)).await?;
+        let found = self.runtime.databases.deleted_accounts(&unknown).await?;
         for (account, sent) in unknown.into_iter().zip(found) {
             self.existing.deletions.insert(account.clone(), sent);
             deleted.extend(sent.map(|sent| (account, sent)));
@@ -121,7 +121,7 @@ impl Accounts {
             let row = self.runtime.databases.account_row(account).await?;
             match row.account() {
                 Some(found) => Some(bots::is_bot(found)),
-                None => Box::pin(self.fetch(account)).await?.as_ref().map(bots::is_bot),
+                None => self.fetch(account).await?.as_ref().map(bots::is_bot),
             }
         };
         if let Some(is_bot) = found {
@@ -156,7 +156,7 @@ impl Accounts {
             let exists = match row {
                 AccountRow::There(_) => true,
                 AccountRow::Deleted => false,
-                AccountRow::Missing => Box::pin(self.fetch(account)).await?.is_some(),
+                AccountRow::Missing => self.fetch(account).await?.is_some(),
             };
             if !exists {
                 return Ok(false);

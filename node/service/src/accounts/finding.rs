@@ -13,6 +13,7 @@ fn unsupported(detail: &str) -> Error {
 
 impl Accounts {
     /// Returns the account that a name logs in to. Without a `domain`, the caller's applies. It binds no name.
+    #[crate::boxed]
     pub(crate) async fn find_by_name(
         &self,
         caller: &Principal,
@@ -35,9 +36,7 @@ impl Accounts {
         let ids = &self.runtime.ids;
         let name = match &self.users {
             Users::Database(external, ..) if external.finds_by_name() => {
-                Box::pin(external.find_by_name(self, name))
-                    .await?
-                    .map(LoginName::from)
+                external.find_by_name(self, name).await?.map(LoginName::from)
             }
             Users::Database(..) => {
                 return Err(unsupported(

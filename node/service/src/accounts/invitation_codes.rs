@@ -167,7 +167,7 @@ impl Accounts {
         overdue.truncate(SETTLED_MAX);
         for reservation in overdue {
             // The reservation stays while its account's database is unavailable.
-            let Ok(is_created) = Box::pin(self.was_created(&reservation.account)).await else {
+            let Ok(is_created) = self.was_created(&reservation.account).await else {
                 break;
             };
             codes = self
@@ -202,7 +202,7 @@ impl Accounts {
             return Err(refused(refusal.unwrap_or(Refusal::Busy)));
         }
         // After an error here or below, the account may exist. A later registration settles the reservation.
-        let created = Box::pin(self.create_account(account)).await?;
+        let created = self.create_account(account).await?;
         let is_created = created == Created::New;
         if let Err(error) = self
             .settle_reservation(tenant, reservation.attempt, is_created)
@@ -213,6 +213,7 @@ impl Accounts {
         Ok(created)
     }
 
+    #[crate::boxed]
     async fn was_created(&self, account: &AccountId) -> Result<bool, Error> {
         let exists = self.find(account).await?.is_some();
         Ok(exists || self.runtime.databases.is_deleted(account).await?)

@@ -93,25 +93,27 @@ pub struct LoggedIn {
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
     let requester = Requester::client(from);
     if let Some(credential) = credential_of(auth) {
-        let principal = Box::pin(accounts.by_credential((auth, credential), requester)).await?;
-        return Box::pin(admit(accounts, auth, principal)).await;
+        let principal = accounts.by_credential((auth, credential), requester).await?;
+        return admit(accounts, auth, principal).await;
     }
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
     let Some(token) = token else {
         let verified = by_password(accounts, auth, requester)
             .await?
             .ok_or(Error::WrongPassword)?;
-        return Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await;
+        return admit(accounts, auth, Authenticated::verified(verified, auth)).await;
     };
     if let Token::Text(text) = token
         && text.starts_with(BOT_PREFIX)
     {
-        let principal = Box::pin(accounts.by_bot_credential((auth, text.as_str()), requester)).await?;
-        return Box::pin(admit(accounts, auth, principal)).await;
+        let principal = accounts
+            .by_bot_credential((auth, text.as_str()), requester)
+            .await?;
+        return admit(accounts, auth, principal).await;
     }
-    let by_token = Box::pin(accounts.by_token((auth, token), requester));
+    let by_token = accounts.by_token((auth, token), requester);
     if let Some(principal) = by_token.await? {
-        match Box::pin(admit(accounts, auth, principal)).await {
+        match admit(accounts, auth, principal).await {
             // Another login claimed the token first, perhaps from this client before its connection broke.
             Err(Error::WrongToken) => {}
             decided => return decided,
@@ -128,7 +130,7 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
     };
     let verified = by_password(accounts, &password_alone, requester).await?;
     let verified = verified.ok_or(Error::WrongToken)?;
-    Box::pin(admit(accounts, auth, Authenticated::verified(verified, auth))).await
+    admit(accounts, auth, Authenticated::verified(verified, auth)).await
 }
 
 /// Authenticates like [`log_in`], but registers no device and opens no session. It refuses a login token, which only a
@@ -138,9 +140,9 @@ pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> 
     let requester = Requester::client(from);
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
     let principal = match (credential_of(auth), token) {
-        (Some(credential), _) => Box::pin(accounts.by_credential((auth, credential), requester)).await?,
+        (Some(credential), _) => accounts.by_credential((auth, credential), requester).await?,
         (None, Some(token)) if matches!(token, Token::Text(text) if text.contains('.')) => {
-            let found = Box::pin(accounts.by_token((auth, token), requester)).await?;
+            let found = accounts.by_token((auth, token), requester).await?;
             found
                 .filter(|principal| principal.token.is_none())
                 .ok_or(Error::WrongToken)?
@@ -154,7 +156,7 @@ pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> 
             Authenticated::verified(verified.ok_or(Error::WrongPassword)?, auth)
         }
     };
-    Box::pin(check_access(accounts, &principal.account)).await?;
+    check_access(accounts, &principal.account).await?;
     if principal.stamp.is_none() {
         revocation::current_stamp(&accounts.runtime, &principal.account)
             .await?
@@ -187,31 +189,33 @@ async fn by_password(
     auth: &TimAuth,
     requester: Requester,
 ) -> Result<Option<Verified>, Error> {
-    match Box::pin(accounts.verify(auth, requester)).await {
+    match accounts.verify(auth, requester).await {
         Err(Error::Invalid(_)) => Ok(None),
         verified => verified,
     }
 }
 
 /// Fails if the account is blocked, or is an address without a valid owner.
+#[crate::boxed]
 pub(super) async fn check_access(accounts: &Accounts, account: &AccountId) -> Result<(), Error> {
     contested::check_login(&accounts.runtime, account).await?;
     let mut blocked = accounts.runtime.databases.blocked_until(account).await?;
     if blocked.is_some() && accounts.replicates() {
         // Another data centre may have lifted the block. If it does not respond, the block stands.
-        _ = Box::pin(accounts.refresh(account)).await;
+        _ = accounts.refresh(account).await;
         blocked = accounts.runtime.databases.blocked_until(account).await?;
     }
     if let Some(until_ms) = blocked {
         return Err(Error::Banned { until_ms });
     }
-    if accounts.is_address(account) && !Box::pin(accounts.has_valid_owner(account)).await? {
+    if accounts.is_address(account) && !accounts.has_valid_owner(account).await? {
         return Err(Error::WrongToken);
     }
     Ok(())
 }
 
 /// Checks blocks and session limits, registers the device and claims the token.
+#[crate::boxed]
 async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) -> Result<LoggedIn, Error> {
     let Authenticated {
         account,
@@ -235,18 +239,18 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
                 .ok_or(Error::WrongPassword)?,
         };
         let device = match &bot_device {
-            Some(id) => Box::pin(LoginDevice::bot(&accounts.runtime, &account, id)).await?,
-            None => Box::pin(LoginDevice::of(&accounts.runtime, &account, auth)).await?,
+            Some(id) => LoginDevice::bot(&accounts.runtime, &account, id).await?,
+            None => LoginDevice::of(&accounts.runtime, &account, auth).await?,
         };
         Ok::<_, Error>((tenant, stamp_read, stamp, device))
     };
     let (access, loaded) = Box::pin(futures::future::join(check_access(accounts, &account), load)).await;
     let (tenant, stamp_read, stamp, device) = access.and(loaded)?;
     if let Some(token) = &token {
-        Box::pin(token.check(accounts, &device)).await?;
+        token.check(accounts, &device).await?;
     }
-    let logged_in_ms = Box::pin(devices::admit(&accounts.runtime, &account, &device)).await?;
-    let class = Box::pin(device.register(&accounts.runtime, &account, proof)).await?;
+    let logged_in_ms = devices::admit(&accounts.runtime, &account, &device).await?;
+    let class = device.register(&accounts.runtime, &account, proof).await?;
     let grant = accounts.grants.grant(
         account.clone(),
         stamp,
@@ -258,7 +262,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     }
     revocation::mark_if_provisional(accounts, &account, &grant, stamp);
     if let Some(token) = &token {
-        Box::pin(token.claim(&accounts.runtime, auth, &grant, stamp)).await?;
+        token.claim(&accounts.runtime, auth, &grant, stamp).await?;
     }
     if device.is_explicit() {
         devices::log_out_classes(&accounts.runtime, &account, &[class]).await;

@@ -45,6 +45,7 @@ impl Accounts {
     ///
     /// # Errors
     /// The token's account may not log in or is not the one that the login names, or a dependency is unavailable.
+    #[crate::boxed]
     pub(super) async fn by_token(
         &self,
         (auth, token): (&TimAuth, &Token),
@@ -56,12 +57,13 @@ impl Accounts {
                 .issuers
                 .for_token(text, auth.domain.as_deref().unwrap_or_default())
         {
-            return Box::pin(self.by_foreign_token(tokens, (auth, text), requester)).await;
+            return self.by_foreign_token(tokens, (auth, text), requester).await;
         }
-        Box::pin(self.by_own_token((auth, token), requester)).await
+        self.by_own_token((auth, token), requester).await
     }
 
     /// Authenticates by a JWT, and creates the account if necessary.
+    #[crate::boxed]
     async fn by_foreign_token(
         &self,
         tokens: &jwt::Tokens,
@@ -111,6 +113,7 @@ impl Accounts {
     }
 
     /// Authenticates by one of the cluster's tokens: an unused one, or a used one that resumes its session.
+    #[crate::boxed]
     async fn by_own_token(
         &self,
         (auth, token): (&TimAuth, &Token),
@@ -128,7 +131,7 @@ impl Accounts {
                     return Err(Error::WrongToken);
                 }
             }
-            None => match Box::pin(self.find_resumable((auth, token), requester)).await? {
+            None => match self.find_resumable((auth, token), requester).await? {
                 Some(record) => record,
                 None => return Ok(None),
             },

@@ -56,13 +56,14 @@ impl Accounts {
     /// Finds an account, even if another data centre has created it a moment ago.
     pub(super) async fn find(&self, id: &AccountId) -> Result<Option<Account>, Report> {
         match self.runtime.databases.find_account(id).await? {
-            None if self.replicates() => Box::pin(self.fetch(id)).await,
+            None if self.replicates() => self.fetch(id).await,
             found => Ok(found),
         }
     }
 
     /// Fetches an account that is missing here from the other data centres, and stores it. Fails if too few of them respond to
     /// confirm that the account does not exist.
+    #[crate::boxed]
     pub(super) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
         let Some(data_centers) = self.replicating() else {
             return Ok(None);
@@ -126,6 +127,7 @@ impl Accounts {
 
     /// Merges the account's records from all reachable data centres. Fails if one of them does not respond, or none is reachable:
     /// the local record may then be outdated.
+    #[crate::boxed]
     pub(super) async fn refresh(&self, id: &AccountId) -> Result<(), Error> {
         let Some(data_centers) = self.replicating() else {
             return Ok(());
@@ -153,6 +155,7 @@ impl Accounts {
     }
 
     /// Returns whether another data centre has an account that is missing here, and stores it. Fails unless all of them respond.
+    #[crate::boxed]
     pub(super) async fn exists_elsewhere(&self, id: &AccountId) -> Result<bool, Report> {
         let Some(data_centers) = self.replicating() else {
             return Ok(false);

@@ -35,6 +35,7 @@ pub(super) enum LoginDevice {
 }
 
 impl LoginDevice {
+    #[crate::boxed]
     pub(super) async fn of(runtime: &Runtime, account: &AccountId, auth: &TimAuth) -> Result<Self, Error> {
         let (termtyp, resource) = (DeviceClass(auth.termtyp.unwrap_or(0)), auth.resource.as_deref());
         let is_enabled = runtime.databases.store().features().enables(Feature::Messenger);
@@ -48,7 +49,7 @@ impl LoginDevice {
             None if is_enabled && device::may_be_named(termtyp) => Identity::implicit(termtyp, None),
             None => return Ok(Self::Unnamed(termtyp)),
         };
-        let list = Box::pin(runtime.databases.device_list(account)).await?;
+        let list = runtime.databases.device_list(account).await?;
         // A `termtyp` needs another class only if a named device got to its own first.
         if id.is_none() && !is_per_device && list.identity_of(termtyp).is_none() {
             return Ok(Self::Unnamed(termtyp));
@@ -61,11 +62,12 @@ impl LoginDevice {
     }
 
     /// The device of a bot credential.
+    #[crate::boxed]
     pub(super) async fn bot(runtime: &Runtime, account: &AccountId, id: &str) -> Result<Self, Error> {
         let identity = Identity::explicit(id, DeviceClass(0), Some("bot"));
         Ok(Self::Named {
             identity: identity.ok_or_else(|| invalid_id("device"))?,
-            list: Box::pin(runtime.databases.device_list(account)).await?,
+            list: runtime.databases.device_list(account).await?,
             is_explicit: true,
         })
     }
@@ -98,6 +100,7 @@ impl LoginDevice {
     }
 
     /// Records the login and returns the device's class. A credential does not bring back a device that was removed meanwhile.
+    #[crate::boxed]
     pub(super) async fn register(
         &self,
         runtime: &Runtime,
@@ -142,7 +145,7 @@ impl LoginDevice {
         // In a newer database, the class may belong to a device that still needs its cursors.
         let is_free = assigned.is_reused && !runtime.databases.is_in_doubt(account.as_bytes());
         if is_free && runtime.session_cursors.of(assigned.class) == assigned.class {
-            let reset = Box::pin(runtime.databases.reset_cursors(account, assigned.class));
+            let reset = runtime.databases.reset_cursors(account, assigned.class);
             if !matches!(tokio::time::timeout(RESET_TIMEOUT, reset).await, Ok(Ok(()))) {
                 tracing::debug!("a new device may receive old messages, because its cursors were not reset");
             }
@@ -198,7 +201,7 @@ pub async fn termtyps(runtime: &Runtime, classes: &[(&AccountId, DeviceClass)]) 
     let accounts: Vec<AccountId> = named.into_iter().cloned().collect();
     let mut lists = Vec::new();
     if !accounts.is_empty() {
-        let read = Box::pin(runtime.databases.device_lists(&accounts));
+        let read = runtime.databases.device_lists(&accounts);
         if let Ok(Ok(found)) = tokio::time::timeout(TERMTYP_TIMEOUT, read).await {
             lists = found;
         }

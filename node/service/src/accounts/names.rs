@@ -104,6 +104,7 @@ impl Accounts {
 
     /// Binds an account that has no name yet, records its domain, and returns whether it belongs to this name. The caller has
     /// authenticated the name.
+    #[crate::boxed]
     pub(super) async fn claim(&self, name: &LoginName, account: &Account) -> Result<bool, Error> {
         let Some(binding) = name.binding() else {
             return Ok(true);
@@ -114,7 +115,7 @@ impl Accounts {
         }
         if account.name.is_none() {
             // Another data centre may have bound it. If that one is unreachable, its earlier binding wins the later merge.
-            _ = Box::pin(self.refresh(&name.id)).await;
+            _ = self.refresh(&name.id).await;
         }
         let bind = |account: &mut Account| {
             let is_unbound = account.name.is_none();
@@ -143,7 +144,7 @@ impl Accounts {
             return Ok(true);
         }
         match self.runtime.databases.find_account(&name.id).await? {
-            Some(account) if account.name.is_some() => Box::pin(self.claim(name, &account)).await,
+            Some(account) if account.name.is_some() => self.claim(name, &account).await,
             _ => Ok(true),
         }
     }

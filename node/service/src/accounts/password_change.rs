@@ -82,19 +82,20 @@ impl Accounts {
             return Ok(false);
         }
         // The reset then also outranks the resets that have not arrived yet.
-        _ = Box::pin(self.refresh(account)).await;
+        _ = self.refresh(account).await;
         let fresh = self.workers.hash(Requester::Administrator, new).await?;
         let mut fresh = self.approved_by_administrator(account, fresh).await?;
         if is_temporary {
             fresh = flags::temporary(fresh);
         }
-        let exists = Box::pin(replace_hash(self, account, (None, &fresh), None)).await?;
+        let exists = replace_hash(self, account, (None, &fresh), None).await?;
         withdrawal::withdraw_all_by(&self.runtime, account).await?;
         Ok(exists)
     }
 
     /// Changes a password after verifying the old one. A wrong one counts as a failed login. Cached verifications of
     /// the old password stop matching, because they include the stored hash.
+    #[crate::boxed]
     pub async fn change_password(
         &self,
         requester: Requester,
@@ -119,7 +120,7 @@ impl Accounts {
             return Ok(PasswordChange::WrongPassword);
         }
         self.check_login_limit(requester)?;
-        let refreshed = Box::pin(self.refresh(account)).await;
+        let refreshed = self.refresh(account).await;
         // Knowing one of the two passwords does not decide whose account it is.
         if self.is_duplicate(account).await? {
             let until_ms = DUPLICATE_BLOCKED_UNTIL_MS;
@@ -142,7 +143,7 @@ impl Accounts {
             fresh = flags::temporary(fresh);
         }
         let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);
-        Ok(if Box::pin(replaced).await? {
+        Ok(if replaced.await? {
             PasswordChange::Changed
         } else {
             PasswordChange::WrongPassword
@@ -152,6 +153,7 @@ impl Accounts {
 
 /// Stores the `fresh` hash and logs out every session except `kept`. Returns false, and changes nothing, if the account does
 /// not exist or no longer has the `expected` hash.
+#[crate::boxed]
 async fn replace_hash(
     accounts: &Accounts,
     account: &AccountId,

@@ -39,6 +39,7 @@ pub(crate) trait Originate: Sync {
 ///
 /// An address needs a `signer`. Without that, or while this cluster is handing the address over, it stays
 /// pending and the result is `false`.
+#[crate::boxed]
 pub(crate) async fn rekey(
     runtime: &Runtime,
     signer: Option<&dyn Originate>,
@@ -119,13 +120,13 @@ pub(crate) async fn resume(runtime: &Runtime, signer: &dyn Originate) {
     let mut previous = Vec::new();
     loop {
         tokio::time::sleep(Duration::from_millis(random::jittered_ms(SCAN_INTERVAL_MS))).await;
-        let pending = Box::pin(pending_here(runtime)).await;
+        let pending = pending_here(runtime).await;
         // An account that has only just become pending is probably being handled by its request.
         for (account, generation) in &pending {
             if !previous.contains(&(account.clone(), *generation)) {
                 continue;
             }
-            match Box::pin(rekey(runtime, Some(signer), account, *generation)).await {
+            match rekey(runtime, Some(signer), account, *generation).await {
                 Ok(false) => {}
                 Ok(true) => tracing::info!("finished an interrupted change of key epochs"),
                 Err(error) => tracing::debug!(%error, "a change of key epochs will be retried"),
@@ -136,6 +137,7 @@ pub(crate) async fn resume(runtime: &Runtime, signer: &dyn Originate) {
 }
 
 /// Returns the pending accounts that this node is responsible for.
+#[crate::boxed]
 async fn pending_here(runtime: &Runtime) -> Vec<(AccountId, KeyGeneration)> {
     let mut pending = Vec::new();
     for name in runtime.databases.migrated() {

@@ -30,7 +30,7 @@ impl Accounts {
         if !self.replicates() {
             return Ok(false);
         }
-        let until_ms = Box::pin(self.runtime.databases.blocked_until(account)).await?;
+        let until_ms = self.runtime.databases.blocked_until(account).await?;
         Ok(until_ms == Some(DUPLICATE_BLOCKED_UNTIL_MS))
     }
 
@@ -44,12 +44,12 @@ impl Accounts {
                 .index_identities(&record.id, &live.devices.sign_ons)
                 .await?;
         }
-        let Merged { before, after } = Box::pin(self.runtime.databases.merge_account(record, from)).await?;
+        let Merged { before, after } = self.runtime.databases.merge_account(record, from).await?;
         if before.as_ref() == Some(&after) {
             return Ok(());
         }
         match &after.state {
-            AccountState::Deleted(_) => _ = Box::pin(blocks::notify_deleted(self, &after.id)).await,
+            AccountState::Deleted(_) => _ = blocks::notify_deleted(self, &after.id).await,
             AccountState::Live(account) => {
                 let before = before.as_ref().and_then(AccountRecord::live);
                 if has_two_owners(account) && !before.is_some_and(has_two_owners) {
@@ -63,14 +63,14 @@ impl Accounts {
                     if profile::differ(&account.profile, &before.profile) {
                         self.profile_changed(&after.id);
                     }
-                    Box::pin(end_sessions(self, &after.id, before, account)).await;
+                    end_sessions(self, &after.id, before, account).await;
                 }
             }
         }
         let generation = |record: &AccountRecord| Some(record.keys()?.version.generation());
         if let Some(new) = generation(&after).filter(|new| before.as_ref().and_then(generation) != Some(*new))
         {
-            let pass = Box::pin(rekey::rekey(&self.runtime, None, &after.id, new));
+            let pass = rekey::rekey(&self.runtime, None, &after.id, new);
             _ = tokio::time::timeout(REKEY_WAIT, pass).await;
         }
         Ok(())
@@ -78,6 +78,7 @@ impl Accounts {
 }
 
 /// Cached passwords need no notification: they are tied to the hash that they matched.
+#[crate::boxed]
 async fn end_sessions(accounts: &Accounts, id: &AccountId, before: &LiveAccount, after: &LiveAccount) {
     let block = async {
         if after.blocked_until_ms() != before.blocked_until_ms() {

@@ -34,7 +34,10 @@ pub(super) async fn current_stamp(
     runtime: &Runtime,
     account: &AccountId,
 ) -> Result<Option<SecurityStamp>, Error> {
-    let stamps = Box::pin(runtime.databases.security_stamps(std::slice::from_ref(account))).await;
+    let stamps = runtime
+        .databases
+        .security_stamps(std::slice::from_ref(account))
+        .await;
     Ok(stamps?.pop().flatten())
 }
 
@@ -58,7 +61,7 @@ pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Resul
         account.revoke_access(clock::wall_ms());
         true
     };
-    Box::pin(runtime.databases.change_account(account, &revoke)).await?;
+    runtime.databases.change_account(account, &revoke).await?;
     Ok(())
 }
 
@@ -119,9 +122,9 @@ pub async fn follow(accounts: Arc<Accounts>) {
         sessions.sort_by_cached_key(|(_, account)| tim_core::placement::slot(account.as_bytes()));
         let mut has_failed = false;
         for batch in sessions.chunks(CHECK_BATCH) {
-            let mut checked = Box::pin(close_revoked(&accounts, batch)).await;
+            let mut checked = close_revoked(&accounts, batch).await;
             if is_rewound && checked.is_ok() {
-                checked = Box::pin(close_lost_devices(&accounts, batch)).await;
+                checked = close_lost_devices(&accounts, batch).await;
             }
             if let Err(report) = checked {
                 has_failed = true;
@@ -134,6 +137,7 @@ pub async fn follow(accounts: Arc<Accounts>) {
 }
 
 /// Makes a device whose registration is lost log in again. Its class would otherwise go to the next new device.
+#[crate::boxed]
 async fn close_lost_devices(accounts: &Accounts, sessions: &[(SessionId, AccountId)]) -> Result<(), Report> {
     let ids: Vec<AccountId> = sessions.iter().map(|(_, account)| account.clone()).collect();
     let lists = accounts.runtime.databases.device_lists(&ids).await?;
@@ -152,6 +156,7 @@ async fn close_lost_devices(accounts: &Accounts, sessions: &[(SessionId, Account
     Ok(())
 }
 
+#[crate::boxed]
 async fn close_revoked(accounts: &Accounts, sessions: &[(SessionId, AccountId)]) -> Result<(), Report> {
     let ids: Vec<AccountId> = sessions.iter().map(|(_, account)| account.clone()).collect();
     // Before the query, so that only a rewind can make the stored stamp the lower one.

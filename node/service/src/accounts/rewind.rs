@@ -47,9 +47,10 @@ struct Scan {
 /// Runs the repairs that this node owns, and follows their lost accounts, until the process ends.
 #[crate::boxed]
 pub async fn run(accounts: Arc<Accounts>) {
-    tokio::join!(Box::pin(run_scans(&accounts)), Box::pin(lost::follow(&accounts)));
+    tokio::join!(run_scans(&accounts), lost::follow(&accounts));
 }
 
+#[crate::boxed]
 async fn run_scans(accounts: &Accounts) {
     let runtime = &accounts.runtime;
     let mut rewinds = runtime.databases.store().rewinds();
@@ -64,7 +65,11 @@ async fn run_scans(accounts: &Accounts) {
         while let Some(repair) = owned(runtime).filter(|now| now.epoch == repair.epoch) {
             // A database that has joined the epoch meanwhile can have an earlier start.
             scan.take_if(|scan: &mut Scan| scan.repair.since_ms > repair.since_ms);
-            match Box::pin(scan.get_or_insert_with(|| Scan::new(repair)).advance(accounts)).await {
+            match scan
+                .get_or_insert_with(|| Scan::new(repair))
+                .advance(accounts)
+                .await
+            {
                 Ok(()) => {}
                 Err(report) => {
                     tracing::debug!(%report, "the repair after a rewind waits");
@@ -94,6 +99,7 @@ impl Scan {
     }
 
     /// Handles one page, or completes the repair.
+    #[crate::boxed]
     async fn advance(&mut self, accounts: &Accounts) -> Result<(), Report> {
         let databases = &accounts.runtime.databases;
         let map = databases.map();
@@ -202,7 +208,7 @@ async fn lost_among(accounts: &Accounts, found: &[ChangedConversation]) -> Resul
     let rows = accounts.runtime.databases.find_accounts(&named).await?;
     let mut lost = Vec::new();
     for (account, row) in named.into_iter().zip(rows) {
-        if row == AccountRow::Missing && !Box::pin(accounts.exists_elsewhere(&account)).await? {
+        if row == AccountRow::Missing && !accounts.exists_elsewhere(&account).await? {
             lost.push(account);
         }
     }

@@ -40,10 +40,10 @@ impl Accounts {
                 self.recently_signed_on(password, requester).await?.as_ref() == Some(account)
             }
             None if self.users.are_external() => {
-                let verified = Box::pin(self.verify(&auth, requester)).await?;
+                let verified = self.verify(&auth, requester).await?;
                 verified.is_some_and(|verified| verified.account == *account)
             }
-            None => Box::pin(self.has_password(account, &auth, requester)).await?,
+            None => self.has_password(account, &auth, requester).await?,
         };
         if !is_confirmed {
             return Err(Error::DeletionNotConfirmed);
@@ -59,7 +59,7 @@ impl Accounts {
         let Some(tokens) = tokens.filter(|_| text.matches('.').count() == 2) else {
             return Ok(None);
         };
-        match Box::pin(tokens.identity(text)).await {
+        match tokens.identity(text).await {
             Ok(identity) => {
                 if let Some(linkable) = self.linkable(tokens, &identity)
                     && let Some(account) = self.linked_account(&linkable).await?
@@ -77,6 +77,7 @@ impl Accounts {
     }
 
     /// Checks the stored hash by account ID, because a session does not keep its login name.
+    #[crate::boxed]
     async fn has_password(
         &self,
         account: &AccountId,
@@ -85,7 +86,7 @@ impl Accounts {
     ) -> Result<bool, Error> {
         let password = auth.pwd.clone().unwrap_or_default();
         let domain = auth.domain.as_deref().unwrap_or_default();
-        let refreshed = Box::pin(self.refresh(account)).await;
+        let refreshed = self.refresh(account).await;
         let stored = self.find(account).await?.map(|found| {
             let hash = found.password_hash;
             Stored::of(hash.clone(), || {

@@ -47,6 +47,7 @@ impl Accounts {
     ///
     /// Used tokens live too long for 52 bits to stop unlimited guessing. An address over its limit gets the response for an
     /// unknown token, so that it learns nothing.
+    #[crate::boxed]
     pub(super) async fn find_resumable(
         &self,
         (auth, token): (&TimAuth, LoginToken),
@@ -75,6 +76,7 @@ impl Accounts {
 
 impl Presented {
     /// Fails if the token is revoked, its device was removed, or another session still uses it.
+    #[crate::boxed]
     pub(super) async fn check(&self, accounts: &Accounts, device: &LoginDevice) -> Result<(), Error> {
         if self.is_revoked || (self.previous.is_some() && device.was_removed()) {
             return Err(Error::WrongToken);
@@ -88,7 +90,7 @@ impl Presented {
             _ => accounts.runtime.config.sessions.login_probe_timeout_millis,
         };
         let deadline = Instant::now() + HOLDER_WAIT;
-        while Box::pin(is_open(accounts, holder, std::mem::take(&mut probe_ms))).await {
+        while is_open(accounts, holder, std::mem::take(&mut probe_ms)).await {
             if Instant::now() >= deadline {
                 return Err(Error::WrongToken);
             }
@@ -98,6 +100,7 @@ impl Presented {
     }
 
     /// Makes the session of `grant` the token's holder. Of concurrent logins, one succeeds.
+    #[crate::boxed]
     pub(super) async fn claim(
         &self,
         runtime: &Runtime,
@@ -148,6 +151,7 @@ impl Presented {
 }
 
 /// Returns whether the holder's node reports it as open. With `probe_ms`, its client must respond in that time or is disconnected.
+#[crate::boxed]
 async fn is_open(accounts: &Accounts, holder: &Holder, probe_ms: u32) -> bool {
     let session = holder.session;
     if holder.node == accounts.runtime.name {
@@ -184,13 +188,10 @@ pub async fn maintain_leases(accounts: Arc<Accounts>) {
     if lease(&accounts.runtime).is_zero() {
         return std::future::pending().await;
     }
-    futures::future::join(
-        Box::pin(renew_leases(&accounts)),
-        Box::pin(release_leases(&accounts)),
-    )
-    .await;
+    futures::future::join(renew_leases(&accounts), release_leases(&accounts)).await;
 }
 
+#[crate::boxed]
 async fn renew_leases(accounts: &Accounts) {
     let mut interval = tokio::time::interval(lease(&accounts.runtime) / RENEWALS_PER_LEASE);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -204,7 +205,7 @@ async fn renew_leases(accounts: &Accounts) {
     loop {
         interval.tick().await;
         for batch in batches(accounts.grants.held_tokens()) {
-            let Some(rows) = Box::pin(change_leases(&accounts.runtime, &batch, &renew)).await else {
+            let Some(rows) = change_leases(&accounts.runtime, &batch, &renew).await else {
                 continue;
             };
             for ((_, session), row) in batch.iter().zip(rows) {
@@ -217,6 +218,7 @@ async fn renew_leases(accounts: &Accounts) {
     }
 }
 
+#[crate::boxed]
 async fn release_leases(accounts: &Accounts) {
     let grants = &accounts.grants;
     // Without a holder, a renewal that is in progress cannot revive the lease.
@@ -233,7 +235,7 @@ async fn release_leases(accounts: &Accounts) {
         }
         let mut has_failed = false;
         for batch in batches(pending) {
-            match Box::pin(change_leases(&accounts.runtime, &batch, &release)).await {
+            match change_leases(&accounts.runtime, &batch, &release).await {
                 Some(_) => batch
                     .iter()
                     .for_each(|(_, session)| grants.finish_release(*session)),
@@ -254,6 +256,7 @@ fn batches(mut leases: Vec<(LoginToken, SessionId)>) -> Vec<Vec<(LoginToken, Ses
 
 /// Applies `change` to each token whose holder is still the session listed with it. Returns the rows afterwards, or `None` if a
 /// database failed.
+#[crate::boxed]
 async fn change_leases(
     runtime: &Runtime,
     leases: &[(LoginToken, SessionId)],

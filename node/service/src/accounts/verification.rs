@@ -55,29 +55,28 @@ impl Accounts {
             return Ok(None);
         }
         if self.users.are_external() {
-            let account = Box::pin(self.verify_external(auth, requester)).await?;
+            let account = self.verify_external(auth, requester).await?;
             return Ok(account.map(Verified::from));
         }
         let (name, _) = credentials(&self.runtime, auth)?;
         let mut found = self.runtime.databases.find_account(&name.id).await?;
         if found.is_none() && self.replicates() {
             self.check_login_limit(requester)?;
-            found = Box::pin(self.fetch(&name.id)).await?;
+            found = self.fetch(&name.id).await?;
         }
-        let verified = Box::pin(self.check_password(&name, auth, found.clone(), requester)).await?;
+        let verified = self.check_password(&name, auth, found.clone(), requester).await?;
         if verified.is_some() {
             return Ok(verified);
         }
         self.count_failed_login(requester);
         match found {
-            Some(found) if self.replicates() => {
-                Box::pin(self.check_newer(&name, auth, &found, requester)).await
-            }
+            Some(found) if self.replicates() => self.check_newer(&name, auth, &found, requester).await,
             _ => Ok(None),
         }
     }
 
     /// Repeats a failed check if another data centre has a newer credential than `tried`.
+    #[crate::boxed]
     async fn check_newer(
         &self,
         name: &LoginName,
@@ -91,7 +90,7 @@ impl Accounts {
         let newer =
             found.filter(|found| found.password_hash != tried.password_hash || found.name != tried.name);
         if newer.is_some()
-            && let Some(verified) = Box::pin(self.check_password(name, auth, newer, requester)).await?
+            && let Some(verified) = self.check_password(name, auth, newer, requester).await?
         {
             return Ok(Some(Verified {
                 reread: Some(read),
@@ -106,6 +105,7 @@ impl Accounts {
     }
 
     /// Checks a login against the account that has its ID, and binds the account at its first login.
+    #[crate::boxed]
     async fn check_password(
         &self,
         name: &LoginName,
@@ -115,11 +115,11 @@ impl Accounts {
     ) -> Result<Option<Verified>, Error> {
         let found = found.filter(|account| name.matches(account));
         let stored = found.as_ref().map(|account| account.password_hash.clone());
-        let is_right = Box::pin(self.is_password(&name.id, auth, stored, requester)).await?;
+        let is_right = self.is_password(&name.id, auth, stored, requester).await?;
         let Some(account) = found.filter(|_| is_right) else {
             return Ok(None);
         };
-        let is_owner = match Box::pin(self.claim(name, &account)).await {
+        let is_owner = match self.claim(name, &account).await {
             // The password is proof enough, so a database that takes no writes leaves the binding to a later login, unless
             // the session would be in the wrong tenant.
             Err(_) if !self.runtime.config.tenants.enabled || name.has_domain_of(&account) => true,
@@ -132,6 +132,7 @@ impl Accounts {
     }
 
     /// Returns whether the login's password matches the stored hash, by the caches or by hashing it.
+    #[crate::boxed]
     async fn is_password(
         &self,
         id: &AccountId,
@@ -153,7 +154,7 @@ impl Accounts {
             return Ok(true);
         }
         within_limit?;
-        if Box::pin(password_cache::look_up(self, id, tag)).await && stored.is_some() {
+        if password_cache::look_up(self, id, tag).await && stored.is_some() {
             self.runtime.metrics.password_checked("owners");
             return Ok(true);
         }
@@ -174,6 +175,7 @@ impl Accounts {
     }
 
     /// Verifies a name and password against an external user source.
+    #[crate::boxed]
     async fn verify_external(
         &self,
         auth: &TimAuth,
@@ -208,7 +210,7 @@ impl Accounts {
             self.runtime.metrics.password_checked("node");
             return Ok(true);
         }
-        if Box::pin(password_cache::look_up(self, id, tag)).await {
+        if password_cache::look_up(self, id, tag).await {
             self.runtime.metrics.password_checked("owners");
             return Ok(true);
         }

@@ -10,6 +10,7 @@ use tim_store::attachment::Attachment;
 
 impl Attachments {
     /// Streams `source` into a reserved attachment. A failure deletes the reservation, even if the future has been dropped.
+    #[crate::boxed]
     pub(crate) async fn fill_from(
         self: &Arc<Self>,
         (permit, source): (Permit, Download),
@@ -19,10 +20,10 @@ impl Attachments {
         let task = tokio::spawn(async move {
             let _permit = permit;
             let (owner, id) = (reserved.owner.clone(), reserved.id);
-            let filled = Box::pin(this.transfer(&source, reserved)).await;
+            let filled = this.transfer(&source, reserved).await;
             if filled.is_err() {
                 // If this fails too, the sweep deletes it.
-                _ = Box::pin(this.cancel(&owner, id)).await;
+                _ = this.cancel(&owner, id).await;
             }
             filled
         });
@@ -30,8 +31,9 @@ impl Attachments {
         task.await.unwrap_or_else(stopped)
     }
 
+    #[crate::boxed]
     async fn transfer(self: &Arc<Self>, source: &Download, reserved: Attachment) -> Result<(), Error> {
-        let content = Box::pin(self.read(source, 0..source.size)).await?;
+        let content = self.read(source, 0..source.size).await?;
         // An upload reports any failure of its body as a broken connection.
         let cause = Arc::new(OnceLock::new());
         let failure = Arc::clone(&cause);

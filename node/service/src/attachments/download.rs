@@ -57,6 +57,7 @@ impl Download {
         })
     }
 
+    #[crate::boxed]
     pub(super) async fn foreign(id: MessageKey, source: Foreign) -> Result<Self, Error> {
         Ok(Self {
             id,
@@ -85,13 +86,14 @@ fn pieces(range: Range<u64>) -> impl Iterator<Item = (u64, u32)> {
 
 impl Attachments {
     /// Finds a message's attachment in any data centre.
+    #[crate::boxed]
     pub(crate) async fn locate(&self, entry: &Entry) -> Result<Download, Error> {
         if let Some(download) = self.locate_here(&entry.sender, entry.key).await? {
             return Ok(download);
         }
         // A message from before replication does not name its origin.
         let origins = self.peers_from(entry.mid.map(Mid::origin));
-        Box::pin(self.locate_at(origins, &entry.sender, entry.key)).await
+        self.locate_at(origins, &entry.sender, entry.key).await
     }
 
     /// Returns the other data centres, beginning with `first`.
@@ -103,6 +105,7 @@ impl Attachments {
     }
 
     /// Finds a message's attachment in the first of these data centres that has it.
+    #[crate::boxed]
     pub(super) async fn locate_at(
         &self,
         origins: Vec<DataCenterNumber>,
@@ -150,13 +153,14 @@ impl Attachments {
     }
 
     /// Finds an address's attachment in this cluster or at the address's hosts.
+    #[crate::boxed]
     pub(crate) async fn locate_in_network(
         &self,
         network: &Arc<Network>,
         (conversation, sender): (Conversation, Address),
         id: MessageKey,
     ) -> Result<Download, Error> {
-        if let Some(download) = Box::pin(self.locate_sent(&sender.account(), conversation.id(), id)).await? {
+        if let Some(download) = self.locate_sent(&sender.account(), conversation.id(), id).await? {
             return Ok(download);
         }
         let host = self.runtime.databases.host(&sender).await?;
@@ -165,7 +169,7 @@ impl Attachments {
         let mut error = AttachmentError::NotFound.into();
         for host in hosts {
             let source = Foreign::new(network, host, (conversation, sender), id);
-            match Box::pin(Download::foreign(id, source)).await {
+            match Download::foreign(id, source).await {
                 Ok(download) => return Ok(download),
                 Err(Error::Attachment(_)) => {}
                 Err(unavailable) => error = unavailable,
@@ -195,6 +199,7 @@ impl Attachments {
     }
 
     /// Returns at most [`PIECE_BYTES_MAX`] of the content, for another data centre or cluster.
+    #[crate::boxed]
     pub async fn read_piece(
         self: &Arc<Self>,
         download: &Download,
@@ -202,7 +207,7 @@ impl Attachments {
         length: u32,
     ) -> Result<Bytes, Error> {
         let end = offset.saturating_add(length.min(PIECE_BYTES_MAX).into());
-        let content = Box::pin(self.read(download, offset..end)).await?;
+        let content = self.read(download, offset..end).await?;
         let chunks: Vec<Bytes> = content.try_collect().await?;
         Ok(chunks.concat().into())
     }
@@ -219,7 +224,7 @@ impl Attachments {
         download: &Download,
         range: Range<u64>,
     ) -> Result<Content, Error> {
-        let (content, this) = (Box::pin(self.read(download, range)).await?, Arc::clone(self));
+        let (content, this) = (self.read(download, range).await?, Arc::clone(self));
         let direction = [attribute(&names::IO_DIRECTION, "transmit")];
         let count = move |data: &Bytes| {
             let _held = &permit;
@@ -229,6 +234,7 @@ impl Attachments {
     }
 
     /// Streams a range, which is cut to the file's size.
+    #[crate::boxed]
     pub async fn read(self: &Arc<Self>, download: &Download, range: Range<u64>) -> Result<Content, Error> {
         let (this, end) = (Arc::clone(self), range.end.min(download.size));
         match &download.source {

@@ -38,6 +38,7 @@ impl Attachments {
     }
 
     /// Probes at the start, periodically, and after a failed request. Runs until the process ends.
+    #[crate::boxed]
     pub(super) async fn check_store(&self) {
         let is_up = Arc::new(AtomicBool::new(false));
         let gauge = Arc::clone(&is_up);

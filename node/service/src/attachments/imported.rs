@@ -46,7 +46,7 @@ impl Attachments {
                 let detail = "an earlier upload stays while a rewind is unconfirmed; run tim acknowledge, and import again";
                 return Err(Error::Invalid(detail.to_owned()));
             }
-            if !Box::pin(self.delete(earlier)).await? {
+            if !self.delete(earlier).await? {
                 return Err(conflict());
             }
         }
@@ -72,7 +72,7 @@ impl Attachments {
             space.keep();
         }
         let stored = self.receive_reserved(attachment, body).await?;
-        Box::pin(self.bind(stored, None, ContentHash::default())).await?;
+        self.bind(stored, None, ContentHash::default()).await?;
         Ok(())
     }
 

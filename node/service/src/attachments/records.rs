@@ -81,6 +81,7 @@ impl Attachments {
     }
 
     /// Creates a record if the file fits the size limit, the cluster's ceiling and the owner's quota.
+    #[crate::boxed]
     pub(crate) async fn reserve(
         &self,
         (owner, conversation): (&AccountId, ConversationId),
@@ -115,7 +116,7 @@ impl Attachments {
         };
         let space = self.ceiling.reserve_soon(&self.runtime, size).await?;
         let mut reserved = databases.reserve_attachment(&attachment, quota).await?;
-        if reserved.is_err() && Box::pin(self.sweep_pending(owner)).await? {
+        if reserved.is_err() && self.sweep_pending(owner).await? {
             reserved = databases.reserve_attachment(&attachment, quota).await?;
         }
         let Err(exceeded) = reserved else {
@@ -145,6 +146,7 @@ impl Attachments {
     }
 
     /// Returns an upload or a copy that has not been released.
+    #[crate::boxed]
     pub(super) async fn find_any(&self, owner: &AccountId, id: MessageKey) -> Result<Attachment, Error> {
         let found = self.runtime.databases.find_attachment(owner, id).await?;
         let found = found.filter(|found| !found.is_released());
@@ -153,6 +155,7 @@ impl Attachments {
 
     /// Records that a message is about to be submitted with an attachment, and returns the key to submit it under. Until one of
     /// them is stored, different messages get different keys, because two entries must never share one.
+    #[crate::boxed]
     pub(crate) async fn bind(
         &self,
         mut attachment: Attachment,
@@ -217,6 +220,7 @@ impl Attachments {
     }
 
     /// Deletes an upload that has not been submitted with a message. Succeeds if it is gone already.
+    #[crate::boxed]
     pub(crate) async fn cancel(&self, owner: &AccountId, id: MessageKey) -> Result<(), Error> {
         for _ in 0..CONFLICTS_MAX {
             let Some(attachment) = self.runtime.databases.find_attachment(owner, id).await? else {
@@ -234,6 +238,7 @@ impl Attachments {
 
     /// Releases a record, then deletes the content and the record. Returns `false`, and does nothing, if the record has changed
     /// since it was read.
+    #[crate::boxed]
     pub(super) async fn delete(&self, mut attachment: Attachment) -> Result<bool, Error> {
         let databases = &self.runtime.databases;
         let (multipart, is_released) = match &attachment.state {
@@ -258,7 +263,7 @@ impl Attachments {
         }
         let (blobs, name) = (self.blobs().await?, object_name(attachment.id));
         if let AttachmentState::PartialReleased(parts) = &attachment.state {
-            Box::pin(self.delete_parts(&name, parts)).await?;
+            self.delete_parts(&name, parts).await?;
         }
         let deleted = Box::pin(blobs.delete(&name, multipart.as_deref())).await;
         deleted.map_err(|error| self.store_failed(&error))?;

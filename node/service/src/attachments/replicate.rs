@@ -209,7 +209,7 @@ impl Attachments {
             while running.len() < RUNNING_MAX
                 && let Some(turn) = next_turn()
             {
-                running.push(Box::pin(self.take_turn(turn)));
+                running.push(self.take_turn(turn));
             }
             let is_idle = self.copies.queue.lock().len() == 0;
             tokio::select! {
@@ -220,9 +220,10 @@ impl Attachments {
         }
     }
 
+    #[crate::boxed]
     async fn take_turn(self: &Arc<Self>, turn: Turn<Job>) {
         let mut span = Span::root(&names::ATTACHMENT_COPY, Kind::Internal);
-        let result = Box::pin(self.copy_step(&turn.job, turn.failures)).await;
+        let result = self.copy_step(&turn.job, turn.failures).await;
         let result = result.map_err(|failure| failure.0);
         let attempts = counter(&names::ATTACHMENT_COPY_ATTEMPTS);
         match result {

@@ -57,16 +57,10 @@ pub async fn run(attachments: Arc<Attachments>) {
     }
     let interval = Duration::from_secs(attachments.config().sweep_interval_seconds);
     let scan = jobs::repeat(&attachments.runtime, &*attachments, interval);
-    let erasures = Box::pin(attachments.follow_erasures());
-    let cancellations = Box::pin(attachments.follow_cancellations());
-    let retries = Box::pin(attachments.retry_unswept());
-    tokio::join!(
-        Box::pin(attachments.check_store()),
-        scan,
-        erasures,
-        cancellations,
-        retries
-    );
+    let erasures = attachments.follow_erasures();
+    let cancellations = attachments.follow_cancellations();
+    let retries = attachments.retry_unswept();
+    tokio::join!(attachments.check_store(), scan, erasures, cancellations, retries);
 }
 
 fn has_attachment(entry: &Entry) -> bool {
@@ -85,7 +79,7 @@ impl Job for Attachments {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.scan(run))
+        self.scan(run)
     }
 }
 
@@ -96,6 +90,7 @@ impl Attachments {
         self.runtime.takes_logins() && data_centers.is_none_or(|all| !all.is_incomplete())
     }
 
+    #[crate::boxed]
     async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         loop {
             let after = ScanCursor::decode(&run.position().await?);
@@ -106,7 +101,7 @@ impl Attachments {
                 .await?;
             for attachment in self.without_needed(page).await {
                 let slot = placement::slot(attachment.owner.as_bytes());
-                match Box::pin(self.sweep(attachment)).await {
+                match self.sweep(attachment).await {
                     Ok(false) => continue,
                     Ok(true) => {}
                     Err(error) => run.skip("a file", slot, &error.into_report()),
@@ -144,18 +139,19 @@ impl Attachments {
     }
 
     /// Deletes the attachments of messages that this node has erased, without waiting for a scan.
+    #[crate::boxed]
     async fn follow_erasures(&self) {
         loop {
             let mut of_addresses = Erased::new();
             for message in self.runtime.databases.erasures.take().await.into_keys() {
-                if let Err(error) = Box::pin(self.sweep_erased(message, &mut of_addresses)).await {
+                if let Err(error) = self.sweep_erased(message, &mut of_addresses).await {
                     tracing::debug!(%error, "an erased message is left to the next scan");
                 }
             }
             for (sender, keys) in of_addresses {
                 let is_erased =
                     |record: &Attachment| record.carriers().iter().any(|one| keys.contains(&one.key));
-                if let Err(error) = Box::pin(self.sweep_owner(&sender, &is_erased, clock::wall_ms())).await {
+                if let Err(error) = self.sweep_owner(&sender, &is_erased, clock::wall_ms()).await {
                     tracing::debug!(%error, "an erased message is left to the next scan");
                 }
             }
@@ -163,6 +159,7 @@ impl Attachments {
     }
 
     /// The key of a message from another host does not lead to its copy, so this adds such a message to `of_addresses`.
+    #[crate::boxed]
     async fn sweep_erased(
         &self,
         (conversation, seq): (ConversationId, Seq),
@@ -180,11 +177,12 @@ impl Attachments {
     /// Deletes the files of an address whose conversations this cluster has erased, and its unsent uploads.
     #[crate::boxed]
     pub async fn sweep_departed(&self, address: Address) {
-        if let Err(error) = Box::pin(self.sweep_owner(&address.account(), &|_| true, i64::MAX)).await {
+        if let Err(error) = self.sweep_owner(&address.account(), &|_| true, i64::MAX).await {
             tracing::debug!(%error, "an address's attachments are left to the next scan");
         }
     }
 
+    #[crate::boxed]
     async fn sweep_owner(
         &self,
         owner: &AccountId,
@@ -196,7 +194,7 @@ impl Attachments {
             let (page, next) = self.runtime.databases.attachments_of(owner, after).await?;
             for attachment in page {
                 if is_selected(&attachment) {
-                    Box::pin(self.sweep_or_queue(attachment, now_ms)).await;
+                    self.sweep_or_queue(attachment, now_ms).await;
                 }
             }
             after = next;
@@ -208,16 +206,18 @@ impl Attachments {
     }
 
     /// Deletes the attachments of rooms that this node has cancelled, without waiting for a scan.
+    #[crate::boxed]
     async fn follow_cancellations(&self) {
         loop {
             for room in self.runtime.databases.cancellations.take().await.into_keys() {
-                if let Err(error) = Box::pin(self.sweep_room(room)).await {
+                if let Err(error) = self.sweep_room(room).await {
                     tracing::debug!(%error, "a cancelled room is left to the next scan");
                 }
             }
         }
     }
 
+    #[crate::boxed]
     async fn sweep_room(&self, room: ConversationId) -> Result<(), Error> {
         let (databases, mut up_to) = (&self.runtime.databases, None);
         loop {
@@ -239,55 +239,61 @@ impl Attachments {
         let Some(attachment) = databases.find_attachment(&entry.sender, id).await? else {
             return Ok(false);
         };
-        Box::pin(self.sweep_or_queue(attachment, clock::wall_ms())).await;
+        self.sweep_or_queue(attachment, clock::wall_ms()).await;
         Ok(true)
     }
 
     /// After a failure, [`Self::retry_unswept`] takes over, so that an outage of the store holds up no other erasure.
+    #[crate::boxed]
     async fn sweep_or_queue(&self, attachment: Attachment, now_ms: i64) {
         let key = (attachment.owner.clone(), attachment.id);
-        if let Err(error) = Box::pin(self.sweep_at(attachment, now_ms)).await {
+        if let Err(error) = self.sweep_at(attachment, now_ms).await {
             tracing::debug!(%error, "failed to sweep an attachment");
             // If the queue is full, a scan finds it.
             self.unswept.push(key, |()| {});
         }
     }
 
+    #[crate::boxed]
     async fn retry_unswept(&self) {
         loop {
             let unswept = self.unswept.take().await;
             let deadline = Instant::now() + RETRY_TIMEOUT;
             for (owner, id) in unswept.into_keys() {
-                while Box::pin(self.sweep_again(&owner, id)).await.is_err() && Instant::now() < deadline {
+                while self.sweep_again(&owner, id).await.is_err() && Instant::now() < deadline {
                     sleep(RETRY_INTERVAL).await;
                 }
             }
         }
     }
 
+    #[crate::boxed]
     async fn sweep_again(&self, owner: &AccountId, id: MessageKey) -> Result<bool, Error> {
         match self.runtime.databases.find_attachment(owner, id).await? {
-            Some(attachment) => Box::pin(self.sweep(attachment)).await,
+            Some(attachment) => self.sweep(attachment).await,
             None => Ok(false),
         }
     }
 
     /// Deletes an account's expired uploads. Returns whether there were any.
+    #[crate::boxed]
     pub(super) async fn sweep_pending(&self, owner: &AccountId) -> Result<bool, Error> {
         let mut has_deleted = false;
         for attachment in self.runtime.databases.pending_attachments(owner).await? {
-            has_deleted |= Box::pin(self.sweep(attachment)).await?;
+            has_deleted |= self.sweep(attachment).await?;
         }
         Ok(has_deleted)
     }
 
     /// Deletes an attachment that is no longer needed, and returns whether it did.
+    #[crate::boxed]
     pub(super) async fn sweep(&self, attachment: Attachment) -> Result<bool, Error> {
         // The time is read first, so that a message which is stored just before the deadline is seen.
         let now_ms = self.runtime.databases.expiry_ms_of(&attachment.owner).await?;
         self.sweep_at(attachment, now_ms).await
     }
 
+    #[crate::boxed]
     async fn sweep_at(&self, attachment: Attachment, now_ms: i64) -> Result<bool, Error> {
         if let Some(report) = attachment.evidence_of {
             return self.sweep_evidence(attachment, report, now_ms).await;
@@ -299,7 +305,7 @@ impl Attachments {
         {
             return Ok(false);
         }
-        Ok(is_garbage(&attachment, message, now_ms) && Box::pin(self.delete(attachment)).await?)
+        Ok(is_garbage(&attachment, message, now_ms) && self.delete(attachment).await?)
     }
 }
 

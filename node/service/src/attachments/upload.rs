@@ -22,6 +22,7 @@ pub type UploadBody = BoxStream<'static, std::io::Result<Bytes>>;
 impl Attachments {
     /// Stores the content, whose length the request may have `declared`. Once it has been read from, a failure deletes the
     /// reservation. The future must not be dropped, or the remains wait for the sweep.
+    #[crate::boxed]
     pub(crate) async fn receive(
         &self,
         (owner, id): (&AccountId, MessageKey),
@@ -60,7 +61,7 @@ impl Attachments {
         }
         let (size, name) = (attachment.size, object_name(id));
         if let Some(received) = declared.filter(|declared| *declared != size) {
-            Box::pin(self.delete(attachment)).await?;
+            self.delete(attachment).await?;
             return Err(Error::Attachment(if received > size {
                 AttachmentError::TooLong(size)
             } else {
@@ -77,7 +78,7 @@ impl Attachments {
             writer.abort().await;
             return Err(error);
         }
-        let error = match Box::pin(self.copy(body, &mut writer, size)).await {
+        let error = match self.copy(body, &mut writer, size).await {
             Ok(key) => {
                 let carriers = Vec::new();
                 match self
@@ -92,7 +93,7 @@ impl Attachments {
         };
         writer.abort().await;
         // If the database is down, the record is left to the sweep. If it was cancelled meanwhile, the file has no record.
-        if Box::pin(self.cancel(&attachment.owner, id)).await.is_ok()
+        if self.cancel(&attachment.owner, id).await.is_ok()
             && let Err(error) = Box::pin(blobs.delete(&name, None)).await
         {
             self.store_failed(&error);
@@ -111,6 +112,7 @@ impl Attachments {
         Err(AttachmentError::AlreadyUploaded.into())
     }
 
+    #[crate::boxed]
     async fn copy(
         &self,
         body: &mut UploadBody,

@@ -50,6 +50,7 @@ pub(crate) fn is_mention(entry: &Entry, account: &AccountId) -> bool {
 }
 
 /// Removes the mentions by accounts that the list's owner has blocked. An outage of a block's database does not fail the list.
+#[crate::boxed]
 pub(crate) async fn drop_blocked(
     databases: &Databases,
     owner: &AccountId,

@@ -31,7 +31,7 @@ impl Events {
             Chat::Room(_) => {}
         }
         if self.show_typing(me, chat, principal.typing.clone()).await? {
-            Box::pin(self.addresses.signal_typing(me, chat)).await?;
+            self.addresses.signal_typing(me, chat).await?;
         }
         Ok(())
     }

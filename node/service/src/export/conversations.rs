@@ -34,6 +34,7 @@ fn start_of(conversation: ConversationId) -> Resume {
 }
 
 impl Output<'_> {
+    #[crate::boxed]
     pub(super) async fn account(
         &mut self,
         listed: &ListedAccount,
@@ -101,6 +102,7 @@ impl Output<'_> {
         Ok(None)
     }
 
+    #[crate::boxed]
     pub(super) async fn room(
         &mut self,
         room: &Room,
@@ -188,7 +190,7 @@ impl Output<'_> {
             for (entry, annotated) in &messages {
                 at.after = entry.mid();
                 if views.iter().any(|view| view.shows(entry)) {
-                    Box::pin(self.message(between, entry, annotated)).await?;
+                    self.message(between, entry, annotated).await?;
                 }
             }
         }
@@ -231,6 +233,7 @@ impl Output<'_> {
         }
     }
 
+    #[crate::boxed]
     async fn message(
         &mut self,
         between: Between<'_>,
@@ -285,7 +288,7 @@ impl Output<'_> {
 
     async fn file(&mut self, entry: &Entry) -> Result<Option<Attachment>, Error> {
         self.reads += 1;
-        match Box::pin(self.service.attachments.locate(entry)).await {
+        match self.service.attachments.locate(entry).await {
             Ok(download) => Ok(Some(Attachment {
                 path: format!("files/{}", entry.key),
                 name: Some(download.name),

@@ -154,7 +154,7 @@ impl<'a> Batch<'a> {
         let mut references = References::default();
         let line = (index, &mut references);
         let added = match record {
-            Record::Account(account) => Box::pin(self.account(index, *account)).await,
+            Record::Account(account) => self.account(index, *account).await,
             Record::Friendship(friendship) => {
                 let wanted = match friendship.state {
                     FriendshipState::Friends => WantedRelation::Friends,

@@ -161,6 +161,7 @@ impl Budgets {
     }
 
     /// Charges a new key epoch in each of an account's conversations. Once its keys are stored, none of them may be refused.
+    #[crate::boxed]
     pub(crate) async fn admit_rekey(&self, account: &AccountId) -> Result<(), Error> {
         if !self.applies_to(account) {
             return Ok(());
@@ -205,10 +206,11 @@ impl Budgets {
         if is_paid {
             Ok(())
         } else {
-            Box::pin(self.lease(account, &local, (charge, limit), submission)).await
+            self.lease(account, &local, (charge, limit), submission).await
         }
     }
 
+    #[crate::boxed]
     async fn lease(
         &self,
         account: &AccountId,

@@ -76,7 +76,7 @@ impl Lists {
         if !principal.is_administered {
             self.runtime.databases.request_load.count(account);
         }
-        let external = Box::pin(self.external(account)).await?;
+        let external = self.external(account).await?;
         let point = query
             .token
             .and_then(|token| self.sync_points.get(&(account.clone(), salt), token));
@@ -138,7 +138,7 @@ impl ListSync<'_> {
         let remainder = if is_unchanged {
             Remainder::default()
         } else {
-            Box::pin(self.fill(&mut page, &wanted, covered)).await?
+            self.fill(&mut page, &wanted, covered).await?
         };
         let mut response = page.finish(account, remainder.more)?;
         response.partial = (remainder.is_partial || !is_list_current).then_some(true);
@@ -197,6 +197,7 @@ impl ListSync<'_> {
     }
 
     /// Reads the `wanted` conversations, and puts the top of those that differ from the token on the page.
+    #[crate::boxed]
     async fn fill(
         &self,
         page: &mut Page,
@@ -237,8 +238,9 @@ impl ListSync<'_> {
         let difference = page.token.reconcile_except(&kept, &items);
         page.removed = difference.removed;
         let pending = (&mut candidates[..], &items[..], &difference.pending[..]);
-        let more =
-            Box::pin(lists.fill(page, self.principal, pending, (query.limit, query.with_hidden))).await?;
+        let more = lists
+            .fill(page, self.principal, pending, (query.limit, query.with_hidden))
+            .await?;
         let left = difference
             .pending
             .iter()

@@ -33,10 +33,11 @@ impl Job for Mailboxes {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(scan(self, run))
+        scan(self, run)
     }
 }
 
+#[crate::boxed]
 async fn scan(mailboxes: &Mailboxes, run: &mut Run<'_>) -> Result<(), Stopped> {
     let (databases, name) = (&mailboxes.runtime.databases, &run.database());
     loop {

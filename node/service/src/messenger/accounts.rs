@@ -49,7 +49,7 @@ impl Handler for Request {
         match self {
             Self::Find { name, domain } => {
                 let found = service.accounts.find_by_name(principal, &name, domain.as_deref());
-                let account = Box::pin(found).await?.ok_or_else(|| {
+                let account = found.await?.ok_or_else(|| {
                     let detail = "no account has this login name: check its spelling and its domain";
                     Error::refused(ErrorCode::NotExist, &NO_SUCH_OBJECT, detail)
                 })?;

@@ -225,7 +225,7 @@ impl Service {
         let reserved = self
             .attachments
             .reserve((owner, chat.conversation(owner)), description, size);
-        let attachment = Box::pin(reserved).await?;
+        let attachment = reserved.await?;
         let ticket = Ticket {
             expires_ms: attachment.expires_ms.min(clock::wall_ms() + UPLOAD_PATH_TTL_MS),
             account: owner.clone(),
@@ -264,7 +264,7 @@ impl Service {
         let source = self.locate(owner, &scope, mid).await?;
         let upload = self.reserve_upload(principal, target, (&source.name, &source.media_type), source.size);
         let (upload, reserved) = upload.await?;
-        Box::pin(self.attachments.fill_from((permit, source), reserved)).await?;
+        self.attachments.fill_from((permit, source), reserved).await?;
         Ok(upload)
     }
 
@@ -277,24 +277,26 @@ impl Service {
         body: &mut UploadBody,
     ) -> Result<(), Error> {
         let ticket = self.decode(ticket)?;
-        Box::pin(self.require_valid(&ticket)).await?;
+        self.require_valid(&ticket).await?;
         let Grant::Upload(id) = ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());
         };
-        Box::pin(self.require_uploader(&ticket, id)).await?;
-        Box::pin(self.attachments.receive((&ticket.account, id), length, body)).await?;
-        Box::pin(self.confirm_upload(&ticket, id)).await
+        self.require_uploader(&ticket, id).await?;
+        self.attachments
+            .receive((&ticket.account, id), length, body)
+            .await?;
+        self.confirm_upload(&ticket, id).await
     }
 
     /// Deletes an upload that has not been sent. An expired ticket suffices, because an upload can outlast it.
     #[crate::boxed]
     pub async fn cancel_upload(&self, ticket: &str) -> Result<(), Error> {
         let ticket = self.decode(ticket)?;
-        Box::pin(self.require_access(&ticket)).await?;
+        self.require_access(&ticket).await?;
         let Grant::Upload(id) = ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());
         };
-        Box::pin(self.attachments.cancel(&ticket.account, id)).await
+        self.attachments.cancel(&ticket.account, id).await
     }
 
     /// Returns a message's attachment, and the path to `GET` it from.
@@ -341,7 +343,7 @@ impl Service {
     pub async fn open_download(&self, ticket: &str) -> Result<(Permit, Download), Error> {
         let ticket = self.decode(ticket)?;
         let permit = self.attachments.admit_download(&ticket.account).await?;
-        Box::pin(self.require_valid(&ticket)).await?;
+        self.require_valid(&ticket).await?;
         let Grant::Download(scope, mid) = &ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());
         };
@@ -398,9 +400,9 @@ impl Service {
         match (&self.network, name.zip(Address::of(&entry.sender))) {
             (Some(network), Some(message)) => {
                 let id = parse_id(&id).ok_or(AttachmentError::NotFound)?;
-                Box::pin(self.attachments.locate_in_network(network, message, id)).await
+                self.attachments.locate_in_network(network, message, id).await
             }
-            _ => Box::pin(self.attachments.locate(&entry)).await,
+            _ => self.attachments.locate(&entry).await,
         }
     }
 
@@ -439,6 +441,7 @@ impl Service {
     }
 
     /// Fails if a ticket has expired or been revoked.
+    #[crate::boxed]
     async fn require_valid(&self, ticket: &Ticket) -> Result<(), Error> {
         if ticket.expires_ms < clock::wall_ms() {
             Err(AttachmentError::InvalidPath.into())
@@ -448,13 +451,14 @@ impl Service {
     }
 
     /// Fails if a ticket's account is blocked or deleted, or has had its access revoked since.
+    #[crate::boxed]
     async fn require_access(&self, ticket: &Ticket) -> Result<(), Error> {
         let (accounts, account) = (&self.accounts, &ticket.account);
         if let Some(until_ms) = self.runtime.databases.blocked_until(account).await? {
             return Err(Error::Banned { until_ms });
         }
         let is_revoked = match ticket.access {
-            Some(access) => Box::pin(accounts.is_revoked(account, access)).await?,
+            Some(access) => accounts.is_revoked(account, access).await?,
             None => !accounts
                 .deleted_among(std::slice::from_ref(account))
                 .await?

@@ -35,7 +35,7 @@ impl Handler for Request {
                 }
             }
             Self::IssueCredential => {
-                let issued = Box::pin(service.accounts.issue_device_credential(principal)).await?;
+                let issued = service.accounts.issue_device_credential(principal).await?;
                 response.expires_at = Some(issued.expires_ms.saturating_mul(1_000_000));
                 response.token = Some(issued.token);
             }
@@ -46,7 +46,7 @@ impl Handler for Request {
 
 /// Returns the caller's named devices, most recent login first.
 async fn list(databases: &Databases, principal: &Principal) -> Result<Vec<TimDevice>, Error> {
-    let list = Box::pin(databases.device_list(&principal.account)).await?;
+    let list = databases.device_list(&principal.account).await?;
     let devices = list.devices().into_iter().map(|(class, device)| TimDevice {
         id: device.identity.id.clone(),
         resource: device.identity.resource.clone(),

@@ -106,7 +106,7 @@ impl Service {
     /// Stores the caller's keys and returns their token, once every conversation that needs a new key epoch has one.
     async fn put_keys(&self, account: &AccountId, update: &KeysUpdate) -> Result<String, Error> {
         if update.rekey {
-            Box::pin(self.budgets.admit_rekey(account)).await?;
+            self.budgets.admit_rekey(account).await?;
         }
         match self.runtime.databases.put_account_keys(account, update).await? {
             PutKeys::Stored {
@@ -114,12 +114,12 @@ impl Service {
                 rekey_pending,
             } => {
                 if rekey_pending && update.rekey {
-                    Box::pin(rekey(
+                    rekey(
                         &self.runtime,
                         Some(&*self.addresses),
                         account,
                         version.generation(),
-                    ))
+                    )
                     .await?;
                 }
                 Ok(version.token())
@@ -168,7 +168,7 @@ impl Service {
                 return Err(Error::EncryptionNotSetUp(party));
             }
         }
-        match Box::pin(self.send_path.commit(draft)).await {
+        match self.send_path.commit(draft).await {
             Ok(_) | Err(Error::Rule(Refusal::AlreadyEncrypted)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -213,7 +213,7 @@ impl Service {
     /// Commits a draft unless the conversation's key epoch has changed.
     async fn commit_keys(&self, draft: Draft, epoch: u64) -> Result<(), Error> {
         let draft = draft.with_key_epoch(Some(epoch));
-        Box::pin(self.send_path.commit(draft)).await.map(drop)
+        self.send_path.commit(draft).await.map(drop)
     }
 
     /// Returns the caller's grants in order, as far as they fit, with the records of their senders.
@@ -279,7 +279,7 @@ impl Service {
         draft.submission.vouched = match chat {
             Chat::Room(_) => false,
             Chat::Peer(peer) if *peer == principal.account => {
-                Box::pin(list_own(&self.runtime.databases, peer)).await?;
+                list_own(&self.runtime.databases, peer).await?;
                 true
             }
             Chat::Peer(peer) => Box::pin(self.access.authorise(principal, peer, None, None)).await?,

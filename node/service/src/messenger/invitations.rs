@@ -214,7 +214,7 @@ impl Service {
         }
         let target = (room.clone(), principal.account.clone());
         let draft = Draft::in_room(principal, target, RoomOperation::Decline, Default::default());
-        Box::pin(self.send_path.commit(draft)).await.map(drop)
+        self.send_path.commit(draft).await.map(drop)
     }
 
     /// Returns a link's token and its expiry in Unix milliseconds. The principal is the founder or a manager.
@@ -413,7 +413,7 @@ impl Service {
         list_room(&self.runtime.databases, &principal.account, room).await?;
         let sealed = notice(principal, (room, &principal.account), String::new());
         let draft = Draft::in_room(principal, (room.clone(), peer.clone()), operation, sealed);
-        match Box::pin(self.send_path.commit(draft)).await {
+        match self.send_path.commit(draft).await {
             Ok(_) | Err(Error::Rule(Refusal::AlreadyMember)) => Ok(()),
             Err(error) => Err(error),
         }

@@ -186,7 +186,7 @@ impl Service {
             operation,
             sealed,
         );
-        Box::pin(self.send_path.commit(draft)).await.map(drop)
+        self.send_path.commit(draft).await.map(drop)
     }
 
     async fn moderate(
@@ -201,9 +201,7 @@ impl Service {
         let sealed = (body, ContentHash::default());
         let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
         let key = (principal.account == AccountId::system()).then(|| draft.submission.key.by_administrator());
-        Box::pin(self.send_path.commit(draft.with_key(key)))
-            .await
-            .map(drop)
+        self.send_path.commit(draft.with_key(key)).await.map(drop)
     }
 
     /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of a [`Chat::Peer`].
@@ -235,7 +233,7 @@ impl Service {
         let sealed = Envelope::seal(revoke, &author.address, to, Some(mid));
         let draft = Draft::new(&author, (conversation, peer.clone()), operation, sealed);
         drop(entry);
-        Box::pin(self.send_path.commit(draft)).await.map(drop)
+        self.send_path.commit(draft).await.map(drop)
     }
 
     /// Closes a room, removes its members and cancels it. After a failure, another call continues with the remaining members.

@@ -68,16 +68,14 @@ impl Handler for Request {
                 proof,
                 sources,
             } => {
-                Box::pin(
-                    service
-                        .addresses
-                        .join_network(account, (&record, &proof), sources),
-                )
-                .await?;
+                service
+                    .addresses
+                    .join_network(account, (&record, &proof), sources)
+                    .await?;
                 response.network = Some(service.addresses.network_status(account).await?);
             }
             Self::Leave { record } => {
-                Box::pin(service.addresses.leave_network(account, &record)).await?;
+                service.addresses.leave_network(account, &record).await?;
                 response.network = Some(service.addresses.network_status(account).await?);
             }
             Self::Token => response.token = Some(service.addresses.address_token(account).await?),

@@ -84,7 +84,7 @@ impl Service {
             changes.extend(stale.map(|&mid| PinChange { mid, pinned: false }));
         }
         if change.pinned && pins.len() >= MAX_PINS && changes.is_empty() {
-            let hidden = Box::pin(self.oldest_hidden_pin(account, chat, &pins)).await?;
+            let hidden = self.oldest_hidden_pin(account, chat, &pins).await?;
             changes.extend(hidden.map(|mid| PinChange { mid, pinned: false }));
         }
         changes.push(change);
@@ -92,7 +92,7 @@ impl Service {
             let operations = (Operation::Pin, RoomOperation::Pin);
             let mut draft = Draft::in_chat(principal, chat, operations, change.to_body());
             draft.submission.vouched = vouched;
-            Box::pin(self.send_path.commit(draft)).await?;
+            self.send_path.commit(draft).await?;
         }
         Ok(())
     }
@@ -126,6 +126,7 @@ impl Service {
     }
 
     /// Returns a pin that the account cannot list, and so cannot remove itself.
+    #[crate::boxed]
     async fn oldest_hidden_pin(
         &self,
         account: &AccountId,

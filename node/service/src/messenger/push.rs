@@ -56,7 +56,12 @@ impl Service {
             Err(Refusal::Address(reason)) => return Err(Error::PushAddressRefused(reason)),
         }
         let registration = Registration::new(known, address.to_owned(), clock::wall_ms());
-        if Box::pin(self.runtime.databases.register_push(device, &registration)).await? {
+        if self
+            .runtime
+            .databases
+            .register_push(device, &registration)
+            .await?
+        {
             Ok(())
         } else {
             Err(Error::Invalid(
@@ -69,7 +74,11 @@ impl Service {
     #[crate::boxed]
     pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
         self.access.require_privacy()?;
-        Ok(Box::pin(self.runtime.databases.change_push(&[(device, Change::Remove)])).await?)
+        Ok(self
+            .runtime
+            .databases
+            .change_push(&[(device, Change::Remove)])
+            .await?)
     }
 
     /// Returns an account's registrations in this data centre.
@@ -80,7 +89,7 @@ impl Service {
     ) -> Result<Vec<(DeviceId, Registration)>, Error> {
         self.access.require_privacy()?;
         let accounts = std::slice::from_ref(account);
-        let mut found = Box::pin(self.runtime.databases.push_registrations(accounts)).await?;
+        let mut found = self.runtime.databases.push_registrations(accounts).await?;
         Ok(found.pop().unwrap_or_default())
     }
 }

@@ -34,6 +34,6 @@ impl Service {
             from_tid: Some(Tid::of(sender.as_str())),
             ..TimPresence::default()
         };
-        Box::pin(self.presence.broadcast_presence(vec![recipient], &presence)).await
+        self.presence.broadcast_presence(vec![recipient], &presence).await
     }
 }

@@ -66,9 +66,10 @@ impl Addresses {
         if addresses.is_empty() {
             return Ok(Vec::new());
         }
-        Box::pin(self.refresh_addresses(&Vec::from_iter(addresses), part)).await
+        self.refresh_addresses(&Vec::from_iter(addresses), part).await
     }
 
+    #[crate::boxed]
     async fn refresh_addresses(&self, addresses: &[Address], part: Part) -> Result<Vec<AccountId>, Error> {
         let (network, databases) = (self.require_network()?, &self.runtime.databases);
         let mut failed = Vec::new();

@@ -54,7 +54,7 @@ impl Addresses {
             Some(HostingState::Copying) => {
                 let members = Vec::new();
                 let blockers = [Work::Join, Work::Copy { scope, members }].map(|work| work.of(address));
-                let found = Box::pin(self.runtime.databases.find_hosting_tasks(&blockers)).await?;
+                let found = self.runtime.databases.find_hosting_tasks(&blockers).await?;
                 if found.is_empty() {
                     Ok(())
                 } else {
@@ -159,7 +159,9 @@ impl Addresses {
         limit: usize,
     ) -> Result<Vec<Task>, Report> {
         let databases = &self.runtime.databases;
-        Box::pin(databases.hosting_tasks(Subject::Address(address), kinds, limit)).await
+        databases
+            .hosting_tasks(Subject::Address(address), kinds, limit)
+            .await
     }
 
     /// Changes the state of a hosted address if it is `from`.

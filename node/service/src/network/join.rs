@@ -12,6 +12,7 @@ use tim_wire::Tid;
 impl Addresses {
     /// Makes this cluster a host of the record's address, owned by a local account. `contacts` and `rooms` name the conversations
     /// to restore if no other host remains. Repeating it is safe.
+    #[crate::boxed]
     pub(crate) async fn join_network(
         &self,
         owner: &AccountId,
@@ -32,7 +33,7 @@ impl Addresses {
         if is_first && self.join_first(owner, &record).await? {
             return Ok(());
         }
-        Box::pin(self.join_as_new_host(owner, record, contacts, rooms)).await
+        self.join_as_new_host(owner, record, contacts, rooms).await
     }
 
     /// Returns a single-use login token for the address that a local account owns.

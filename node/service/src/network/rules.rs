@@ -67,10 +67,11 @@ impl Addresses {
         match self.address_of(&submission.sender) {
             None => Ok(draft),
             Some(_) if is_deletion => Err(BY_ADMINISTRATOR.into()),
-            Some(sender) => Box::pin(self.originate(sender, draft)).await,
+            Some(sender) => self.originate(sender, draft).await,
         }
     }
 
+    #[crate::boxed]
     async fn originate(&self, sender: Address, mut draft: Draft) -> Result<Draft, Error> {
         let network = self.require_network()?;
         let (room, peer) = (draft.room.as_ref().and_then(RoomName::of), &draft.submission.peer);
@@ -93,7 +94,7 @@ impl Addresses {
             draft.submission.operation,
             Operation::AddFriend | Operation::BlockAccount
         ) {
-            Box::pin(self.copy_earlier_log(&host, peer)).await?;
+            self.copy_earlier_log(&host, peer).await?;
         }
         tim_peer::federation::originate(&mut draft.submission, &host.record, room)?;
         Ok(draft)

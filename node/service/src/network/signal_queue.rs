@@ -38,7 +38,7 @@ impl Signals {
             }
             Entry::Vacant(queue) if has_room => {
                 queue.insert(VecDeque::from([signal]));
-                tokio::spawn(Box::pin(self.clone().drain(Arc::clone(network), to)));
+                tokio::spawn(self.clone().drain(Arc::clone(network), to));
             }
             Entry::Vacant(_) => {
                 tracing::debug!(cluster = %to, "a signal is dropped; too many clusters are waited for")
@@ -46,6 +46,7 @@ impl Signals {
         }
     }
 
+    #[crate::boxed]
     async fn drain(self, network: Arc<Network>, to: ClusterId) {
         while let Some(request) = self.take(to) {
             let send = async {

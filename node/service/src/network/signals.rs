@@ -13,6 +13,7 @@ const ROOM_CLUSTERS_MAX: usize = 6;
 
 impl Addresses {
     /// Notifies the other hosts of a conversation that an address is typing. It does nothing for a local account.
+    #[crate::boxed]
     pub(crate) async fn signal_typing(&self, typist: &AccountId, chat: &Chat) -> Result<(), Error> {
         let (Some(network), Some(sender)) = (&self.network, Address::of(typist)) else {
             return Ok(());
@@ -31,7 +32,7 @@ impl Addresses {
                 host.map(|host| host.record.hosts.clone()).unwrap_or_default()
             }
             Scope::Room(name) => {
-                let holders = Box::pin(databases.holders(&[Conversation::Room(name)])).await?;
+                let holders = databases.holders(&[Conversation::Room(name)]).await?;
                 holders
                     .iter()
                     .flat_map(tim_federation::Holders::clusters)
@@ -53,6 +54,7 @@ impl Addresses {
     }
 
     /// Sends an address's presence to the hosts of the given friends. It does nothing for a local account.
+    #[crate::boxed]
     pub(crate) async fn signal_presence(
         &self,
         account: &AccountId,

@@ -80,7 +80,7 @@ impl Addresses {
     pub(crate) async fn find_address(&self, text: &str) -> Result<TimNetwork, Error> {
         let network = self.require_network()?;
         let Invitation { address, via } = text.parse().map_err(tim_node_network::Error::Invitation)?;
-        let record = Box::pin(network.look_up(&address, via.as_ref())).await?;
+        let record = network.look_up(&address, via.as_ref()).await?;
         let record = record.ok_or(NetworkError::NoSuchAddress)?;
         self.runtime.databases.create_address_accounts(&[address]).await?;
         Ok(describe(network, Some(&record)).await)

@@ -53,7 +53,7 @@ async fn report(notifier: &PresenceNotifier, unrecorded: &Unrecorded) {
         let mut accounts: Vec<AccountId> = local.map(|arrival| arrival.account).collect();
         accounts.sort_unstable();
         accounts.dedup();
-        unrecorded.add(notifier, Box::pin(record(notifier, accounts, true)).await);
+        unrecorded.add(notifier, record(notifier, accounts, true).await);
         // Nothing above waits if only watchers are notified.
         tokio::task::yield_now().await;
     }
@@ -93,7 +93,7 @@ async fn record_later(notifier: &PresenceNotifier, unrecorded: &Unrecorded) {
         for chunk in accounts.chunks(AT_ONCE) {
             let online = chunk.iter().filter(|account| has_session(notifier, account));
             let online: Vec<AccountId> = online.cloned().collect();
-            unrecorded.add(notifier, Box::pin(record(notifier, online, true)).await);
+            unrecorded.add(notifier, record(notifier, online, true).await);
         }
     }
 }

@@ -118,7 +118,13 @@ async fn withdraw(notifier: &PresenceNotifier, account: AccountId, mut sessions:
         return;
     };
     let is_silent = !notifier.runtime.config.sessions.offline_notices;
-    if is_silent || Box::pin(notifier.service.presence.send_notice(&account, Some(class), true)).await {
+    if is_silent
+        || notifier
+            .service
+            .presence
+            .send_notice(&account, Some(class), true)
+            .await
+    {
         watched.lock().remove(&account);
         if was_cut_off {
             notifier.report_online_elsewhere(&account, None);

@@ -186,6 +186,7 @@ impl Departures for PresenceNotifier {
 }
 
 /// Writes an outbox event for each account whose recorded presence differs. Returns the accounts for which that failed.
+#[crate::boxed]
 async fn record(notifier: &PresenceNotifier, accounts: Vec<AccountId>, online: bool) -> Vec<AccountId> {
     if !notifier.webhooks.wants_presence() {
         return Vec::new();

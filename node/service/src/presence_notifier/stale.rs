@@ -33,7 +33,7 @@ pub(super) async fn run(notifier: Arc<PresenceNotifier>) {
             if notifier.runtime.owns(Duty::StalePresence(&database))
                 && notifier.runtime.databases.error_at(&database).is_none()
             {
-                Box::pin(scan(&notifier, &database)).await;
+                scan(&notifier, &database).await;
             }
         }
     }
@@ -45,6 +45,7 @@ fn is_any_drained(notifier: &PresenceNotifier) -> bool {
     members.any(|member| member.state == MemberState::Draining)
 }
 
+#[crate::boxed]
 async fn scan(notifier: &PresenceNotifier, name: &DatabaseName) {
     let Ok(database) = notifier.runtime.databases.store().database(name) else {
         return;

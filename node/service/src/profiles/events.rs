@@ -33,7 +33,7 @@ pub async fn run(service: Arc<Service>) {
         let batch = futures::stream::iter(service.accounts.profile_changes.take().await);
         let attempt = |(account, ())| async move {
             // Database errors are reported where they occur.
-            let outcome = match tokio::time::timeout(TIMEOUT, Box::pin(send(service, account))).await {
+            let outcome = match tokio::time::timeout(TIMEOUT, send(service, account)).await {
                 Ok(Ok(())) => "sent",
                 Ok(Err(_)) | Err(_) => "failed",
             };
@@ -44,6 +44,7 @@ pub async fn run(service: Arc<Service>) {
     }
 }
 
+#[crate::boxed]
 async fn send(service: &Service, account: AccountId) -> Result<(), Error> {
     let (friends, joined) = join(
         service.accounts.friends(&account),
@@ -65,7 +66,10 @@ async fn send(service: &Service, account: AccountId) -> Result<(), Error> {
         ..TimEvent::default()
     };
     recipients.insert(account);
-    let found = Box::pin(service.runtime.look_up_all(recipients.into_iter().collect())).await;
+    let found = service
+        .runtime
+        .look_up_all(recipients.into_iter().collect())
+        .await;
     let sessions = found.into_iter().flat_map(|(_, sessions)| sessions);
     let sessions: SessionLocations = sessions.filter(SessionEntry::is_local).collect();
     let relayed = Relayed::Event(event.encode_payload(Encoding::Thrift));

@@ -26,12 +26,13 @@ struct Candidate<'a> {
 }
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub(super) async fn run(push: Arc<Push>, name: DatabaseName) {
     let mut limit = PAGE_MAX;
     let position = PollPosition::default();
     loop {
         let has_more = match push.served(&name) {
-            Some(database) => Box::pin(check_page(&push, &database, &mut limit, &position)).await,
+            Some(database) => check_page(&push, &database, &mut limit, &position).await,
             None => Ok(false),
         };
         if let Err(report) = &has_more {
@@ -44,6 +45,7 @@ pub(super) async fn run(push: Arc<Push>, name: DatabaseName) {
 }
 
 /// Returns whether more notices may be due. Failures shrink `limit`, until a notice that always fails is alone and is postponed.
+#[crate::boxed]
 async fn check_page(
     push: &Push,
     database: &Database,
@@ -75,7 +77,7 @@ async fn check_page(
         tim.database.name = database.name().as_str(),
         messaging.batch.message_count = page.len(),
     );
-    let postponed = match Box::pin(schedule(push, &notices)).instrument(span).await {
+    let postponed = match schedule(push, &notices).instrument(span).await {
         Ok(postponed) => postponed,
         Err(report) if page.len() > 1 => {
             *limit = (page.len() / 8).max(1);
@@ -119,6 +121,7 @@ fn fitting(page: &[QueuedNotice]) -> usize {
 }
 
 /// Schedules the wakes for `notices`. Returns the conversations with a recipient whose database is down.
+#[crate::boxed]
 async fn schedule(
     push: &Push,
     notices: &[(&Notice, Option<Seq>)],
@@ -129,7 +132,7 @@ async fn schedule(
         let span = Span::of(notice, *checked);
         spans.entry(notice.message.conversation).or_default().push(span);
     }
-    let notices = &Box::pin(obsolete::live_notices(runtime, notices)).await?;
+    let notices = &obsolete::live_notices(runtime, notices).await?;
     let (mut recipients, mut postponed) = (BTreeMap::<AccountId, Vec<&Notice>>::new(), BTreeSet::new());
     for (account, notice) in recipients_of(runtime, notices).await? {
         if runtime.databases.is_down(account.as_bytes()) {
@@ -139,7 +142,7 @@ async fn schedule(
         }
     }
     let accounts: Vec<AccountId> = recipients.keys().cloned().collect();
-    let registered = Box::pin(runtime.databases.push_registrations(&accounts)).await?;
+    let registered = runtime.databases.push_registrations(&accounts).await?;
     let mut candidates = Vec::new();
     for (notices, devices) in recipients.values().zip(&registered) {
         for (device, registration) in devices {
@@ -155,8 +158,8 @@ async fn schedule(
             }
         }
     }
-    let changes = Box::pin(changes_for(runtime, &candidates, &spans)).await?;
-    Box::pin(runtime.databases.change_push(&changes)).await?;
+    let changes = changes_for(runtime, &candidates, &spans).await?;
+    runtime.databases.change_push(&changes).await?;
     Ok(postponed)
 }
 
@@ -174,7 +177,7 @@ async fn recipients_of<'a>(
         }
     }
     let ids: Vec<ConversationId> = rooms.keys().copied().collect();
-    let members = Box::pin(runtime.databases.members_of_rooms(&ids)).await?;
+    let members = runtime.databases.members_of_rooms(&ids).await?;
     for (mut notices, members) in rooms.into_values().zip(members) {
         notices.sort_unstable_by_key(|notice| std::cmp::Reverse(notice.message.seq));
         for account in members {
@@ -186,6 +189,7 @@ async fn recipients_of<'a>(
 }
 
 /// Returns the invitations to calls among the missed direct messages whose wake the interval may defer.
+#[crate::boxed]
 async fn calls_among(
     runtime: &Runtime,
     candidates: &[Candidate<'_>],
@@ -207,6 +211,7 @@ async fn calls_among(
 }
 
 /// Returns the changes for the devices that have missed their message. It omits those that would have no effect.
+#[crate::boxed]
 async fn changes_for(
     runtime: &Runtime,
     candidates: &[Candidate<'_>],
@@ -221,13 +226,7 @@ async fn changes_for(
         members.extend(reason.map(|reason| member(one.device, reason)));
     }
     let positions = Positions::read(runtime, members).await?;
-    let calls = Box::pin(calls_among(
-        runtime,
-        candidates,
-        &positions,
-        (interval_ms, now_ms),
-    ))
-    .await?;
+    let calls = calls_among(runtime, candidates, &positions, (interval_ms, now_ms)).await?;
     let (mut missed, mut wakes) = (Vec::new(), Vec::new());
     for one in candidates {
         let (device, message) = (one.device, one.notice.message);

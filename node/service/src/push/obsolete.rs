@@ -13,6 +13,7 @@ use tim_store::push::DeviceId;
 
 /// Drops the notices of erased messages. One that also stands for the messages after a checked position moves to the newest of
 /// those that is left.
+#[crate::boxed]
 pub(super) async fn live_notices(
     runtime: &Runtime,
     notices: &[(&Notice, Option<Seq>)],
@@ -42,6 +43,7 @@ pub(super) async fn live_notices(
 }
 
 /// Returns the devices whose wake is for an erased message, and that have missed no other in its conversation.
+#[crate::boxed]
 pub(super) async fn erased(
     runtime: &Runtime,
     positions: &Positions<'_>,
@@ -88,6 +90,7 @@ async fn newest_messages(runtime: &Runtime, conversation: &ConversationId) -> Re
 }
 
 /// Returns those of `accounts` that are blocked or deleted. An address follows its owner.
+#[crate::boxed]
 pub(super) async fn locked_out(
     runtime: &Runtime,
     accounts: Vec<AccountId>,

@@ -26,7 +26,7 @@ impl<'a> Positions<'a> {
     /// Leaves out conversations whose database is down.
     pub(super) async fn read(runtime: &'a Runtime, members: BTreeSet<Member>) -> Result<Self, Report> {
         let members = readable(runtime, members);
-        let positions = Box::pin(runtime.databases.member_positions(&members)).await?;
+        let positions = runtime.databases.member_positions(&members).await?;
         let found = members.into_iter().zip(positions).collect();
         Ok(Self { runtime, found })
     }
@@ -52,7 +52,7 @@ pub(super) async fn states(
         account,
     };
     let ids: Vec<MemberStateId> = readable(runtime, members).into_iter().map(id).collect();
-    let states = Box::pin(runtime.databases.member_states(&ids)).await?;
+    let states = runtime.databases.member_states(&ids).await?;
     let states = ids.into_iter().zip(states);
     let found = states.filter_map(|(id, state)| Some(((id.conversation, id.account), state?)));
     Ok(found.collect())

@@ -37,6 +37,7 @@ struct Sender {
 }
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub(super) async fn run(push: Arc<Push>, name: DatabaseName, provider: Provider) {
     let mut sender = Sender {
         push,
@@ -47,9 +48,9 @@ pub(super) async fn run(push: Arc<Push>, name: DatabaseName, provider: Provider)
         outcomes: Vec::new(),
     };
     loop {
-        let mut result = Box::pin(sender.store_outcomes()).await;
+        let mut result = sender.store_outcomes().await;
         if let (Ok(()), Some(database)) = (&result, sender.push.served(&name)) {
-            result = Box::pin(sender.start_due(&database)).await;
+            result = sender.start_due(&database).await;
         }
         if let Err(report) = &result {
             tracing::debug!(database = name.as_str(), %report, "push notifications are postponed");
@@ -60,6 +61,7 @@ pub(super) async fn run(push: Arc<Push>, name: DatabaseName, provider: Provider)
 }
 
 impl Sender {
+    #[crate::boxed]
     async fn store_outcomes(&mut self) -> Result<(), Report> {
         while let Some(joined) = self.requests.try_join_next() {
             self.outcomes.extend(joined);
@@ -121,6 +123,7 @@ impl Sender {
         Ok(taken)
     }
 
+    #[crate::boxed]
     async fn start_due(&mut self, database: &Database) -> Result<(), Report> {
         let now_ms = clock::wall_ms();
         let due = self.take_due(database, now_ms).await?;
@@ -128,9 +131,7 @@ impl Sender {
         // If the check fails, a needless wake is better than a blocked queue.
         let needless = needless(runtime, &due, now_ms).await.unwrap_or_default();
         let accounts = due.iter().map(|(device, _)| device.account.clone()).collect();
-        let locked_out = Box::pin(obsolete::locked_out(runtime, accounts))
-            .await
-            .unwrap_or_default();
+        let locked_out = obsolete::locked_out(runtime, accounts).await.unwrap_or_default();
         for (device, sent) in due {
             let Some(app) = self.unfinished.get(&device).cloned() else {
                 continue;
@@ -150,7 +151,7 @@ impl Sender {
             } else {
                 let push = Arc::clone(&self.push);
                 self.requests.spawn(async move {
-                    let change = Box::pin(send(&push, &app, &device.account, sent)).await;
+                    let change = send(&push, &app, &device.account, sent).await;
                     (device, change)
                 });
             }
@@ -189,11 +190,11 @@ async fn needless(
             spans,
         });
     }
-    let reasons = Box::pin(silence::reasons(runtime, &positions, &wakes)).await?;
+    let reasons = silence::reasons(runtime, &positions, &wakes).await?;
     for (wake, reason) in wakes.iter().zip(reasons) {
         delayed.extend(reason.is_none().then_some((wake.device, wake.message)));
     }
-    let erased = Box::pin(obsolete::erased(runtime, &positions, &single)).await?;
+    let erased = obsolete::erased(runtime, &positions, &single).await?;
     Ok(delayed
         .into_iter()
         .map(|(device, ..)| device.clone())
@@ -202,6 +203,7 @@ async fn needless(
 }
 
 /// Makes one request, and counts and logs its outcome.
+#[crate::boxed]
 async fn send(push: &Push, app: &App, account: &AccountId, sent: Registration) -> Change {
     let (provider, limits) = (sent.provider.name(), app.limits.get(&sent.provider));
     let _permit = match limits {

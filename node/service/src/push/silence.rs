@@ -106,6 +106,7 @@ impl Blocks {
 /// Returns for each wake the message that justifies it: one that is not cleared and, in a muted conversation, mentions the account
 /// and is not from an account that it has blocked.
 /// Messages are read only for an account that has muted or cleared, and once per conversation.
+#[crate::boxed]
 pub(super) async fn reasons(
     runtime: &Runtime,
     positions: &Positions<'_>,

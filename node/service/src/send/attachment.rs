@@ -28,10 +28,11 @@ impl SendPath {
             return Ok(None);
         }
         self.access.require_messenger()?;
-        Box::pin(self.attach(from, &chat(), &mut body.0)).await.map(Some)
+        self.attach(from, &chat(), &mut body.0).await.map(Some)
     }
 
     /// Describes a message's attachment in its `extend`, and returns the key under which it must be submitted.
+    #[crate::boxed]
     async fn attach(
         &self,
         principal: &Principal,
@@ -57,6 +58,6 @@ impl SendPath {
         extend.insert(ATTACHMENT_SIZE.to_owned(), attachment.size.to_string());
         let (_, content) = Envelope::seal(message.clone(), &Tid::default(), None, None);
         let client_id = message.id.filter(|id| *id != 0);
-        Box::pin(self.attachments.bind(attachment, client_id, content)).await
+        self.attachments.bind(attachment, client_id, content).await
     }
 }

@@ -39,13 +39,12 @@ impl Audiences {
     /// Returns a room's audience. `members` is the room's size.
     pub(crate) async fn of(&self, runtime: &Runtime, room: &RoomId, members: u32) -> Result<Audience, Error> {
         let known = self.0.get_with(room.clone(), Arc::default);
-        let found = known
-            .get_or_try_init(|| Box::pin(find(runtime, room, members)))
-            .await;
+        let found = known.get_or_try_init(|| find(runtime, room, members)).await;
         found.cloned()
     }
 }
 
+#[crate::boxed]
 async fn find(runtime: &Runtime, room: &RoomId, members: u32) -> Result<Audience, Error> {
     let since = clock::now();
     let _turn = runtime.databases.member_list_permit(members).await;

@@ -38,6 +38,7 @@ impl Default for OpenRequests {
 
 impl OpenRequests {
     /// Checks that `addressee`, which must exist, has room for a friend request of `sender`. A blocked sender gets the same result as any other.
+    #[crate::boxed]
     pub(super) async fn admit(
         &self,
         runtime: &Runtime,

@@ -27,11 +27,11 @@ impl SendPath {
         }
         let chat = || Chat::Peer(to.clone());
         let removal = match operation {
-            Operation::React(mid) => Box::pin(self.removal_key((&from.account, chat()), mid, &body)).await,
+            Operation::React(mid) => self.removal_key((&from.account, chat()), mid, &body).await,
             _ => None,
         };
         if let (Some(_), Some(mid)) = (&within, operation.erases()) {
-            body.0.room_tid = Box::pin(self.room_of_message(&from.account, &to, mid)).await;
+            body.0.room_tid = self.room_of_message(&from.account, &to, mid).await;
         }
         let erases_own = removal.is_some() || matches!(operation, Operation::Revoke(_));
         let authorised = self.authorise_direct(from, (&to, within.as_ref()), operation, erases_own);
@@ -63,7 +63,7 @@ impl SendPath {
         };
         let vouched = if *to == from.account {
             self.access.require_messenger()?;
-            Box::pin(list_own(&self.runtime.databases, to)).await?;
+            list_own(&self.runtime.databases, to).await?;
             true
         } else {
             match self.access.authorise(from, to, within, burnt).await {
@@ -79,6 +79,7 @@ impl SendPath {
     }
 
     /// Returns the room of a private message within a room. An erasure needs no membership, so the room that it names is unverified.
+    #[crate::boxed]
     async fn room_of_message(&self, from: &AccountId, to: &AccountId, mid: Mid) -> Option<Tid> {
         let conversation = placement::direct_conversation(from, to);
         let entry = self
@@ -115,9 +116,7 @@ impl SendPath {
         }
         let chat = || Chat::Room(room.clone());
         let key = match operation {
-            RoomOperation::React(mid) => {
-                Box::pin(self.removal_key((&from.account, chat()), mid, &body)).await
-            }
+            RoomOperation::React(mid) => self.removal_key((&from.account, chat()), mid, &body).await,
             _ => self.attachment_key(from, chat, &mut body).await?,
         };
         let (client_id, in_room) = (body.client_id(), Operation::Room(operation));
@@ -137,6 +136,7 @@ impl SendPath {
         self.if_available(draft.with_key(key))
     }
 
+    #[crate::boxed]
     pub(super) async fn notify(&self, from: &Principal, to: AccountId, body: Body) -> Result<Draft, Error> {
         if from.account != AccountId::system() {
             return Err(Refusal::NotAllowed.into());

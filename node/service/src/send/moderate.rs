@@ -172,7 +172,7 @@ impl SendPath {
         if body.as_ref().is_ok_and(|body| *body == submission.body) {
             return Ok(draft);
         }
-        draft.submission.body = Box::pin(self.stored_body(&draft)).await?.map_or(body, Ok)?;
+        draft.submission.body = self.stored_body(&draft).await?.map_or(body, Ok)?;
         draft.check_size()?;
         Ok(draft)
     }
@@ -214,6 +214,7 @@ impl SendPath {
     }
 
     /// If a draft is the retry of a stored entry, returns that entry's body. A home of 0.3 delivers a retry's own body.
+    #[crate::boxed]
     async fn stored_body(&self, Draft { submission, .. }: &Draft) -> Result<Option<Bytes>, Error> {
         Ok(match self.runtime.databases.repeated_entry(submission).await? {
             // The commit signs the body.

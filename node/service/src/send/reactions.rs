@@ -45,6 +45,7 @@ pub(crate) async fn reaction_of(
 
 impl SendPath {
     /// Returns the key for a reaction to `mid` that removes its author's present one, and `None` for any other reaction.
+    #[crate::boxed]
     pub(super) async fn removal_key(
         &self,
         (author, chat): (&AccountId, Chat),

@@ -36,6 +36,7 @@ pub(crate) fn notice(
 }
 
 impl SendPath {
+    #[crate::boxed]
     pub(super) async fn create_room(
         &self,
         from: &Principal,
@@ -89,6 +90,7 @@ impl SendPath {
         RoomId::new(id).map_err(|error| Error::Invalid(format!("request.node: {error}")))
     }
 
+    #[crate::boxed]
     pub(super) async fn update_room(
         &self,
         from: &Principal,
@@ -110,6 +112,7 @@ impl SendPath {
         Ok(draft.marked_for(from))
     }
 
+    #[crate::boxed]
     pub(super) async fn change_membership(
         &self,
         from: &Principal,

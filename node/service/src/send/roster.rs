@@ -14,6 +14,7 @@ use tim_core::placement;
 use tim_store::Listed;
 
 impl SendPath {
+    #[crate::boxed]
     pub(super) async fn change_roster(
         &self,
         from: &Principal,
@@ -28,7 +29,7 @@ impl SendPath {
         // Between addresses, a block counts as an open request. Ending a silent block is silent too.
         let is_silent = operation != Operation::AddFriend
             && contact.is_none()
-            && Box::pin(self.exceeds_block_limit(&from.account, &peer)).await?;
+            && self.exceeds_block_limit(&from.account, &peer).await?;
         // An account that can be removed is in the sender's conversation list already.
         if operation != Operation::RemoveFriend {
             if from.account == peer {
@@ -38,7 +39,7 @@ impl SendPath {
                 self.addresses.resolve_contact(contact, operation).await?;
             }
             if from.is_bot && !from.is_administered {
-                Box::pin(self.require_friend_request(&peer, &from.account)).await?;
+                self.require_friend_request(&peer, &from.account).await?;
             }
             let conversation = placement::direct_conversation(&from.account, &peer);
             let state = (operation == Operation::AddFriend)
@@ -49,11 +50,9 @@ impl SendPath {
             if let Some(state) = state {
                 let relations = state?.relations;
                 if !from.is_administered {
-                    Box::pin(
-                        self.open_requests
-                            .admit(&self.runtime, &from.account, &peer, relations),
-                    )
-                    .await?;
+                    self.open_requests
+                        .admit(&self.runtime, &from.account, &peer, relations)
+                        .await?;
                 }
                 // The request that this accepts has listed the conversation for both.
                 is_listed = contact.is_none() && relations.waits(Side::of(&peer, &from.account));
@@ -82,6 +81,7 @@ impl SendPath {
     }
 
     /// A bot accepts friend requests, and sends none.
+    #[crate::boxed]
     async fn require_friend_request(&self, sender: &AccountId, bot: &AccountId) -> Result<(), Error> {
         let conversation = placement::direct_conversation(sender, bot);
         let state = self.runtime.databases.conversation_state(&conversation).await?;
@@ -94,6 +94,7 @@ impl SendPath {
     }
 
     /// Returns whether a block or its removal must stay out of the blocked account's conversation list. A block is never refused.
+    #[crate::boxed]
     async fn exceeds_block_limit(&self, blocker: &AccountId, blocked: &AccountId) -> Result<bool, Error> {
         let limit = self.runtime.config.limits.blocks_from_non_friends_max;
         if self.runtime.databases.list_length(blocked).await? < u64::from(limit) {

@@ -41,14 +41,14 @@ impl SendPath {
     /// Runs a command and waits for its outcome.
     #[crate::boxed]
     pub async fn submit(&self, principal: &Principal, command: Command) -> Result<Outcome, Error> {
-        match Box::pin(self.prepare(principal, command)).await? {
+        match self.prepare(principal, command).await? {
             Prepared::Store(draft) => Box::pin(self.commit_prepared(draft)).await,
             Prepared::Moderate(unmoderated) => {
                 let draft = self.call_send_hook(unmoderated, None).await?;
                 Box::pin(self.commit_prepared(draft)).await
             }
             Prepared::Relay(relay) => {
-                let route = Box::pin(self.route(principal, &relay, None)).await?;
+                let route = self.route(principal, &relay, None).await?;
                 self.relay(principal, relay, &route);
                 Ok(Outcome::Relayed)
             }
@@ -65,7 +65,7 @@ impl SendPath {
         }
         let mut bot = None;
         if principal.is_administered {
-            Box::pin(self.accounts.require(&principal.account)).await?;
+            self.accounts.require(&principal.account).await?;
             if self.accounts.is_bot(&principal.account).await? {
                 bot = Some(principal.clone().with_bot(true));
             }
@@ -96,23 +96,24 @@ impl SendPath {
                     .await
                     .map(Prepared::Relay);
             }
-            Command::Notify { to, body } => Box::pin(self.notify(principal, to, body)).await?,
+            Command::Notify { to, body } => self.notify(principal, to, body).await?,
             Command::Roster {
                 peer,
                 operation,
                 text,
-            } => Box::pin(self.change_roster(principal, peer, operation, text)).await?,
-            Command::CreateRoom { topic, private } => {
-                Box::pin(self.create_room(principal, topic, private)).await?
-            }
+            } => self.change_roster(principal, peer, operation, text).await?,
+            Command::CreateRoom { topic, private } => self.create_room(principal, topic, private).await?,
             Command::Membership {
                 room,
                 operation,
                 target,
                 text,
-            } => Box::pin(self.change_membership(principal, (room, target), operation, text)).await?,
+            } => {
+                self.change_membership(principal, (room, target), operation, text)
+                    .await?
+            }
             Command::UpdateRoom { room, mut change } => {
-                Box::pin(self.update_room(principal, room, &mut change)).await?
+                self.update_room(principal, room, &mut change).await?
             }
         };
         let draft = self.addresses.finish(draft).await?;
@@ -150,6 +151,7 @@ impl SendPath {
     }
 
     /// Stores a draft without calling the send hook, so users' text must come through [`Self::submit`].
+    #[crate::boxed]
     pub(crate) async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
         self.budgets.admit(&draft.submission, Prepaid::default()).await?;
         self.commit_prepared(draft).await

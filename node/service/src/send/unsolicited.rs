@@ -73,7 +73,7 @@ impl SendPath {
                 ..
             }
         );
-        Box::pin(self.limit_rooms((&from.account, owner), room, joins)).await
+        self.limit_rooms((&from.account, owner), room, joins).await
     }
 
     /// Returns whether adding `invitee` to a room must be an invitation.
@@ -143,6 +143,7 @@ impl SendPath {
 
     /// Checks that `sender` may put one more room into the conversation list of `owner`. The owner's limits count only the
     /// rooms that it sees and can leave.
+    #[crate::boxed]
     async fn limit_rooms(
         &self,
         (sender, owner): (&AccountId, &AccountId),
@@ -165,7 +166,7 @@ impl SendPath {
             && count >= by_non_friends as usize
             && !self.accounts.are_friends(owner, sender).await?
         {
-            Box::pin(self.limit_non_friend((sender, owner), room, joins)).await?;
+            self.limit_non_friend((sender, owner), room, joins).await?;
         }
         if joins && count >= joined as usize {
             let rooms = self.accounts.joined_rooms(owner).await?;
@@ -176,6 +177,7 @@ impl SendPath {
         Ok(())
     }
 
+    #[crate::boxed]
     async fn limit_non_friend(
         &self,
         (sender, owner): (&AccountId, &AccountId),

@@ -42,6 +42,7 @@ pub(super) struct Audience {
 }
 
 /// Applies the checks that a stored message must pass.
+#[crate::boxed]
 pub(super) async fn find(
     streams: &Streams,
     from: &Principal,
@@ -61,7 +62,7 @@ pub(super) async fn find(
         .pop();
     let state = state.unwrap_or_default();
     if from.is_administered {
-        Box::pin(streams.accounts.require(me)).await?;
+        streams.accounts.require(me).await?;
     }
     let (mut vouched, mut accounts) = (false, Vec::new());
     match chat {
@@ -122,7 +123,7 @@ impl Audience {
                 return Ok(self.recipients(from, &sessions));
             }
         }
-        let (audience, recipients) = Box::pin(find(streams, from, start, Some(&*self))).await?;
+        let (audience, recipients) = find(streams, from, start, Some(&*self)).await?;
         let due = if self.is_due(now) {
             now.plus_ms(FULL_CHECK_MS)
         } else {

@@ -140,13 +140,14 @@ impl OpenStreams {
             tokio::spawn(async move {
                 tokio::time::sleep(BATCH_DELAY).await;
                 let polls = std::mem::take(&mut *streams.polls.lock());
-                let _ = tokio::time::timeout(CHECK_TIMEOUT, Box::pin(run_batch(&runtime, polls))).await;
+                let _ = tokio::time::timeout(CHECK_TIMEOUT, run_batch(&runtime, polls)).await;
             });
         }
         response.await.ok()
     }
 }
 
+#[crate::boxed]
 async fn run_batch(runtime: &Runtime, polls: Vec<Poll>) {
     let conversations: Vec<ConversationId> = polls.iter().map(|poll| poll.conversation).collect();
     let Ok(states) = runtime.databases.conversation_states(&conversations).await else {

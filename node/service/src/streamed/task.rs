@@ -45,11 +45,12 @@ pub(super) struct Task {
 
 impl Task {
     /// Succeeds if the writer has ended the stream, and the message was stored.
+    #[crate::boxed]
     pub(super) async fn run(&self, audience: Audience) -> Result<Mid, Error> {
         let ending = tokio::select! {
             ending = self.shared.until_ended() => ending,
-            () = Box::pin(self.recheck(audience)) => self.shared.until_ended().await,
-            () = Box::pin(self.moderate()) => self.shared.until_ended().await,
+            () = self.recheck(audience) => self.shared.until_ended().await,
+            () = self.moderate() => self.shared.until_ended().await,
         };
         let text = self.shared.update(|stream, _, _| stream.text().to_owned());
         let text = if self.start.trim_start {
@@ -69,7 +70,7 @@ impl Task {
             Err(interrupted.clone())
         } else {
             let detail = "storing the streamed message timed out; check the history before sending it again";
-            let stored = timeout(STORE_TIMEOUT, Box::pin(self.store(text, !is_finished))).await;
+            let stored = timeout(STORE_TIMEOUT, self.store(text, !is_finished)).await;
             stored.unwrap_or_else(|_| Err(Error::overloaded(detail)))
         };
         self.shared.close(stored.is_ok());
@@ -84,6 +85,7 @@ impl Task {
     }
 
     /// Shows the send hook the whole text so far, so that it sees words that span pieces. Returns after it has ended the stream.
+    #[crate::boxed]
     async fn moderate(&self) {
         let Some(interval) = self
             .moderation_interval
@@ -120,6 +122,7 @@ impl Task {
     }
 
     /// Returns after it has ended the stream.
+    #[crate::boxed]
     async fn recheck(&self, mut audience: Audience) {
         loop {
             sleep(CHECK_INTERVAL.saturating_sub(BATCH_DELAY)).await;
@@ -148,8 +151,8 @@ impl Task {
         let (accounts, account) = (&self.streams.accounts, &self.from.account);
         let is_revoked = match (self.access, self.from.session) {
             (None, _) => false,
-            (Some(access), Some(_)) => Box::pin(accounts.is_logged_out(account, access)).await?,
-            (Some(access), None) => Box::pin(accounts.is_revoked(account, access)).await?,
+            (Some(access), Some(_)) => accounts.is_logged_out(account, access).await?,
+            (Some(access), None) => accounts.is_revoked(account, access).await?,
         };
         if is_revoked {
             let detail =
@@ -164,6 +167,7 @@ impl Task {
     }
 
     /// The home recognises a retry only by the message's ID and content, and another attempt may have taken the ID meanwhile.
+    #[crate::boxed]
     async fn store(&self, text: &str, is_incomplete: bool) -> Result<Mid, Error> {
         let _storing = self.storing.lock().await;
         let repeated = match self.shared.repeated {

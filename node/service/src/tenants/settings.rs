@@ -44,7 +44,7 @@ impl<T> PerTenant<T> {
 /// Returns `None` if tenants are off, or if the account belongs to none.
 pub(crate) async fn tenant_of(runtime: &Runtime, account: &AccountId) -> Result<Option<Tenant>, Report> {
     if runtime.config.tenants.enabled && !account.is_reserved() {
-        Box::pin(runtime.tenant_of(account)).await
+        runtime.tenant_of(account).await
     } else {
         Ok(None)
     }

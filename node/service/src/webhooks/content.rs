@@ -80,6 +80,7 @@ impl<'a> Source<'a> {
 }
 
 /// Returns the stored size of each event's content.
+#[crate::boxed]
 pub(super) async fn sizes(databases: &Databases, events: &[Event]) -> Result<Vec<usize>, Report> {
     let sources: Vec<Source<'_>> = events.iter().enumerate().filter_map(Source::of).collect();
     let found = databases.live_sizes(&positions(&sources)).await?;
@@ -95,6 +96,7 @@ fn positions(sources: &[Source<'_>]) -> Vec<(ConversationId, Seq)> {
 }
 
 /// Returns the entries whose content is current, each with the index of its event.
+#[crate::boxed]
 pub(super) async fn current(databases: &Databases, events: &[Event]) -> Result<Vec<(usize, Entry)>, Report> {
     let sources: Vec<Source<'_>> = events.iter().enumerate().filter_map(Source::of).collect();
     // The entries are read before the annotations, so that a concurrent edit cannot pass for the original.

@@ -62,6 +62,7 @@ impl Detailed {
 
 /// Fails if a database is temporarily unavailable. After a permanent error the lists are marked as truncated and content
 /// is omitted, so that one damaged row does not block the queue.
+#[crate::boxed]
 pub(super) async fn add(
     runtime: &Runtime,
     mut events: Vec<Event>,
@@ -87,14 +88,14 @@ pub(super) async fn add(
         senders.push((&entry.sender, entry.sender_class));
     }
     let mut termtyps = named_devices::termtyps(runtime, &senders).await.into_iter();
-    let direct = or_truncated(Box::pin(in_direct(runtime, direct)).await)?;
-    let by_room = Box::pin(in_rooms(runtime, rooms)).await?;
+    let direct = or_truncated(in_direct(runtime, direct).await)?;
+    let by_room = in_rooms(runtime, rooms).await?;
     // Older nodes store a copy of the content, which may have been erased since.
     for entry in events.iter_mut().filter_map(entry_of) {
         entry.body.clear();
     }
     let sizes = if wants_content {
-        or_truncated(Box::pin(content::sizes(&runtime.databases, &events)).await)?.unwrap_or_default()
+        or_truncated(content::sizes(&runtime.databases, &events).await)?.unwrap_or_default()
     } else {
         Vec::new()
     };
@@ -140,7 +141,7 @@ pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option
     };
     // A room whose founder was deleted without a successor has no tenant.
     if let Some(room) = room
-        && let Some(tenant) = or_truncated(Box::pin(runtime.tenant_of_room(room)).await)?.flatten()
+        && let Some(tenant) = or_truncated(runtime.tenant_of_room(room).await)?.flatten()
     {
         return Ok(Some(tenant));
     }
@@ -148,11 +149,12 @@ pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option
 }
 
 /// Returns copies of the events with their content. It fails like [`add`].
+#[crate::boxed]
 pub(super) async fn with_content(runtime: &Runtime, events: &[Detailed]) -> Result<Vec<Detailed>, Report> {
     let mut events = events.to_vec();
     if events.iter().any(|one| one.content_bytes > 0) {
         let plain = Vec::from_iter(events.iter().map(|one| one.event.clone()));
-        let current = or_truncated(Box::pin(content::current(&runtime.databases, &plain)).await)?;
+        let current = or_truncated(content::current(&runtime.databases, &plain).await)?;
         for (index, stored) in current.into_iter().flatten() {
             if let Some(entry) = entry_of(&mut events[index].event) {
                 entry.body = stored.body;
@@ -182,6 +184,7 @@ fn or_truncated<T>(result: Result<T, Report>) -> Result<Option<T>, Report> {
 
 type Recipient = (ConversationId, AccountId);
 
+#[crate::boxed]
 async fn in_direct(
     runtime: &Runtime,
     recipients: BTreeSet<Recipient>,
@@ -194,18 +197,20 @@ async fn in_direct(
     Ok(recipients.into_iter().zip(absent).collect())
 }
 
+#[crate::boxed]
 async fn in_rooms(
     runtime: &Runtime,
     rooms: BTreeSet<RoomId>,
 ) -> Result<HashMap<RoomId, Arc<Offline>>, Report> {
     let found = futures::stream::iter(rooms).map(|room| async move {
-        let offline = or_truncated(Box::pin(in_room(runtime, &room)).await)?.flatten();
+        let offline = or_truncated(in_room(runtime, &room).await)?.flatten();
         Ok((room, Arc::new(offline.unwrap_or_else(truncated))))
     });
     found.buffer_unordered(CONCURRENT_ROOMS).try_collect().await
 }
 
 /// Returns `None` if the room is too large.
+#[crate::boxed]
 async fn in_room(runtime: &Runtime, room: &RoomId) -> Result<Option<Offline>, Report> {
     let members = runtime.databases.room(room).await?.map_or(0, |room| room.members);
     if members > ROOM_MEMBERS_MAX {
@@ -232,7 +237,7 @@ async fn without_session(runtime: &Runtime, accounts: Vec<AccountId>) -> Result<
     let mut offline: BTreeSet<AccountId> = offline.map(|(account, _)| account).collect();
     if runtime.ids.has_addresses() {
         let addresses: Vec<Address> = offline.iter().filter_map(Address::of).collect();
-        let hosts = Box::pin(runtime.databases.hosts(&addresses)).await?;
+        let hosts = runtime.databases.hosts(&addresses).await?;
         for (address, host) in addresses.iter().zip(hosts) {
             if host.is_none_or(|host| host.hosting.is_none()) {
                 offline.remove(&address.account());

@@ -52,6 +52,7 @@ impl Poster {
     }
 
     /// Posts a JSON body, and returns its size if it is accepted. An error never quotes the body.
+    #[crate::boxed]
     pub(super) async fn post(
         &self,
         runtime: &Runtime,

@@ -103,7 +103,7 @@ impl Consumer for Endpoint {
         }
         let (accepted, result) = match self.to {
             Recipient::Webhook | Recipient::Router | Recipient::Tenant(_) => {
-                let events = Box::pin(details::add(&self.runtime, events, self.config.include_content)).await;
+                let events = details::add(&self.runtime, events, self.config.include_content).await;
                 self.send_batches(events.map_err(unreadable)?).await?
             }
             Recipient::LoginStates => self.send_states(events, kind).await,
@@ -167,7 +167,7 @@ impl Endpoint {
         accepted.extend(foreign.map(|detailed| detailed.event));
         while !events.is_empty() {
             let count = request_length(&events);
-            let batch = match Box::pin(details::with_content(&self.runtime, &events[..count])).await {
+            let batch = match details::with_content(&self.runtime, &events[..count]).await {
                 Ok(batch) => batch,
                 Err(report) if accepted.is_empty() => return Err(unreadable(report)),
                 Err(report) => return Ok((accepted, Err(Refusal::NoResponse(unreadable(report))))),

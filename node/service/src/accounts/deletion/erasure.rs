@@ -74,11 +74,12 @@ impl Job for Erasure {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.erase(run))
+        self.erase(run)
     }
 }
 
 impl Erasure {
+    #[crate::boxed]
     async fn erase(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let runtime = &self.accounts.runtime;
         let _turn = self.turns.acquire().await;
@@ -92,7 +93,7 @@ impl Erasure {
         let Some(deletion) = &pending.filter(|pending| pending.begun_ms == self.begun_ms) else {
             return Ok(());
         };
-        Box::pin(close_address_of(runtime, deletion)).await?;
+        close_address_of(runtime, deletion).await?;
         let conversations = runtime.databases.listed(&self.account).await?;
         let mut is_complete = true;
         for (index, listed) in conversations.iter().enumerate() {

@@ -153,7 +153,7 @@ pub async fn run(accounts: Arc<Accounts>) {
     };
     loop {
         erasures.remove_finished();
-        let own = Box::pin(poll(&accounts, &mut detached, &erasures, is_signalled)).await;
+        let own = poll(&accounts, &mut detached, &erasures, is_signalled).await;
         let wait_ms = match erasures.start(&accounts, own) {
             Some(erasable_in_ms) => random::jittered_ms(POLL_INTERVAL_MS).min(erasable_in_ms),
             None => random::jittered_ms(POLL_INTERVAL_MS),
@@ -166,6 +166,7 @@ pub async fn run(accounts: Arc<Accounts>) {
 }
 
 /// Polls all databases once. Detaches the accounts of this node's deletions, and returns those deletions.
+#[crate::boxed]
 async fn poll(
     accounts: &Arc<Accounts>,
     detached: &mut HashSet<AccountId>,
@@ -201,7 +202,7 @@ async fn poll(
     for deletion in &found {
         // An erasure retries by itself, and may already have freed the ID.
         if !detached.contains(&deletion.account) && !erasures.running.contains_key(&deletion.account) {
-            match Box::pin(steps::detach(&accounts.runtime, deletion)).await {
+            match steps::detach(&accounts.runtime, deletion).await {
                 Ok(()) => {
                     detached.insert(deletion.account.clone());
                 }

@@ -34,10 +34,11 @@ impl Job for Indexing {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(scan(run))
+        scan(run)
     }
 }
 
+#[crate::boxed]
 async fn scan(run: &mut Run<'_>) -> Result<(), Stopped> {
     loop {
         let after = KeyCursor::decode(&run.position().await?);

@@ -17,8 +17,9 @@ use tim_store::{Deletion, Detached, Listed, ListedConversation};
 const SUCCESSOR_ATTEMPTS: u32 = 10;
 
 /// Detaches the account from its conversations, so that no message can be sent to or from it.
+#[crate::boxed]
 pub(super) async fn detach(runtime: &Runtime, deletion: &Deletion) -> Result<(), Stopped> {
-    Box::pin(close_address_of(runtime, deletion)).await?;
+    close_address_of(runtime, deletion).await?;
     let mut result = Ok(());
     for listed in runtime.databases.listed(&deletion.account).await? {
         match detach_one(runtime, deletion, &listed).await {
@@ -75,7 +76,7 @@ async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion)
     for _ in 0..SUCCESSOR_ATTEMPTS {
         match runtime.databases.detach_from_room(room, deletion, is_bot).await? {
             Detached::Done => return Ok(()),
-            Detached::Restate => return Box::pin(restate(runtime, room)).await,
+            Detached::Restate => return restate(runtime, room).await,
             Detached::Again => {}
         }
     }
@@ -84,6 +85,7 @@ async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion)
 
 /// Replicates this data centre's choice of a successor. The store reports the replacement until that has happened, and the
 /// room stays in the account's list until then, so a crash in between loses nothing.
+#[crate::boxed]
 async fn restate(runtime: &Runtime, room: &RoomId) -> Result<(), Stopped> {
     // The store has ended the successor's mute without an event. A data centre that receives the new founder before it
     // deletes the old one would keep the mute, and so would one whose mute has not arrived here yet.

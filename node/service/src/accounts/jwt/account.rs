@@ -187,7 +187,7 @@ impl Accounts {
             return Ok(false);
         }
         if let Some(found) = &found
-            && !Box::pin(self.claim(name, found)).await?
+            && !self.claim(name, found).await?
         {
             refused("the account ID belongs to another name; see PUT /api/v1/accounts/{account}/name");
             return Ok(false);
@@ -195,7 +195,7 @@ impl Accounts {
         if has_passwords
             && found.is_some_and(|found| flags::after_jwt_login(&found.password_hash, keep).is_some())
         {
-            Box::pin(update_lock(self, account, keep)).await?;
+            update_lock(self, account, keep).await?;
         }
         Ok(true)
     }
@@ -241,6 +241,7 @@ impl Accounts {
 }
 
 /// Locks the password and ends the sessions that may have used it, or unlocks it if passwords are kept.
+#[crate::boxed]
 async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: bool) -> Result<(), Error> {
     let change = |account: &mut Account| {
         let Some(updated) = flags::after_jwt_login(&account.password_hash, keep_passwords) else {

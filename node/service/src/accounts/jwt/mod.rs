@@ -121,6 +121,7 @@ impl Tokens {
     }
 
     /// Verifies a token and returns its user.
+    #[crate::boxed]
     pub(crate) async fn identity(&self, token: &str) -> Result<Identity, Denied> {
         let header = verify::header(&self.config, token).map_err(wrong)?;
         let keys = self.keys(header.key_id.as_deref()).await?;

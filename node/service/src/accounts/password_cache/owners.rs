@@ -61,6 +61,7 @@ pub(in crate::accounts) fn publish(accounts: &Accounts, account: &AccountId, tag
 }
 
 /// Returns whether any node has recently verified the password, and if so caches it locally.
+#[crate::boxed]
 pub(in crate::accounts) async fn look_up(accounts: &Accounts, account: &AccountId, tag: Tag) -> bool {
     if accounts.password_cache.is_off {
         return false;
@@ -87,7 +88,7 @@ async fn query_owners(accounts: &Accounts, account: &AccountId, tag: &TagBytes) 
     let members = accounts.runtime.members.borrow().clone();
     let others = owners(account, members.view()).filter(|owner| **owner != accounts.runtime.name);
     let mut answers: FuturesUnordered<_> = others
-        .map(|owner| Box::pin(accounts.runtime.peers.remembers_password(owner, tag)))
+        .map(|owner| accounts.runtime.peers.remembers_password(owner, tag))
         .collect();
     let one_does = async {
         while let Some(does) = answers.next().await {

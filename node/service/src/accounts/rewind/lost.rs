@@ -13,6 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const DELETIONS_MAX: usize = 200;
 
 /// Never returns. It sends no queries while the probes find no deletion task.
+#[crate::boxed]
 pub(super) async fn follow(accounts: &Accounts) {
     let mut rewinds = accounts.runtime.databases.store().rewinds();
     let _ = rewinds.wait_for(|epoch| *epoch > 0).await;
@@ -38,7 +39,7 @@ async fn poll(accounts: &Accounts) -> Result<(), Report> {
         return Ok(());
     }
     if databases.trusts_absence() {
-        return Box::pin(delete(accounts, repair.epoch)).await;
+        return delete(accounts, repair.epoch).await;
     }
     if let Some(count @ 1..) = databases.lost_count().filter(|_| !is_counted) {
         tracing::warn!(
@@ -50,6 +51,7 @@ async fn poll(accounts: &Accounts) -> Result<(), Report> {
     Ok(())
 }
 
+#[crate::boxed]
 async fn delete(accounts: &Accounts, epoch: u64) -> Result<(), Report> {
     let databases = &accounts.runtime.databases;
     for name in databases.migrated() {
@@ -58,7 +60,7 @@ async fn delete(accounts: &Accounts, epoch: u64) -> Result<(), Report> {
         }
         for account in databases.reserved_accounts(&name, epoch, DELETIONS_MAX).await? {
             // Stores the account if another data centre has it by now, which prevents the deletion.
-            Box::pin(accounts.exists_elsewhere(&account)).await?;
+            accounts.exists_elsewhere(&account).await?;
             if databases.delete_lost(&account, clock::wall_ms()).await? {
                 blocks::notify_deleted(accounts, &account).await;
             }

@@ -48,6 +48,7 @@ impl Difference {
 
 /// Synchronises a room, and returns whether it exists. A room without external members counts as missing, and its
 /// stored members are left unchanged.
+#[crate::boxed]
 pub(super) async fn align(
     runtime: &Runtime,
     external: &ExternalDatabase,
@@ -126,13 +127,14 @@ async fn each(
 ) -> Result<(), Error> {
     let changes = accounts
         .into_iter()
-        .map(|account| Box::pin(submit(runtime, change(room, operation, account))));
+        .map(|account| submit(runtime, change(room, operation, account)));
     futures::stream::iter(changes)
         .buffer_unordered(AT_ONCE)
         .try_for_each(|()| std::future::ready(Ok(())))
         .await
 }
 
+#[crate::boxed]
 async fn submit(runtime: &Runtime, submission: Submission) -> Result<(), Error> {
     match runtime.engine.tell(submission).await {
         Some(

@@ -146,6 +146,7 @@ impl ExternalDatabase {
     }
 
     /// Returns the account that the login statement selects for a name. Needs [`Self::finds_by_name`].
+    #[crate::boxed]
     pub(in crate::accounts) async fn find_by_name(
         &self,
         accounts: &Accounts,

@@ -217,6 +217,7 @@ async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> R
 
 impl Accounts {
     /// Fails unless `from` may message `to`. On success, their conversation is durably in both conversation lists.
+    #[crate::boxed]
     pub async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
         if let Some(known) = self.users.cached_permission(from, to) {
             return known;
@@ -248,7 +249,7 @@ impl Accounts {
         }
         match self.users.knows_room(room) {
             Some(exists) => Ok(exists),
-            None => Box::pin(self.users.align_room(&self.runtime, room)).await,
+            None => self.users.align_room(&self.runtime, room).await,
         }
     }
 

@@ -66,7 +66,7 @@ impl KnownRooms {
             return Ok(is_there);
         }
         let asked = Instant::now();
-        let is_there = Box::pin(alignment::align(runtime, external, room)).await?;
+        let is_there = alignment::align(runtime, external, room).await?;
         *known = Some(Known { asked, is_there });
         Ok(is_there)
     }
@@ -105,6 +105,7 @@ impl Users {
     }
 
     /// Synchronises a room's members unless the last result is still valid. Returns whether the room exists.
+    #[crate::boxed]
     pub async fn align_room(&self, runtime: &Runtime, room: &RoomId) -> Result<bool, Error> {
         let (external, rooms) = match self {
             Self::Database(external, _, rooms) if external.has_rooms() => (external, rooms),

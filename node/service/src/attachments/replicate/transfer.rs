@@ -60,6 +60,7 @@ fn unreadable(error: Error) -> Failure {
 
 impl Attachments {
     /// `failures` counts the failed steps since the last successful one.
+    #[crate::boxed]
     pub(super) async fn copy_step(self: &Arc<Self>, job: &Job, failures: u32) -> Result<Step, Failure> {
         let wanted = &job.record;
         let is_live = self.message_state(wanted).await? == MessageState::Live;
@@ -71,7 +72,7 @@ impl Attachments {
         let mut record = match found {
             None if !is_live => return Ok(Step::Done),
             Some(record) if !is_live => {
-                Box::pin(self.sweep(record)).await?;
+                self.sweep(record).await?;
                 return Ok(Step::Done);
             }
             // What is left of an earlier copy, or an upload that was restored from before its message was sent.
@@ -79,7 +80,7 @@ impl Attachments {
                 if record.is_released()
                     || !wanted.carriers().iter().all(|one| record.is_carried_by(one.key)) =>
             {
-                Box::pin(self.sweep(record)).await?;
+                self.sweep(record).await?;
                 return Err(Failure(Obstacle::StoreFailed));
             }
             Some(record) if record.content_key().is_some() => return Ok(Step::Done),
@@ -89,18 +90,19 @@ impl Attachments {
             && let Some(record) =
                 record.take_if(|record| matches!(record.state, AttachmentState::Stored { .. }))
         {
-            Box::pin(self.verify(record, host)).await?;
+            self.verify(record, host).await?;
             return Ok(Step::Again);
         }
-        let source = Box::pin(self.locate_source(job, failures)).await?;
+        let source = self.locate_source(job, failures).await?;
         let record = match record {
             Some(record) => record,
-            None => Box::pin(self.reserve_copy(job, &source)).await?,
+            None => self.reserve_copy(job, &source).await?,
         };
-        Box::pin(self.fetch(record, &source, &job.origin)).await?;
+        self.fetch(record, &source, &job.origin).await?;
         Ok(Step::Again)
     }
 
+    #[crate::boxed]
     async fn locate_source(&self, job: &Job, failures: u32) -> Result<Download, Failure> {
         let record = &job.record;
         match &job.origin {
@@ -130,6 +132,7 @@ impl Attachments {
     }
 
     /// A copy counts towards its sender's quota and the ceiling. One from another data centre is never refused, because that has accepted it.
+    #[crate::boxed]
     async fn reserve_copy(&self, job: &Job, source: &Download) -> Result<Attachment, Failure> {
         let record = Attachment {
             name: source.name.clone(),
@@ -172,6 +175,7 @@ impl Attachments {
     }
 
     /// Appends the next part of the content, and then pauses.
+    #[crate::boxed]
     async fn fetch(
         self: &Arc<Self>,
         mut record: Attachment,
@@ -184,7 +188,7 @@ impl Attachments {
             .map_err(unreadable)?
             .map_err(std::io::Error::other)
             .boxed();
-        match Box::pin(self.append(&mut record, &mut body, &carriers)).await {
+        match self.append(&mut record, &mut body, &carriers).await {
             Ok(()) => {}
             Err(error @ Error::Attachment(AttachmentError::Interrupted | AttachmentError::Paused(_))) => {
                 return Err(unreadable(error));
@@ -207,6 +211,7 @@ impl Attachments {
     }
 
     /// Compares the stored content with the host's hash, and deletes it if they differ.
+    #[crate::boxed]
     async fn verify(&self, mut record: Attachment, host: &Foreign) -> Result<(), Failure> {
         let theirs = host.sha256(record.size).await.map_err(unreadable)?;
         let own = self.hash(&record).await?;

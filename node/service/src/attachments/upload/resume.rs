@@ -38,6 +38,7 @@ pub struct Progress {
 
 impl Attachments {
     /// Continues a client's upload. If all bytes have arrived, even a query completes the file first.
+    #[crate::boxed]
     pub(crate) async fn resume(
         &self,
         (owner, id): (&AccountId, MessageKey),
@@ -61,13 +62,14 @@ impl Attachments {
         if request.length.is_some_and(|length| length > size - received) {
             return Err(AttachmentError::TooLong(size).into());
         }
-        Box::pin(self.append(&mut attachment, body, &[])).await?;
+        self.append(&mut attachment, body, &[]).await?;
         let offset = attachment.received();
         Ok(Progress { offset, size })
     }
 
     /// Stores `body`, which begins at [`Attachment::received`], and keeps what has arrived if it fails. Once the content is
     /// complete, the record becomes `Stored` with these carriers. Updates `attachment` with each write.
+    #[crate::boxed]
     pub(in crate::attachments) async fn append(
         &self,
         attachment: &mut Attachment,
@@ -93,17 +95,18 @@ impl Attachments {
             parts,
             next_id: None,
         };
-        Box::pin(upload.receive(body)).await?;
+        upload.receive(body).await?;
         if upload.parts.received < upload.attachment.size {
             return Ok(());
         }
-        match Box::pin(upload.complete(carriers)).await {
+        match upload.complete(carriers).await {
             Ok(()) => Ok(()),
-            Err(error) => Box::pin(upload.after_failed_completion(error)).await,
+            Err(error) => upload.after_failed_completion(error).await,
         }
     }
 
     /// Deletes everything that `parts` lists, but not the assembled file.
+    #[crate::boxed]
     pub(in crate::attachments) async fn delete_parts(&self, name: &str, parts: &Parts) -> Result<(), Error> {
         let ids = [&parts.ids[..], &parts.unused].concat();
         self.delete_listed(name, ids, &parts.assemblies).await
@@ -127,6 +130,7 @@ struct Upload<'a> {
 }
 
 impl Upload<'_> {
+    #[crate::boxed]
     async fn receive(&mut self, body: &mut UploadBody) -> Result<(), Error> {
         let (size, part_bytes) = (self.attachment.size, self.staging.part_bytes());
         let deadline = Instant::now() + Duration::from_secs(self.attachments.config().pending_seconds);
@@ -146,12 +150,12 @@ impl Upload<'_> {
                 unsaved.extend_from_slice(&data.split_to(data.len().min(wanted - unsaved.len())));
                 // The last part waits for the end of the body, so that content which is too long never becomes a file.
                 if unsaved.len() == wanted && received + (wanted as u64) < size {
-                    Box::pin(self.save(std::mem::take(&mut unsaved))).await?;
+                    self.save(std::mem::take(&mut unsaved)).await?;
                 }
             }
         };
         if !unsaved.is_empty() {
-            Box::pin(self.save(unsaved)).await?;
+            self.save(unsaved).await?;
         }
         Ok(ended.map(drop)?)
     }
@@ -175,10 +179,11 @@ impl Upload<'_> {
     }
 
     /// Writes a part. If the last one is not full, the new one replaces it.
+    #[crate::boxed]
     async fn save(&mut self, data: Vec<u8>) -> Result<(), Error> {
         let id = match self.next_id.take() {
             Some(id) => id,
-            None => Box::pin(self.claim()).await?,
+            None => self.claim().await?,
         };
         // Only after the claim, which stops an earlier request from adding one of these to the file.
         let mut unused = std::mem::take(&mut self.parts.unused);
@@ -197,7 +202,7 @@ impl Upload<'_> {
             self.staging.write(id, &pieces.concat()).await
         };
         if let Err(error) = Box::pin(written).await {
-            return Err(Box::pin(self.explain(&error)).await);
+            return Err(self.explain(&error).await);
         }
 
         let next_id = random::number();
@@ -222,6 +227,7 @@ impl Upload<'_> {
     }
 
     /// Lists a new ID in the record, which makes the writes of earlier requests fail.
+    #[crate::boxed]
     async fn claim(&mut self) -> Result<u64, Error> {
         let id = random::number();
         // The list is full only if this many attempts in a row have failed to write their part.
@@ -236,12 +242,13 @@ impl Upload<'_> {
 
     /// Assembles the file and deletes the parts. Requests that do so concurrently let each other run, so a client that retries
     /// during a long assembly does not restart it.
+    #[crate::boxed]
     async fn complete(&mut self, carriers: &[Carrier]) -> Result<(), Error> {
         let ids = self.parts.ids.clone();
         let failed = |error| self.attachments.store_failed(&error);
         if !(self.parts.is_assembled && Box::pin(self.staging.is_assembled(&ids)).await.map_err(failed)?) {
             let mut writer = Box::pin(self.staging.begin(&ids)).await.map_err(failed)?;
-            if let Err(error) = Box::pin(self.assemble(&ids, &mut writer)).await {
+            if let Err(error) = self.assemble(&ids, &mut writer).await {
                 writer.abort().await;
                 return Err(error);
             }
@@ -262,6 +269,7 @@ impl Upload<'_> {
         self.amend(stored).await
     }
 
+    #[crate::boxed]
     async fn assemble(&mut self, ids: &[u64], writer: &mut Writer<'_>) -> Result<(), Error> {
         if let Some(id) = writer.multipart_id() {
             let newest = self
@@ -282,11 +290,12 @@ impl Upload<'_> {
         }
         match Box::pin(self.staging.assemble(ids, writer)).await {
             Ok(()) => Ok(()),
-            Err(error) => Err(Box::pin(self.explain(&error)).await),
+            Err(error) => Err(self.explain(&error).await),
         }
     }
 
     /// Succeeds if another request has completed the file. If the upload was cancelled meanwhile, the file has no record.
+    #[crate::boxed]
     async fn after_failed_completion(&mut self, error: Error) -> Result<(), Error> {
         match self.current().await {
             Ok(current) if matches!(current.state, AttachmentState::Stored { .. }) => {
@@ -305,6 +314,7 @@ impl Upload<'_> {
 
     /// Returns the error for a failure of the store, which another request may have caused by deleting parts. If a listed part
     /// is lost, as after a restore from a backup, the upload starts again from the beginning.
+    #[crate::boxed]
     async fn explain(&mut self, error: &tim_blobs::Error) -> Error {
         let explained = async {
             let current = self.current().await?;
@@ -362,11 +372,9 @@ impl Upload<'_> {
     }
 
     async fn current(&self) -> Result<Attachment, Error> {
-        Box::pin(
-            self.attachments
-                .find_any(&self.attachment.owner, self.attachment.id),
-        )
-        .await
+        self.attachments
+            .find_any(&self.attachment.owner, self.attachment.id)
+            .await
     }
 }
 

@@ -28,6 +28,7 @@ fn differ<T: PartialEq>(one: &Option<T>, other: &Option<T>) -> bool {
 }
 
 impl Batch<'_> {
+    #[crate::boxed]
     pub(super) async fn account(&mut self, index: usize, record: Account) -> Result<(), Stop> {
         let users = self.importer.accounts.users.refuse_changes();
         users.map_err(|error| format!("{error}; leave the account's record out"))?;

@@ -18,18 +18,18 @@ impl Service {
     ) -> Result<Progress, Error> {
         let ticket = self.decode(ticket)?;
         self.access.require_feature(Feature::ResumableUploads)?;
-        Box::pin(self.require_access(&ticket)).await?;
+        self.require_access(&ticket).await?;
         let Grant::Upload(id) = ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());
         };
         let may_begin = ticket.expires_ms >= clock::wall_ms();
-        Box::pin(self.require_uploader(&ticket, id)).await?;
+        self.require_uploader(&ticket, id).await?;
         let resumed = self
             .attachments
             .resume((&ticket.account, id), may_begin, request, body);
-        let progress = Box::pin(resumed).await?;
+        let progress = resumed.await?;
         if progress.offset == progress.size {
-            Box::pin(self.confirm_upload(&ticket, id)).await?;
+            self.confirm_upload(&ticket, id).await?;
         }
         Ok(progress)
     }

@@ -11,6 +11,7 @@ use tim_wire::Tid;
 
 impl Service {
     /// Fails, and deletes the upload, if its owner may no longer send to its conversation.
+    #[crate::boxed]
     pub(super) async fn require_uploader(&self, ticket: &Ticket, id: MessageKey) -> Result<(), Error> {
         let chat = match &ticket.target {
             Some(Scope::Peer(peer)) => Chat::Peer(peer.clone()),
@@ -19,13 +20,14 @@ impl Service {
         };
         let sender = Sender::new(Tid::of(ticket.account.as_str()));
         let owner = Principal::user(ticket.account.clone(), &sender, DeviceClass(0));
-        let checked = Box::pin(self.access.require_writable(&owner, &chat)).await;
+        let checked = self.access.require_writable(&owner, &chat).await;
         self.cancel_if_refused(ticket, id, checked).await
     }
 
     /// Repeats the checks once the content is complete, because a transfer can take an hour.
+    #[crate::boxed]
     pub(super) async fn confirm_upload(&self, ticket: &Ticket, id: MessageKey) -> Result<(), Error> {
-        let checked = Box::pin(self.require_access(ticket)).await;
+        let checked = self.require_access(ticket).await;
         self.cancel_if_refused(ticket, id, checked).await?;
         self.require_uploader(ticket, id).await
     }
@@ -40,7 +42,7 @@ impl Service {
         match checked {
             Err(refusal) if !refusal.is_temporary() => {
                 // An upload that has been sent stays, and the sweep finds any other.
-                drop(Box::pin(self.attachments.cancel(&ticket.account, id)).await);
+                drop(self.attachments.cancel(&ticket.account, id).await);
                 Err(refusal)
             }
             _ => Ok(()),

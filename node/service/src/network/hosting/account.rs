@@ -33,7 +33,7 @@ impl Addresses {
             _ if merged == ours => Ok(()),
             // A new host's first copy changes no keys, so the conversations keep their key epochs.
             (None, Some(keys)) => {
-                Box::pin(databases.merge_account(&merged, OTHER_HOST)).await?;
+                databases.merge_account(&merged, OTHER_HOST).await?;
                 let accounts = merged.live().zip(ours.live());
                 if accounts.is_some_and(|(after, before)| profile::differ(&after.profile, &before.profile)) {
                     self.accounts.profile_changed(&merged.id);
@@ -42,7 +42,7 @@ impl Addresses {
                     .finish_rekey(&merged.id, keys.version.generation())
                     .await
             }
-            _ => Box::pin(self.accounts.merge(&merged, OTHER_HOST)).await,
+            _ => self.accounts.merge(&merged, OTHER_HOST).await,
         }
     }
 }

@@ -15,7 +15,7 @@ impl Addresses {
     /// Closes an address's sessions and revokes its login tokens.
     #[crate::boxed]
     pub async fn log_out_address(&self, address: &Address) -> Result<(), Report> {
-        Box::pin(revocation::log_out(&self.accounts, &address.account()))
+        revocation::log_out(&self.accounts, &address.account())
             .await
             .map(drop)
     }
@@ -30,7 +30,10 @@ impl Addresses {
         };
         self.log_out_address(&address).await?;
         for scope in self.scopes_of(&address).await? {
-            if !Box::pin(self.erase_unless_shared(address, scope.conversation(address))).await? {
+            if !self
+                .erase_unless_shared(address, scope.conversation(address))
+                .await?
+            {
                 return Ok(false);
             }
         }
@@ -49,6 +52,7 @@ impl Addresses {
         Ok(true)
     }
 
+    #[crate::boxed]
     async fn erase_unless_shared(
         &self,
         address: Address,

@@ -12,6 +12,7 @@ use tim_store::{Host, Hosting, HostingState};
 impl Addresses {
     /// Begins to host an address that has or had other hosts, or applies a newer record to one that is hosted already. The caller
     /// has verified the record and the proof, and has claimed the address for `owner`.
+    #[crate::boxed]
     pub(in crate::network) async fn join_as_new_host(
         &self,
         owner: &AccountId,
@@ -27,7 +28,7 @@ impl Addresses {
         {
             return Err(ending());
         }
-        let copies = Box::pin(self.named_copies(address, contacts, rooms)).await?;
+        let copies = self.named_copies(address, contacts, rooms).await?;
         let join = |host: &mut Option<Host>| {
             let before = host.as_ref().filter(|host| host.hosting.is_some());
             let state = match before.map(|host| self.hosting_state(host)) {
@@ -53,7 +54,7 @@ impl Addresses {
             *host = Some(Host { record, hosting });
             work
         };
-        let changed = Box::pin(databases.change_host_queuing(&address, &join)).await?;
+        let changed = databases.change_host_queuing(&address, &join).await?;
         if changed.has_new_record() {
             self.require_network()?.notify(HostChange {
                 previous: changed.before.map(|host| host.record),
@@ -69,6 +70,7 @@ impl Addresses {
 
     /// Returns the work that copies the conversations that a device has named. If this cluster hosts the address already, it
     /// goes on acting for it in those that it has.
+    #[crate::boxed]
     async fn named_copies(
         &self,
         address: Address,
@@ -105,6 +107,7 @@ impl Addresses {
     }
 
     /// Begins to hand the owner's address over to its other host. `record` takes effect once that host has everything.
+    #[crate::boxed]
     pub async fn leave_network(&self, owner: &AccountId, record: &[u8]) -> Result<(), Error> {
         let (network, databases) = (self.require_network()?, &self.runtime.databases);
         let record = self.host_record(record)?;
@@ -143,7 +146,7 @@ impl Addresses {
             let (record, is_planned) = (record.bytes().clone(), false);
             vec![Work::Leave { record, is_planned }]
         };
-        let changed = Box::pin(databases.change_host_queuing(&record.address, &leave)).await?;
+        let changed = databases.change_host_queuing(&record.address, &leave).await?;
         match changed.after {
             Some(after) if after.record != host.record && after.record != record => {
                 Err(NetworkError::OutdatedRecord.into())

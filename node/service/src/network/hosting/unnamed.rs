@@ -24,6 +24,7 @@ const COPY_POLLS: u32 = 50;
 
 impl Addresses {
     /// Runs before an operation that can begin a direct conversation. If only the contact's hosts have a log, it copies that.
+    #[crate::boxed]
     pub(in crate::network) async fn copy_earlier_log(&self, host: &Host, peer: Address) -> Result<(), Error> {
         let (databases, scope) = (&self.runtime.databases, Scope::Direct(peer));
         let (address, own) = (host.record.address, self.require_network()?.id());
@@ -77,9 +78,7 @@ impl Addresses {
             }
             vec![copy.clone(), Work::Activate]
         };
-        Box::pin(databases.change_host_queuing(&address, &begin))
-            .await
-            .map(drop)
+        databases.change_host_queuing(&address, &begin).await.map(drop)
     }
 
     /// Returns whether a cluster reports events in the conversation.

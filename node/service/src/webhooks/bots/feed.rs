@@ -113,11 +113,12 @@ impl Feed {
     #[crate::boxed]
     pub(super) async fn serve(self: Arc<Self>) {
         loop {
-            Box::pin(self.until_rewind()).await;
+            self.until_rewind().await;
         }
     }
 
     /// After a rewind, the positions that have been read may name other entries.
+    #[crate::boxed]
     async fn until_rewind(&self) {
         let epoch = self.runtime.databases.rewind_epoch();
         let mut schedule: Schedule<u64> = Schedule::new(self.runtime.config.webhooks.batch_max);
@@ -136,7 +137,7 @@ impl Feed {
             if self.runtime.databases.rewind_epoch() != epoch {
                 return;
             }
-            match Box::pin(self.step(&mut progress, step)).await {
+            match self.step(&mut progress, step).await {
                 Ok(outcome) => {
                     errors = 0;
                     schedule.finish(clock::now(), step.kind, outcome);
@@ -170,6 +171,7 @@ impl Feed {
     }
 
     /// Reads what is due. It stays due after an error.
+    #[crate::boxed]
     async fn read(&self, progress: &mut Progress) -> Result<(), Report> {
         let (now, is_polled) = (clock::now(), !self.runtime.journal.is_active());
         progress.watch.collect();
@@ -189,10 +191,11 @@ impl Feed {
             progress.list_due = now.plus_ms(list.conversations.len() as u64 / LIST_ENTRIES_PER_MS);
             progress.watch.set_list(list.conversations);
         }
-        Box::pin(self.read_entries(progress)).await?;
-        Box::pin(self.read_invitations(progress)).await
+        self.read_entries(progress).await?;
+        self.read_invitations(progress).await
     }
 
+    #[crate::boxed]
     async fn step(&self, progress: &mut Progress, step: Step<u64>) -> Result<Outcome<u64>, Report> {
         if let (Kind::Head, Some(deferred)) = (step.kind, step.after)
             && let dropped @ 1.. = progress.backlog.expire(deferred, clock::now())
@@ -201,9 +204,7 @@ impl Feed {
             progress.watch.due.entries.extend(progress.backlog.read.keys());
         }
         // All feeds read everything at once when they start and after a reset, which must not delay clients.
-        Priority::Login
-            .scope_for(&self.bot, Box::pin(self.read(progress)))
-            .await?;
+        Priority::Login.scope_for(&self.bot, self.read(progress)).await?;
         if progress.backlog.is_empty() {
             *self.failure.lock() = None;
         }
@@ -211,14 +212,14 @@ impl Feed {
         if step.kind == Kind::Peek && !batch.is_empty() {
             return Ok(Outcome::Found);
         }
-        let events = Box::pin(self.with_content(&batch)).await?;
+        let events = self.with_content(&batch).await?;
         batch.truncate(events.len());
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else {
             return Ok(Outcome::Empty);
         };
         let (first, last) = (first.position, last.position);
         let count = u32::try_from(events.len()).unwrap_or(u32::MAX);
-        Ok(match Box::pin(self.send(events)).await {
+        Ok(match self.send(events).await {
             Ok(bytes) => {
                 progress.backlog.remove(first, last);
                 // The next step advances their cursors.
@@ -249,6 +250,7 @@ impl Feed {
     }
 
     /// Advances the cursors over what has been accepted, and queues the entries that follow those already read.
+    #[crate::boxed]
     async fn read_entries(&self, progress: &mut Progress) -> Result<(), Report> {
         let (databases, bot) = (&self.runtime.databases, &self.bot);
         let Progress {
@@ -296,6 +298,7 @@ impl Feed {
     }
 
     /// Queues the open invitations that are new to this feed. An invitee receives no entry of the room.
+    #[crate::boxed]
     async fn read_invitations(&self, progress: &mut Progress) -> Result<(), Report> {
         let databases = &self.runtime.databases;
         let mut rooms = progress.watch.listed(&progress.watch.due.standings);
@@ -340,6 +343,7 @@ impl Feed {
     }
 
     /// Returns the events of a batch, or of its start, with the content that has been neither erased nor edited.
+    #[crate::boxed]
     async fn with_content(&self, batch: &[Queued]) -> Result<Vec<Value>, Report> {
         if batch.is_empty() {
             return Ok(Vec::new());
@@ -366,6 +370,7 @@ impl Feed {
     }
 
     /// Returns the request's size. An event that is too large for the endpoint is sent again without its content.
+    #[crate::boxed]
     async fn send(&self, mut events: Vec<Value>) -> Result<usize, Refusal> {
         let result = self.post(&events).await;
         if events.len() > 1 || !matches!(result, Err(Refusal::Status(CONTENT_TOO_LARGE))) {
@@ -385,11 +390,9 @@ impl Feed {
         let endpoint = (self.webhook.url.as_str(), Some(self.webhook.secret.as_bytes()));
         let body = body.to_string().into_bytes();
         let dependency = crate::webhooks::reachability::bot_endpoint(&self.webhook.url);
-        Box::pin(
-            self.poster
-                .post(&self.runtime, &dependency, endpoint, Vec::new(), body),
-        )
-        .await
+        self.poster
+            .post(&self.runtime, &dependency, endpoint, Vec::new(), body)
+            .await
     }
 }
 
