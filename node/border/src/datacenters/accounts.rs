@@ -36,8 +36,8 @@ pub(crate) async fn run(service: Arc<Service>) {
     let Some(data_centers) = &runtime.data_centers else {
         return std::future::pending().await;
     };
-    let send = data_centers.for_each_peer(|peer| Box::pin(sender::run(runtime, data_centers, peer)));
-    tokio::join!(send, Box::pin(duplicates::run(runtime)));
+    let send = data_centers.for_each_peer(|peer| sender::run(runtime, data_centers, peer));
+    tokio::join!(send, duplicates::run(runtime));
 }
 
 /// Returns the error, or an empty string.
@@ -87,7 +87,7 @@ impl accounts_server::Accounts for Handler {
     ) -> Result<Response<CreateAccountResponse>, Status> {
         let CreateAccountRequest { record, additions } = request.into_inner();
         let wanted = replication::decode(&record, &additions).map_err(|report| crate::status(&report))?;
-        let created = Box::pin(self.0.create_for_peer(&wanted)).await;
+        let created = self.0.create_for_peer(&wanted).await;
         let (created, record) = created.map_err(|report| crate::status(&report))?;
         Ok(Response::new(CreateAccountResponse {
             created,

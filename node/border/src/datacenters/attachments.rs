@@ -29,11 +29,12 @@ pub(super) async fn run(border: Border) {
     let copies = Arc::clone(&border.service.attachments).run_copies();
     let comparisons = border
         .data_centers
-        .for_each_peer(|peer| Box::pin(compare::repeatedly(&border, peer)));
-    tokio::join!(copies, Box::pin(comparisons), Box::pin(follow_arrivals(&border)));
+        .for_each_peer(|peer| compare::repeatedly(&border, peer));
+    tokio::join!(copies, Box::pin(comparisons), follow_arrivals(&border));
 }
 
 /// Queues the files of the messages that this node stores, without waiting for a comparison.
+#[crate::boxed]
 async fn follow_arrivals(border: &Border) {
     let (databases, attachments) = (&border.runtime.databases, &border.service.attachments);
     loop {
@@ -89,7 +90,7 @@ impl attachments_server::Attachments for Handler {
         let Some(download) = self.0.locate_here(&sender, message).await.map_err(unavailable)? else {
             return Ok(Response::new(ReadAttachmentResponse::default()));
         };
-        let data = Box::pin(self.0.read_piece(&download, request.offset, request.length)).await;
+        let data = self.0.read_piece(&download, request.offset, request.length).await;
         Ok(Response::new(ReadAttachmentResponse {
             found: true,
             name: download.name,

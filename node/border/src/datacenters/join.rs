@@ -38,6 +38,7 @@ impl From<Report> for Interrupted {
 const TAKEN_OVER: Interrupted = Interrupted::Restart("another node or a repartition took over a database");
 
 /// Returns when the copy is complete. Cancel-safe.
+#[crate::boxed]
 pub(crate) async fn run(runtime: Arc<Runtime>) {
     let Some(data_centers) = runtime.data_centers.as_deref() else {
         return;
@@ -51,7 +52,9 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
     let (mut failures, mut attempts_without_progress) = (0, 0);
     loop {
         let n_rows = join.n_rows;
-        let attempt = Box::pin(join.attempt(failures)).instrument(tracing::info_span!("tim.border join"));
+        let attempt = join
+            .attempt(failures)
+            .instrument(tracing::info_span!("tim.border join"));
         match attempt.await {
             Ok(()) => break,
             Err(Interrupted::Restart(reason)) => {
@@ -87,6 +90,7 @@ impl Drop for Join<'_> {
 }
 
 impl Join<'_> {
+    #[crate::boxed]
     async fn attempt(&mut self, failures: usize) -> Result<(), Interrupted> {
         let (databases, token) = (&self.runtime.databases, CopyToken::random());
         let mut position = self.resume(token).await?;

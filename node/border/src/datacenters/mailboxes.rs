@@ -32,6 +32,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 const SWEEP_PAUSE: Duration = Duration::from_millis(20);
 
 /// Ships one database's mailboxes to one peer, until it is dropped.
+#[crate::boxed]
 pub(super) async fn ship(border: &Border, peer: &Member, database: &DatabaseName) {
     while !border.service.mailboxes.may_exist() {
         sleep(IDLE_INTERVAL).await;
@@ -41,7 +42,7 @@ pub(super) async fn ship(border: &Border, peer: &Member, database: &DatabaseName
         peer,
         database,
     };
-    tokio::join!(Box::pin(sender.ship_owed()), Box::pin(sender.sweep()));
+    tokio::join!(sender.ship_owed(), sender.sweep());
 }
 
 struct Sender<'a> {
@@ -56,11 +57,12 @@ fn note(report: &Report) {
 }
 
 impl Sender<'_> {
+    #[crate::boxed]
     async fn ship_owed(&self) {
         let mut busy_until = Instant::now();
         loop {
             self.border.data_centers.connected(self.peer.number).await;
-            let count = Box::pin(self.ship_oldest()).await.inspect_err(note);
+            let count = self.ship_oldest().await.inspect_err(note);
             if matches!(count, Ok(1..)) {
                 busy_until = Instant::now() + BUSY_FOR;
             }
@@ -73,6 +75,7 @@ impl Sender<'_> {
     }
 
     /// Returns how many rows it has shipped completely.
+    #[crate::boxed]
     async fn ship_oldest(&self) -> Result<usize, Report> {
         let databases = &self.border.runtime.databases;
         let query = OwedQuery {
@@ -104,6 +107,7 @@ impl Sender<'_> {
     }
 
     /// Sweeps at the start, whenever the peer has been away, and periodically.
+    #[crate::boxed]
     async fn sweep(&self) {
         let (data_centers, mut cursor) = (&self.border.data_centers, None);
         let mut was_away = false;

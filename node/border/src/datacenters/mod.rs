@@ -57,7 +57,7 @@ impl Border {
                 "border attachments",
                 self.when_replicating(attachments::run(self.clone())),
             ),
-            ("border sessions", Box::pin(sessions::run(self.clone()))),
+            ("border sessions", sessions::run(self.clone())),
         ]
     }
 

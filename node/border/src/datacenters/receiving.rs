@@ -81,11 +81,7 @@ impl Replication for Receiver {
     ) -> Result<Response<Self::ShipStream>, Status> {
         let peer = caller(&request)?;
         let (responses, stream) = mpsc::channel(REQUESTS_MAX);
-        tokio::spawn(Box::pin(Arc::clone(&self.0).serve(
-            peer,
-            request.into_inner(),
-            responses,
-        )));
+        tokio::spawn(Arc::clone(&self.0).serve(peer, request.into_inner(), responses));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 
@@ -94,7 +90,7 @@ impl Replication for Receiver {
         request: Request<MergeCursorsRequest>,
     ) -> Result<Response<MergeCursorsResponse>, Status> {
         let peer = caller(&request)?;
-        let merged = Box::pin(cursors::merge(&self.0.border, peer, &request.get_ref().cursors)).await?;
+        let merged = cursors::merge(&self.0.border, peer, &request.get_ref().cursors).await?;
         Ok(Response::new(MergeCursorsResponse { merged }))
     }
 
@@ -103,17 +99,13 @@ impl Replication for Receiver {
         request: Request<MergeMemberStatesRequest>,
     ) -> Result<Response<MergeMemberStatesResponse>, Status> {
         let peer = caller(&request)?;
-        let merged = Box::pin(member_states::merge(
-            &self.0.border,
-            peer,
-            &request.get_ref().states,
-        ))
-        .await?;
+        let merged = member_states::merge(&self.0.border, peer, &request.get_ref().states).await?;
         Ok(Response::new(MergeMemberStatesResponse { merged }))
     }
 }
 
 impl Shared {
+    #[crate::boxed]
     async fn serve(
         self: Arc<Self>,
         peer: DataCenterNumber,
@@ -139,7 +131,7 @@ impl Shared {
                 return;
             };
             let mut arrivals: Vec<Arrival> = request.shipments.iter().map(Arrival::decode).collect();
-            if let Err(report) = Box::pin(self.prepare(&mut arrivals)).await {
+            if let Err(report) = self.prepare(&mut arrivals).await {
                 // `Databases` has reported it.
                 tracing::debug!(code = report.cause().code, "{report}");
                 arrivals
@@ -150,7 +142,7 @@ impl Shared {
             let submitted: Vec<Submitted> = arrivals.into_iter().map(submit).collect();
             let (shared, id) = (Arc::clone(&self), request.id);
             tokio::spawn(async move {
-                let answers = Box::pin(shared.answers(&member.name, submitted)).await;
+                let answers = shared.answers(&member.name, submitted).await;
                 let results = answers.into_iter().map(encode_answer).collect();
                 slot.send(Ok(ShipResponse { id, results }));
                 drop(memory);
@@ -165,6 +157,7 @@ impl Shared {
     }
 
     /// Removes deleted accounts from the events, and writes the conversation lists that must precede them.
+    #[crate::boxed]
     async fn prepare(&self, arrivals: &mut [Arrival]) -> Result<(), Report> {
         let mut accounts: Vec<AccountId> = Vec::new();
         for arrival in &mut *arrivals {
@@ -222,6 +215,7 @@ impl Shared {
     }
 
     /// Waits for the commits, and then looks for the remaining heads.
+    #[crate::boxed]
     async fn answers(&self, peer: &str, submitted: Vec<Submitted>) -> Vec<Answer> {
         let label = [attribute(&names::BORDER_PEER, peer.to_owned())];
         let mut all = Vec::with_capacity(submitted.len());

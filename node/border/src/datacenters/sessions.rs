@@ -17,6 +17,7 @@ use tonic::transport::Channel;
 pub(crate) use server::{peer_service, service};
 
 /// Runs from the start of the node, because sessions may open before the data centre replicates.
+#[crate::boxed]
 pub(crate) async fn run(border: Border) {
     let forward = border
         .data_centers

@@ -36,7 +36,7 @@ const BLOCKED_FOR: Duration = Duration::from_secs(30);
 pub(crate) async fn run(border: Border) {
     observe_backlog(&border);
     let peers = border.data_centers.for_each_peer(|peer| serve(&border, peer));
-    tokio::join!(Box::pin(traces::forward(&border)), Box::pin(peers));
+    tokio::join!(traces::forward(&border), Box::pin(peers));
 }
 
 fn observe_backlog(border: &Border) {
@@ -113,16 +113,17 @@ impl Gateway {
     async fn run(self: Arc<Self>) {
         let ship = |kind| states::ship(&self.border, &self.peer, &self.database, kind);
         tokio::join!(
-            Box::pin(self.ship_events()),
+            self.ship_events(),
             Box::pin(ship(states::Kind::Cursors)),
             Box::pin(ship(states::Kind::MemberStates)),
-            Box::pin(mailboxes::ship(&self.border, &self.peer, &self.database)),
-            Box::pin(self.report_backlog()),
-            Box::pin(self.purge()),
+            mailboxes::ship(&self.border, &self.peer, &self.database),
+            self.report_backlog(),
+            self.purge(),
         );
     }
 
     /// Ships while the peer is connected, and leaves the database alone while it is not.
+    #[crate::boxed]
     async fn ship_events(self: &Arc<Self>) {
         let (data_centers, peer) = (&self.border.data_centers, self.peer.number);
         loop {
@@ -138,6 +139,7 @@ impl Gateway {
         }
     }
 
+    #[crate::boxed]
     async fn report_backlog(&self) {
         let (peer, databases) = (self.peer.number, &self.border.runtime.databases);
         loop {
@@ -159,6 +161,7 @@ impl Gateway {
     }
 
     /// Deletes the rows that were only marked as cleared during a repartition.
+    #[crate::boxed]
     async fn purge(&self) {
         loop {
             tokio::time::sleep(PURGE_INTERVAL).await;

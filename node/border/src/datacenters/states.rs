@@ -42,7 +42,7 @@ pub(crate) async fn ship(border: &Border, peer: &Member, database: &DatabaseName
             channel: border.data_centers.connected(peer.number).await,
         };
         // `Databases` and the link report the errors.
-        if let Err(report) = Box::pin(pass.run()).await {
+        if let Err(report) = pass.run().await {
             tracing::debug!(code = report.cause().code, "{report}");
         }
     }
@@ -62,6 +62,7 @@ impl Pass<'_> {
         ReplicationClient::new(self.channel.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
+    #[crate::boxed]
     async fn run(&self) -> Result<(), Report> {
         let (begun_ns, mut after) = (clock::wall_ns(), None);
         let kind = match self.kind {
@@ -82,7 +83,7 @@ impl Pass<'_> {
                 let is_full = rows.len() >= MAX_OWED_LISTED as usize;
                 has_more = is_full && rows.last().is_some_and(|row| row.since_ns < begun_ns);
                 after = rows.last().map(Owed::position);
-                pages.push(Box::pin(self.send(rows)));
+                pages.push(self.send(rows));
             }
             while let Some(result) = pages.next().await {
                 result?;
@@ -93,13 +94,14 @@ impl Pass<'_> {
         }
     }
 
+    #[crate::boxed]
     async fn send(&self, rows: Vec<Owed>) -> Result<(), Report> {
         if rows.is_empty() {
             return Ok(());
         }
         let done = match self.kind {
-            Kind::Cursors => Box::pin(cursors::send(self, rows)).await?,
-            Kind::MemberStates => Box::pin(member_states::send(self, rows)).await?,
+            Kind::Cursors => cursors::send(self, rows).await?,
+            Kind::MemberStates => member_states::send(self, rows).await?,
         };
         if done.is_empty() {
             return Ok(());

@@ -45,10 +45,11 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
     let Some(data_centers) = runtime.data_centers.as_deref() else {
         return std::future::pending().await;
     };
-    let sweep = |peer| Box::pin(sweep_forever(&runtime, data_centers, peer));
+    let sweep = |peer| sweep_forever(&runtime, data_centers, peer);
     data_centers.for_each_peer(sweep).await;
 }
 
+#[crate::boxed]
 async fn sweep_forever(runtime: &Runtime, data_centers: &DataCenters, peer: Member) {
     let is_due = || data_centers.phase() == Phase::Active && runtime.owns(Duty::BorderSweep(peer.number));
     let mut pace = PACE_FIRST;
@@ -94,6 +95,7 @@ enum Outcome {
 type Outcomes = Mutex<BTreeMap<DataCenterNumber, Outcome>>;
 
 /// Returns when this data centre has caught up with its peers; see [`is_synced`]. Cancel-safe.
+#[crate::boxed]
 pub(crate) async fn until_clean(runtime: Arc<Runtime>) {
     let Some(data_centers) = runtime.data_centers.as_deref() else {
         return;
@@ -111,7 +113,7 @@ pub(crate) async fn until_clean(runtime: Arc<Runtime>) {
             sleep(POLL / 4).await;
         }
     };
-    let catch_up = |peer| Box::pin(catch_up(&runtime, data_centers, peer, &outcomes));
+    let catch_up = |peer| catch_up(&runtime, data_centers, peer, &outcomes);
     tokio::select! {
         () = data_centers.for_each_peer(catch_up) => {}
         () = caught_up => {}
@@ -129,6 +131,7 @@ fn progress_of(outcome: Option<Outcome>, link: &Link) -> PeerProgress {
     }
 }
 
+#[crate::boxed]
 async fn catch_up(runtime: &Runtime, data_centers: &DataCenters, peer: Member, outcomes: &Outcomes) {
     let record = |outcome| {
         outcomes.lock().insert(peer.number, outcome);
@@ -208,7 +211,7 @@ impl<'a> Pass<'a> {
         }
         let span = tracing::debug_span!("sweep", data_center = self.peer.name);
         let before = self.sweep.remaining();
-        match Box::pin(self.step(pace)).instrument(span).await {
+        match self.step(pace).instrument(span).await {
             Ok(pause) => {
                 self.failures = 0;
                 self.data_centers.report_error(number, ERROR_SOURCE, None);
@@ -225,6 +228,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Returns the pause that follows.
+    #[crate::boxed]
     async fn step(&mut self, pace: Duration) -> Result<Duration, Report> {
         let peer = [attribute(&names::BORDER_PEER, self.peer.name.clone())];
         let pause = match self.sweep.step() {

@@ -65,6 +65,7 @@ pub(super) fn refused(reason: impl Display) -> Answer {
 
 impl Access {
     /// Fails with [`Answer::Refused`] or [`Answer::Unavailable`]. Newer records of known addresses are stored in any case.
+    #[crate::boxed]
     pub(super) async fn check(
         federation: &Federation,
         peer: ClusterId,
@@ -73,7 +74,7 @@ impl Access {
     ) -> Result<Self, Answer> {
         let (databases, id) = (&federation.runtime.databases, conversation.id());
         let state = databases.conversation_state(&id).await.map_err(unavailable)?;
-        let (mut guests, members) = Box::pin(participants(federation, conversation, &state)).await?;
+        let (mut guests, members) = participants(federation, conversation, &state).await?;
         // Only a copy has guests besides the founder.
         let is_copied = guests.len() > 1;
         let mut concerned = [
@@ -98,7 +99,7 @@ impl Access {
             .map_err(unavailable)?;
         let mut hosts: BTreeMap<Address, Host> = BTreeMap::new();
         hosts.extend(rows.into_iter().flatten().map(|host| (host.record.address, host)));
-        let new = Box::pin(merge_records(federation, &concerned, &mut hosts, &evidence)).await?;
+        let new = merge_records(federation, &concerned, &mut hosts, &evidence).await?;
 
         let is_local = |address: &Address| is_hosted_here(federation, hosts.get(address));
         let is_remote = |address: &Address| {
@@ -123,7 +124,7 @@ impl Access {
         let holder = guests.iter().chain(&members).copied().find(is_remote);
         let mut revocations = revocations.to_vec();
         revocations.retain(|(author, _)| is_remote(author));
-        let author = Box::pin(revoking_author(federation, &id, &members, &revocations)).await?;
+        let author = revoking_author(federation, &id, &members, &revocations).await?;
         guests.extend(author);
         let (local, remote) = local.zip(author.or(holder)).ok_or_else(|| refused(NOT_A_HOST))?;
         if !guests.is_empty() || state.relations.are_friends() || is_remote(&local) {
@@ -177,15 +178,14 @@ impl Access {
     /// Stores the records of addresses that were unknown. Call it only for a conversation that is or will be stored.
     pub(super) async fn store_new_records(&self, federation: &Federation) -> Result<(), Answer> {
         for record in self.new.values() {
-            Box::pin(federation.network.learn(record))
-                .await
-                .map_err(unavailable)?;
+            federation.network.learn(record).await.map_err(unavailable)?;
         }
         Ok(())
     }
 }
 
 /// Returns the participants that need not be members, and the members.
+#[crate::boxed]
 async fn participants(
     federation: &Federation,
     conversation: Conversation,
@@ -212,6 +212,7 @@ async fn participants(
 
 /// Returns a sender of `revocations` that is a member, or whose target is its own message and is not erased yet. A member
 /// counts because its departure may be committed before its revocation.
+#[crate::boxed]
 async fn revoking_author(
     federation: &Federation,
     room: &ConversationId,
@@ -248,6 +249,7 @@ pub(super) async fn has_added(
 }
 
 /// Updates `hosts` with the presented records of the sorted addresses `concerned`. Returns those that it has not stored.
+#[crate::boxed]
 async fn merge_records(
     federation: &Federation,
     concerned: &[Address],
@@ -273,9 +275,7 @@ async fn merge_records(
         if stored.is_none() || new.contains_key(&address) {
             new.insert(address, record.clone());
         } else {
-            Box::pin(federation.network.learn(&record))
-                .await
-                .map_err(unavailable)?;
+            federation.network.learn(&record).await.map_err(unavailable)?;
         }
         hosts.insert(address, Host { record, hosting });
     }

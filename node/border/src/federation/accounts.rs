@@ -40,7 +40,7 @@ impl Accounts for Handler {
             .network
             .charge(peer, addresses.len().saturating_sub(1), 0)
             .await;
-        let values = Box::pin(federation.service.addresses.hosted_parts(&addresses, part)).await;
+        let values = federation.service.addresses.hosted_parts(&addresses, part).await;
         let values = values.map_err(|_| Status::unavailable("a database is unavailable"))?;
         let bytes = values.iter().flatten().map(bytes::Bytes::len).sum();
         federation.network.charge(peer, 0, bytes).await;

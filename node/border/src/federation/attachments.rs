@@ -31,6 +31,7 @@ fn unavailable<E>(_: E) -> Status {
 }
 
 /// Copies attachments for as long as the node runs.
+#[crate::boxed]
 pub(super) async fn run(federation: Federation) {
     let follow_arrivals = async {
         loop {
@@ -42,7 +43,7 @@ pub(super) async fn run(federation: Federation) {
                 .await
                 .into_keys()
             {
-                if let Err(error) = Box::pin(queue_copy(&federation, message)).await {
+                if let Err(error) = queue_copy(&federation, message).await {
                     tracing::debug!(%error, "an attachment is left to the other host's next offer");
                 }
             }
@@ -53,6 +54,7 @@ pub(super) async fn run(federation: Federation) {
 }
 
 /// Queues the file of a stored message if this cluster is one of its sender's two hosts.
+#[crate::boxed]
 async fn queue_copy(
     federation: &Federation,
     (conversation, seq): (ConversationId, Seq),
@@ -73,6 +75,7 @@ async fn queue_copy(
 }
 
 /// Returns whether a peer may read a sender's files in a conversation, and whether that is as the sender's other host.
+#[crate::boxed]
 async fn authorise(
     federation: &Federation,
     peer: ClusterId,
@@ -88,7 +91,7 @@ async fn authorise(
     if host.is_some_and(|host| host.record.hosts.contains(&peer)) {
         return Ok((true, true));
     }
-    match Box::pin(Access::check(federation, peer, conversation, Evidence::default())).await {
+    match Access::check(federation, peer, conversation, Evidence::default()).await {
         Ok(access) => Ok((access.may_read, false)),
         Err(Answer::Refused(_)) => Ok((false, false)),
         Err(answer) => Err(unavailable(answer)),
@@ -111,8 +114,7 @@ impl Attachments for Handler {
         federation.network.charge(peer, 0, length as usize).await;
 
         let attachments = &federation.service.attachments;
-        let (may_read, is_other_host) =
-            Box::pin(authorise(federation, peer, (conversation, address))).await?;
+        let (may_read, is_other_host) = authorise(federation, peer, (conversation, address)).await?;
         let download = if may_read {
             attachments.locate_sent(&sender, conversation.id(), id).await
         } else {
@@ -121,7 +123,7 @@ impl Attachments for Handler {
         let Some(download) = download.map_err(unavailable)? else {
             return Ok(Response::new(ReadPieceResponse::default()));
         };
-        let data = Box::pin(attachments.read_piece(&download, request.offset, length)).await;
+        let data = attachments.read_piece(&download, request.offset, length).await;
         let features = federation.runtime.databases.store().features();
         let mut sha256 = Bytes::new();
         if request.wants_sha256 && is_other_host && features.enables(Feature::ReplicatedAttachments) {

@@ -64,6 +64,7 @@ struct Attempt<'a> {
 }
 
 /// Runs the due tasks for as long as the node does.
+#[crate::boxed]
 pub(super) async fn run(federation: Federation) {
     let (mut running, mut keys) = (JoinSet::new(), HashMap::<Id, Vec<u8>>::new());
     loop {
@@ -107,9 +108,7 @@ async fn run_task(federation: Federation, queued: Queued) {
     let next = match &queued.task {
         Some(task) => {
             let span = tracing::debug_span!("hosting task", kind = ?task.work.kind());
-            Box::pin(attempt(&federation, task, queued.since_ms))
-                .instrument(span)
-                .await
+            attempt(&federation, task, queued.since_ms).instrument(span).await
         }
         None => Next::Done(Vec::new()),
     };
@@ -124,6 +123,7 @@ async fn run_task(federation: Federation, queued: Queued) {
     }
 }
 
+#[crate::boxed]
 async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
     let (address, kind) = (task.address, task.work.kind());
     let attempt = Attempt {
@@ -131,7 +131,7 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
         address,
         age_ms: clock::wall_ms() - since_ms,
     };
-    let result = timeout(ATTEMPT_TIMEOUT, Box::pin(attempt.perform(&task.work))).await;
+    let result = timeout(ATTEMPT_TIMEOUT, attempt.perform(&task.work)).await;
     let now_ms = clock::wall_ms();
     let (outcome, next) = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         // A task that names itself as its follower recurs.
@@ -180,29 +180,30 @@ fn retry_delay_ms(age_ms: i64) -> i64 {
 }
 
 impl Attempt<'_> {
-    async fn perform(self, work: &Work) -> Followers {
+    #[crate::boxed]
+    async fn perform(&self, work: &Work) -> Followers {
         match work {
-            Work::Sync => Box::pin(self.sync()).await,
-            Work::Changed { former } => Box::pin(self.spread_change(former)).await,
-            Work::Announce(cluster) => Box::pin(self.announce(*cluster)).await,
-            Work::Log(scope) => Box::pin(self.log(*scope)).await,
-            Work::Rekey(scope) => Box::pin(self.rekey(*scope)).await,
-            Work::Restate(scope) => Box::pin(self.restate(*scope)).await,
-            Work::Join => Box::pin(self.join()).await,
-            Work::Copy { scope, members } => Box::pin(self.copy(*scope, members)).await,
-            Work::Accept { room, .. } => Box::pin(self.accept(*room)).await,
-            Work::Activate => Box::pin(self.activate()).await,
-            Work::Leave { record, is_planned } => Box::pin(self.leave(record, *is_planned)).await,
-            Work::Handover(scope) => Box::pin(self.hand_over(*scope)).await,
-            Work::Close(sent) => Box::pin(self.close(*sent)).await,
-            Work::Withdraw(scope, sent) => Box::pin(self.withdraw(*scope, *sent)).await,
-            Work::Files(pass) => Box::pin(self.offer_files(pass)).await,
-            Work::Erase => Box::pin(self.erase()).await,
+            Work::Sync => self.sync().await,
+            Work::Changed { former } => self.spread_change(former).await,
+            Work::Announce(cluster) => self.announce(*cluster).await,
+            Work::Log(scope) => self.log(*scope).await,
+            Work::Rekey(scope) => self.rekey(*scope).await,
+            Work::Restate(scope) => self.restate(*scope).await,
+            Work::Join => self.join().await,
+            Work::Copy { scope, members } => self.copy(*scope, members).await,
+            Work::Accept { room, .. } => self.accept(*room).await,
+            Work::Activate => self.activate().await,
+            Work::Leave { record, is_planned } => self.leave(record, *is_planned).await,
+            Work::Handover(scope) => self.hand_over(*scope).await,
+            Work::Close(sent) => self.close(*sent).await,
+            Work::Withdraw(scope, sent) => self.withdraw(*scope, *sent).await,
+            Work::Files(pass) => self.offer_files(pass).await,
+            Work::Erase => self.erase().await,
         }
     }
 
     /// Returns the address's row if this cluster hosts it in one of these states.
-    async fn host_in(self, states: &[HostingState]) -> Result<Option<Host>, Retry> {
+    async fn host_in(&self, states: &[HostingState]) -> Result<Option<Host>, Retry> {
         let service = &self.federation.service;
         let host = service.addresses.current_host(&self.address).await?;
         Ok(host.filter(|host| {
@@ -214,7 +215,7 @@ impl Attempt<'_> {
     }
 
     /// Fails while the address has a task of one of the kinds.
-    async fn after(self, kinds: &[Kind]) -> Result<(), Retry> {
+    async fn after(&self, kinds: &[Kind]) -> Result<(), Retry> {
         if self
             .federation
             .service

@@ -62,9 +62,9 @@ impl Federation {
     /// The tasks to supervise, with their names. They start once the network is active, and none of them returns.
     pub fn tasks(&self) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
         let mut tasks = self.network.tasks();
-        tasks.push(("federation shipping", Box::pin(shipping::run(self.clone()))));
-        tasks.push(("federation hosting", Box::pin(hosting::run(self.clone()))));
-        tasks.push(("federation attachments", Box::pin(attachments::run(self.clone()))));
+        tasks.push(("federation shipping", shipping::run(self.clone())));
+        tasks.push(("federation hosting", hosting::run(self.clone())));
+        tasks.push(("federation attachments", attachments::run(self.clone())));
         let when_active = |(name, task): (&'static str, BoxFuture<'static, ()>)| {
             let network = Arc::clone(&self.network);
             let delayed: BoxFuture<'static, ()> = Box::pin(async move {

@@ -84,7 +84,7 @@ impl Events for Receiver {
     ) -> Result<Response<Self::ShipStream>, Status> {
         let peer = caller(&request)?;
         let (responses, stream) = mpsc::channel(REQUESTS_MAX);
-        let serve = Box::pin(Arc::clone(&self.0).serve(peer, request.into_inner(), responses));
+        let serve = Arc::clone(&self.0).serve(peer, request.into_inner(), responses);
         tokio::spawn(serve);
         Ok(Response::new(ReceiverStream::new(stream)))
     }
@@ -92,12 +92,13 @@ impl Events for Receiver {
     async fn compare(&self, request: Request<CompareRequest>) -> Result<Response<CompareResponse>, Status> {
         let peer = caller(&request)?;
         let comparisons = request.into_inner().comparisons;
-        let results = Box::pin(compare::all(&self.0.federation, peer, comparisons)).await?;
+        let results = compare::all(&self.0.federation, peer, comparisons).await?;
         Ok(Response::new(CompareResponse { results }))
     }
 }
 
 impl Shared {
+    #[crate::boxed]
     async fn serve(
         self: Arc<Self>,
         peer: ClusterId,
@@ -105,7 +106,7 @@ impl Shared {
         responses: Responses,
     ) {
         loop {
-            let (batch, is_open) = Box::pin(next_batch(peer, &mut requests, &responses)).await;
+            let (batch, is_open) = next_batch(peer, &mut requests, &responses).await;
             if batch.requests.is_empty() {
                 return;
             }
@@ -114,7 +115,7 @@ impl Shared {
                 () = self.federation.network.charge(peer, batch.events, 0) => {}
                 () = responses.closed() => return,
             }
-            Box::pin(Arc::clone(&self).store(peer, batch)).await;
+            Arc::clone(&self).store(peer, batch).await;
             if !is_open {
                 return;
             }
@@ -122,18 +123,19 @@ impl Shared {
     }
 
     /// Returns once the batch is submitted.
+    #[crate::boxed]
     async fn store(self: Arc<Self>, peer: ClusterId, batch: Batch) {
         let bytes = batch.bytes.min(BUDGET_BYTES) as u32;
         let Ok(memory) = Arc::clone(&self.budget).acquire_many_owned(bytes).await else {
             return;
         };
         let span = Span::root(&names::FEDERATION_RECEIVE, Kind::Server);
-        let prepare = |shipment| Box::pin(prepare::shipment(&self, peer, shipment));
+        let prepare = |shipment| prepare::shipment(&self, peer, shipment);
         let prepared = futures::stream::iter(batch.shipments).map(prepare);
         let prepared: Vec<Prepared> = prepared.buffered(CONCURRENCY).collect().await;
         let submitted = prepared.into_iter().map(|one| self.submit(one, &span)).collect();
         tokio::spawn(async move {
-            let answers = Box::pin(self.answers(peer, submitted)).await;
+            let answers = self.answers(peer, submitted).await;
             let mut results = answers.into_iter().map(encode_answer);
             for (slot, id, count) in batch.requests {
                 let results = results.by_ref().take(count).collect();
@@ -154,6 +156,7 @@ impl Shared {
     }
 
     /// Waits for the commits, and then looks for the remaining heads.
+    #[crate::boxed]
     async fn answers(&self, peer: ClusterId, submitted: Vec<Submitted>) -> Vec<Answer> {
         let mut all = Vec::with_capacity(submitted.len());
         for mut shipment in submitted {

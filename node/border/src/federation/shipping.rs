@@ -51,18 +51,20 @@ const OVER_QUOTA_MAX: u64 = 10_000;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub(super) async fn run(federation: Federation) {
     let moved = CoalescingQueue::default();
     tokio::join!(
-        Box::pin(serve_databases(&federation)),
-        Box::pin(collect_moves(&federation, &moved)),
-        Box::pin(follow_moves(&federation, &moved)),
-        Box::pin(sweep::compare_rooms(&federation)),
-        Box::pin(storage::run(&federation)),
+        serve_databases(&federation),
+        collect_moves(&federation, &moved),
+        follow_moves(&federation, &moved),
+        sweep::compare_rooms(&federation),
+        storage::run(&federation),
     );
 }
 
 /// Starts and stops this node's gateways, and reports their backlog.
+#[crate::boxed]
 async fn serve_databases(federation: &Federation) {
     let total = Arc::new(Mutex::new((0_u64, Duration::ZERO)));
     let (rows, oldest) = (Arc::clone(&total), Arc::clone(&total));
@@ -103,6 +105,7 @@ async fn serve_databases(federation: &Federation) {
 }
 
 /// Queues the addresses whose hosts have changed, each once. The sweep repairs what is missed here.
+#[crate::boxed]
 async fn collect_moves(federation: &Federation, moved: &CoalescingQueue<Address, ()>) {
     let mut changes = federation.network.changes();
     loop {
@@ -121,11 +124,12 @@ async fn collect_moves(federation: &Federation, moved: &CoalescingQueue<Address,
 }
 
 /// Offers the conversations of moved addresses to their new hosts.
+#[crate::boxed]
 async fn follow_moves(federation: &Federation, moved: &CoalescingQueue<Address, ()>) {
     loop {
         let mut failure = None;
         for address in moved.take().await.into_keys() {
-            if let Err(report) = Box::pin(federation.runtime.databases.reroute(&address.account())).await {
+            if let Err(report) = federation.runtime.databases.reroute(&address.account()).await {
                 moved.push(address, |()| ());
                 failure = Some(report);
             }
@@ -178,12 +182,12 @@ impl Gateway {
 
     async fn run(self: Arc<Self>, started: mpsc::UnboundedReceiver<Arc<Worker>>) {
         tokio::join!(
-            Box::pin(router::route_events(&self)),
-            Box::pin(router::route_states(&self)),
-            Box::pin(self.run_workers(started)),
-            Box::pin(self.discover()),
-            Box::pin(self.count_backlog()),
-            Box::pin(sweep::run(&self.federation, &self.database)),
+            router::route_events(&self),
+            router::route_states(&self),
+            self.run_workers(started),
+            self.discover(),
+            self.count_backlog(),
+            sweep::run(&self.federation, &self.database),
         );
     }
 
@@ -220,23 +224,25 @@ impl Gateway {
             .is_some_and(|worker| worker.is_down())
     }
 
+    #[crate::boxed]
     async fn run_workers(self: &Arc<Self>, mut started: mpsc::UnboundedReceiver<Arc<Worker>>) {
         let mut tasks = JoinSet::new();
         loop {
             tokio::select! {
-                Some(worker) = started.recv() => drop(tasks.spawn(Box::pin(worker.run(Arc::clone(self))))),
+                Some(worker) = started.recv() => drop(tasks.spawn(worker.run(Arc::clone(self)))),
                 Some(result) = tasks.join_next() => resume_panic(result).unwrap_or_default(),
             }
         }
     }
 
     /// Takes over the rows of an earlier gateway and of ranges that have moved here, and drops expired rows.
+    #[crate::boxed]
     async fn discover(&self) {
         let runtime = &self.federation.runtime;
         let layout = || (runtime.databases.map(), runtime.view.load().hash());
         let (mut known, mut rounds) = (layout(), 0);
         loop {
-            if let Err(report) = Box::pin(self.discover_once()).await {
+            if let Err(report) = self.discover_once().await {
                 pause_after(&report).await;
                 continue;
             }
@@ -254,6 +260,7 @@ impl Gateway {
         }
     }
 
+    #[crate::boxed]
     async fn discover_once(&self) -> Result<(), Report> {
         let databases = &self.federation.runtime.databases;
         databases.purge_owed(&self.database, OwedPeer::Router).await?;
@@ -272,6 +279,7 @@ impl Gateway {
         Ok(())
     }
 
+    #[crate::boxed]
     async fn count_backlog(&self) {
         loop {
             let begun = Instant::now();

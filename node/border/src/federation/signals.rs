@@ -44,8 +44,7 @@ impl Signals for Handler {
                 tracing::debug!(%peer, "a signal is ignored, because the peer does not host its sender");
                 continue;
             }
-            let shown =
-                tokio::time::timeout(TIMEOUT, Box::pin(federation.service.receive_signal(signal))).await;
+            let shown = tokio::time::timeout(TIMEOUT, federation.service.receive_signal(signal)).await;
             if !matches!(shown, Ok(Ok(()))) {
                 tracing::debug!(%peer, "a signal is ignored, because its sender may not write or a lookup failed");
             }

@@ -33,6 +33,7 @@ enum Role {
 }
 
 /// Makes one pass over the cursors and member states that are owed to a cluster.
+#[crate::boxed]
 pub(super) async fn send(gateway: &Gateway, cluster: ClusterId) -> Result<(), Report> {
     let queue = gateway.queue(OwedPeer::Cluster(cluster));
     for kind in [OwedKind::Cursor, OwedKind::MemberState] {
@@ -41,7 +42,7 @@ pub(super) async fn send(gateway: &Gateway, cluster: ClusterId) -> Result<(), Re
             let rows = queue.list(kind, OwedOrder::Oldest(after), ITEMS_MAX).await?;
             after = rows.last().map(Owed::position);
             has_more = rows.len() >= ITEMS_MAX;
-            let merged = match Box::pin(send_rows(gateway, cluster, &rows)).await {
+            let merged = match send_rows(gateway, cluster, &rows).await {
                 Ok(merged) => merged,
                 Err(status) => {
                     tracing::debug!(%cluster, %status, "cursors or member states stay owed");
@@ -60,6 +61,7 @@ pub(super) async fn send(gateway: &Gateway, cluster: ClusterId) -> Result<(), Re
 }
 
 /// Sends an address's cursors and member state in a conversation to its other host. Returns whether it has merged them all.
+#[crate::boxed]
 pub(super) async fn push(
     federation: &Federation,
     peer: ClusterId,
@@ -74,16 +76,17 @@ pub(super) async fn push(
         .await;
     let cursors = cursors.map_err(status)?;
     let roles = vec![Role::OtherHost; cursors.len()];
-    let mut merged = Box::pin(send_cursors(federation, peer, &cursors, &roles)).await?;
+    let mut merged = send_cursors(federation, peer, &cursors, &roles).await?;
     let ids = [MemberStateId {
         conversation,
         account,
     }];
-    merged.extend(Box::pin(send_member_states(federation, peer, &ids, &[Role::OtherHost])).await?);
+    merged.extend(send_member_states(federation, peer, &ids, &[Role::OtherHost]).await?);
     Ok(!merged.contains(&false))
 }
 
 /// Sends rows of one kind. Returns for each whether it can be cleared.
+#[crate::boxed]
 async fn send_rows(gateway: &Gateway, cluster: ClusterId, rows: &[Owed]) -> Result<Vec<bool>, Status> {
     let (mut cursors, mut states, mut subjects) = (Vec::new(), Vec::new(), Vec::new());
     for row in rows {
@@ -95,16 +98,15 @@ async fn send_rows(gateway: &Gateway, cluster: ClusterId, rows: &[Owed]) -> Resu
             states.push(id.clone());
         }
     }
-    let roles = Box::pin(roles(gateway, cluster, &subjects))
-        .await
-        .map_err(status)?;
+    let roles = roles(gateway, cluster, &subjects).await.map_err(status)?;
     if cursors.is_empty() {
-        Box::pin(send_member_states(&gateway.federation, cluster, &states, &roles)).await
+        send_member_states(&gateway.federation, cluster, &states, &roles).await
     } else {
-        Box::pin(send_cursors(&gateway.federation, cluster, &cursors, &roles)).await
+        send_cursors(&gateway.federation, cluster, &cursors, &roles).await
     }
 }
 
+#[crate::boxed]
 async fn send_cursors(
     federation: &Federation,
     cluster: ClusterId,
@@ -133,6 +135,7 @@ async fn send_cursors(
     merged(ids.len(), sent, Box::pin(call)).await
 }
 
+#[crate::boxed]
 async fn send_member_states(
     federation: &Federation,
     cluster: ClusterId,
@@ -176,6 +179,7 @@ impl Role {
 }
 
 /// Returns the role of `cluster` for each conversation and address. It may have changed since the rows were routed.
+#[crate::boxed]
 async fn roles(
     gateway: &Gateway,
     cluster: ClusterId,

@@ -53,11 +53,12 @@ pub(super) enum Compared {
 }
 
 /// Compares all conversations of a database, hourly.
+#[crate::boxed]
 pub(super) async fn run(federation: &Federation, database: &DatabaseName) {
     let mut doublings = 0;
     loop {
         // `Databases` reports the error.
-        let is_complete = Box::pin(pass(federation, database)).await.unwrap_or(false);
+        let is_complete = pass(federation, database).await.unwrap_or(false);
         doublings = if is_complete { u32::MAX } else { doublings };
         tokio::time::sleep(RETRY.delay(doublings)).await;
         doublings = doublings.saturating_add(1);
@@ -65,6 +66,7 @@ pub(super) async fn run(federation: &Federation, database: &DatabaseName) {
 }
 
 /// Compares the rooms of the addresses that are online on this node, every 30 s.
+#[crate::boxed]
 pub(super) async fn compare_rooms(federation: &Federation) {
     let runtime = &federation.runtime;
     loop {
@@ -84,12 +86,13 @@ pub(super) async fn compare_rooms(federation: &Federation) {
         let rooms: Vec<Conversation> = rooms.into_iter().map(Conversation::Room).collect();
         for page in rooms.chunks(PAGE) {
             let holders = runtime.databases.holders(page).await.unwrap_or_default();
-            Box::pin(compare_with_holders(federation, &holders)).await;
+            compare_with_holders(federation, &holders).await;
         }
     }
 }
 
 /// Returns whether every peer answered.
+#[crate::boxed]
 async fn pass(federation: &Federation, database: &DatabaseName) -> Result<bool, Report> {
     let (databases, mut after, mut is_complete) = (&federation.runtime.databases, None, true);
     loop {
@@ -103,13 +106,14 @@ async fn pass(federation: &Federation, database: &DatabaseName) -> Result<bool, 
         let logs = databases.signed_logs(&page).await?;
         let names: Vec<Conversation> = logs.into_iter().flatten().map(|log| log.name).collect();
         let holders = databases.holders(&names).await?;
-        is_complete &= Box::pin(compare_with_holders(federation, &holders)).await;
-        is_complete &= Box::pin(fetch_states(federation, &holders)).await;
+        is_complete &= compare_with_holders(federation, &holders).await;
+        is_complete &= fetch_states(federation, &holders).await;
         tokio::time::sleep(PAGE_PAUSE).await;
     }
 }
 
 /// Compares a direct conversation with each other holder, and a room with a random one. Returns whether all of them answered.
+#[crate::boxed]
 async fn compare_with_holders(federation: &Federation, all: &[Holders]) -> bool {
     let local = federation.network.id();
     let mut by_peer: BTreeMap<ClusterId, Vec<&Holders>> = BTreeMap::new();
@@ -125,7 +129,7 @@ async fn compare_with_holders(federation: &Federation, all: &[Holders]) -> bool 
     }
     let mut calls = Vec::new();
     for (peer, shared) in by_peer {
-        calls.push(Box::pin(compare_with(federation, peer, shared)));
+        calls.push(compare_with(federation, peer, shared));
     }
     let answered: Vec<bool> = futures::stream::iter(calls)
         .buffer_unordered(PEERS_AT_ONCE)
@@ -135,6 +139,7 @@ async fn compare_with_holders(federation: &Federation, all: &[Holders]) -> bool 
 }
 
 /// Makes each local user's other host send the user's cursors and member states. Returns whether all of them have arrived.
+#[crate::boxed]
 async fn fetch_states(federation: &Federation, all: &[Holders]) -> bool {
     let local = federation.network.id();
     let mut by_peer: BTreeMap<ClusterId, Vec<RequestStatesRequest>> = BTreeMap::new();
@@ -150,19 +155,20 @@ async fn fetch_states(federation: &Federation, all: &[Holders]) -> bool {
     }
     let mut calls = Vec::new();
     for (peer, requests) in by_peer {
-        calls.push(Box::pin(fetch_states_from(federation, peer, requests)));
+        calls.push(fetch_states_from(federation, peer, requests));
     }
     let calls = futures::stream::iter(calls).buffer_unordered(PEERS_AT_ONCE);
     !calls.collect::<Vec<bool>>().await.contains(&false)
 }
 
 /// The first failure ends the calls, so that a silent peer costs one timeout per page.
+#[crate::boxed]
 async fn fetch_states_from(
     federation: &Federation,
     peer: ClusterId,
     requests: Vec<RequestStatesRequest>,
 ) -> bool {
-    let Ok(channel) = Box::pin(federation.network.channel(peer)).await else {
+    let Ok(channel) = federation.network.channel(peer).await else {
         return false;
     };
     let call = move |request: RequestStatesRequest| {
@@ -184,6 +190,7 @@ async fn fetch_states_from(
     is_complete
 }
 
+#[crate::boxed]
 async fn compare_with(federation: &Federation, peer: ClusterId, shared: Vec<&Holders>) -> bool {
     let results = exchange(federation, peer, &shared, false).await;
     let results = results.unwrap_or_else(|status| {
@@ -207,15 +214,10 @@ pub(super) async fn compare(
 ) -> Result<Vec<Compared>, Status> {
     let holders = federation.runtime.databases.holders(conversations).await;
     let holders = holders.map_err(|report| crate::status(&report))?;
-    Box::pin(exchange(
-        federation,
-        peer,
-        &Vec::from_iter(&holders),
-        wants_records,
-    ))
-    .await
+    exchange(federation, peer, &Vec::from_iter(&holders), wants_records).await
 }
 
+#[crate::boxed]
 async fn exchange(
     federation: &Federation,
     peer: ClusterId,
@@ -223,8 +225,8 @@ async fn exchange(
     wants_records: bool,
 ) -> Result<Vec<Compared>, Status> {
     let status = |report: Report| crate::status(&report);
-    let channel = Box::pin(federation.network.channel(peer)).await?;
-    let request = Box::pin(request(federation, holders, wants_records))
+    let channel = federation.network.channel(peer).await?;
+    let request = request(federation, holders, wants_records)
         .await
         .map_err(status)?;
     let mut client = EventsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
@@ -245,14 +247,13 @@ async fn exchange(
         let charged = charge_participants(&federation.runtime.databases, (peer, *id), addresses);
         charged.await.map_err(status)?;
         for record in &records {
-            Box::pin(federation.network.learn(record)).await?;
+            federation.network.learn(record).await?;
         }
     }
-    Box::pin(evaluate(federation, peer, &ids, &results))
-        .await
-        .map_err(status)
+    evaluate(federation, peer, &ids, &results).await.map_err(status)
 }
 
+#[crate::boxed]
 async fn request(
     federation: &Federation,
     all: &[&Holders],
@@ -285,6 +286,7 @@ async fn request(
 }
 
 /// Decodes the results, and offers the peer the conversations that it is behind in.
+#[crate::boxed]
 async fn evaluate(
     federation: &Federation,
     peer: ClusterId,

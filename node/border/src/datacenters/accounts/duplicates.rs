@@ -8,6 +8,7 @@ use tim_telemetry::{gauge, names};
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Exports the count periodically. Each database is counted by one node.
+#[crate::boxed]
 pub(super) async fn run(runtime: &Runtime) {
     let duplicates = gauge(&names::BORDER_ACCOUNT_DUPLICATES);
     loop {

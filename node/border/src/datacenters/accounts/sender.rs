@@ -21,6 +21,7 @@ const BACKOFF: Duration = Duration::from_millis(500);
 /// A request ends with the record that exceeds this size.
 const REQUEST_BYTES: usize = 4 << 20;
 
+#[crate::boxed]
 pub(super) async fn run(runtime: &Runtime, data_centers: &DataCenters, peer: Member) {
     let log = LogLimit::default();
     // Where the pass over each database's backlog continues.
@@ -103,7 +104,7 @@ impl Sender<'_> {
             return Ok(());
         }
         let databases = &self.runtime.databases;
-        let records = Box::pin(databases.account_records(self.database, &rows)).await?;
+        let records = databases.account_records(self.database, &rows).await?;
         let (mut done, mut pending, mut outcome) = (Vec::new(), Vec::new(), Ok(()));
         for (owed, record) in owed.into_iter().zip(records) {
             match record {
@@ -136,7 +137,7 @@ impl Sender<'_> {
             }
         }
         if !done.is_empty() {
-            Box::pin(databases.clear_owed(self.database, &done)).await?;
+            databases.clear_owed(self.database, &done).await?;
         }
         outcome
     }

@@ -81,6 +81,7 @@ struct Comparisons<'a> {
 }
 
 /// Never returns.
+#[crate::boxed]
 pub(super) async fn repeatedly(border: &Border, peer: Member) {
     let mut comparisons = Comparisons {
         border,
@@ -93,7 +94,7 @@ pub(super) async fn repeatedly(border: &Border, peer: Member) {
         view: None,
     };
     loop {
-        Box::pin(comparisons.tick()).await;
+        comparisons.tick().await;
         sleep(TICK).await;
     }
 }
@@ -119,6 +120,7 @@ impl Comparisons<'_> {
             && runtime.owns(Duty::AttachmentCopies)
     }
 
+    #[crate::boxed]
     async fn tick(&mut self) {
         let (data_centers, number) = (&self.border.data_centers, self.peer.number);
         if !self.is_responsible() {
@@ -145,7 +147,7 @@ impl Comparisons<'_> {
             Some(channel) => {
                 self.unreachable_since = None;
                 if self.due.is_none_or(|due| due <= Instant::now()) {
-                    Box::pin(self.compare_and_report(channel)).await;
+                    self.compare_and_report(channel).await;
                 }
             }
             None if matches!(data_centers.link(number), Link::Connecting) => {}
@@ -170,6 +172,7 @@ impl Comparisons<'_> {
         }
     }
 
+    #[crate::boxed]
     async fn compare_and_report(&mut self, channel: Channel) {
         let (started, before) = (Instant::now(), self.last);
         let result = self.compare(channel).await;

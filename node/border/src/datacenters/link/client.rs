@@ -60,10 +60,11 @@ impl BorderLink {
     }
 
     /// Never returns.
+    #[crate::boxed]
     pub(super) async fn stay_connected(&self, peer: Member) {
         let mut failures = 0;
         loop {
-            let Err(error) = Box::pin(self.converse(&peer, &mut failures)).await;
+            let Err(error) = self.converse(&peer, &mut failures).await;
             if *error.cause() == causes::DATA_CENTER_RETIRED {
                 *self.retired_by.lock() = Some((peer.number, error.clone()));
             }
@@ -79,6 +80,7 @@ impl BorderLink {
     }
 
     /// Connects and sends heartbeats until one fails.
+    #[crate::boxed]
     async fn converse(&self, peer: &Member, failures: &mut u32) -> Result<Infallible, Report> {
         if peer.address.is_empty() {
             let observed = format!(

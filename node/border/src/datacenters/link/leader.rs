@@ -43,11 +43,12 @@ impl BorderLink {
             Activation::Found => Record::founding(&own, rand::random(), self.config.load().resync),
             Activation::Join(deployment) => Record::joining(&own, deployment),
         };
-        let _ = Box::pin(self.sync(|record| *record = record.take().or(Some(first)))).await;
+        let _ = self.sync(|record| *record = record.take().or(Some(first))).await;
         self.data_centers().phase() != Phase::Inactive
     }
 
     /// Records the peers to which every node now marks changes as owed. A copy that began earlier could miss some.
+    #[crate::boxed]
     pub(super) async fn open_for_joins(&self, topology: &Topology) {
         let control = self.control.borrow().clone();
         let mut peers: Vec<_> = topology.peers.iter().map(|peer| peer.number).collect();
@@ -63,17 +64,18 @@ impl BorderLink {
             }
         };
         // The next poll repeats it after a failure.
-        let _ = Box::pin(self.sync(change)).await;
+        let _ = self.sync(change).await;
     }
 
     /// Runs the long jobs while this node leads. Never returns.
+    #[crate::boxed]
     pub(super) async fn lead(&self) {
         let mut control = self.control.clone();
         while control.wait_for(|status| status.is_leader).await.is_ok() {
             tokio::select! {
                 _ = async { control.wait_for(|status| !status.is_leader).await.is_ok() } => {}
-                () = Box::pin(self.advance()) => {}
-                () = Box::pin(self.drop_retired()) => {}
+                () = self.advance() => {}
+                () = self.drop_retired() => {}
                 () = self.hand_over() => {}
             }
             // The status stops changing when the control group shuts down.
@@ -82,6 +84,7 @@ impl BorderLink {
         std::future::pending().await
     }
 
+    #[crate::boxed]
     async fn advance(&self) {
         let runtime = &self.border.runtime;
         loop {
@@ -92,7 +95,7 @@ impl BorderLink {
                 continue;
             };
             if !record.copied {
-                Box::pin(join::run(Arc::clone(runtime))).await;
+                join::run(Arc::clone(runtime)).await;
                 self.persist(|record| record.copied = true).await;
                 continue;
             }
@@ -100,7 +103,7 @@ impl BorderLink {
             tokio::select! {
                 // With all peers retired there is nothing to catch up with.
                 _ = async { changes.wait_for(|topology| topology.peers.is_empty()).await.is_ok() } => {}
-                () = Box::pin(sweep::until_clean(Arc::clone(runtime))) => {}
+                () = sweep::until_clean(Arc::clone(runtime)) => {}
             }
             self.persist(|stored| stored.synced = stored.synced.max(Some(record.resync)))
                 .await;
@@ -109,11 +112,12 @@ impl BorderLink {
 
     pub(super) async fn persist(&self, change: impl Fn(&mut Record) + Sync) {
         let apply = |record: &mut Option<Record>| record.iter_mut().for_each(&change);
-        while Box::pin(self.sync(apply)).await.is_err() {
+        while self.sync(apply).await.is_err() {
             sleep(FAST_POLL_INTERVAL).await;
         }
     }
 
+    #[crate::boxed]
     async fn drop_retired(&self) {
         let databases = &self.border.runtime.databases;
         let mut changes = self.data_centers().watch();
@@ -130,7 +134,7 @@ impl BorderLink {
             for number in members.into_keys().map(DataCenterNumber) {
                 for database in databases.migrated() {
                     // After an error the next round drops the rest.
-                    let _ = Box::pin(databases.drop_owed(&database, number)).await;
+                    let _ = databases.drop_owed(&database, number).await;
                 }
             }
             rounds = match timeout(CLEANUP_INTERVAL.delay(rounds), changes.changed()).await {

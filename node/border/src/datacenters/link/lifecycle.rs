@@ -35,7 +35,7 @@ impl BorderLink {
     #[crate::boxed]
     pub async fn load(&self) -> Result<(), Report> {
         loop {
-            match Box::pin(self.sync(|_| {})).await {
+            match self.sync(|_| {}).await {
                 Ok(()) => break,
                 Err(SyncError::Identity(report)) => return Err(report),
                 Err(SyncError::Unavailable(report)) => self.refuse_clients(report),
@@ -47,6 +47,7 @@ impl BorderLink {
     }
 
     /// Returns only if the node must stop.
+    #[crate::boxed]
     pub(super) async fn follow(&self) -> Report {
         let mut logged = None;
         loop {
@@ -56,7 +57,7 @@ impl BorderLink {
                 Phase::Inactive => storage::holds_data(&self.border.runtime.databases).await,
                 _ => None,
             };
-            let is_current = match Box::pin(self.sync(|_| {})).await {
+            let is_current = match self.sync(|_| {}).await {
                 Err(SyncError::Identity(report)) => return report,
                 synced => synced.is_ok(),
             };
@@ -64,9 +65,7 @@ impl BorderLink {
             let interval = match (self.retirement(&topology), topology.phase) {
                 (Some(report), _) => self.refuse_clients_for(report),
                 (None, Phase::Inactive) => match holds_data.filter(|_| is_current) {
-                    Some(holds_data) => {
-                        Box::pin(self.while_inactive(&topology, holds_data, &mut logged)).await
-                    }
+                    Some(holds_data) => self.while_inactive(&topology, holds_data, &mut logged).await,
                     None => FAST_POLL_INTERVAL,
                 },
                 (None, Phase::Joining) => {
@@ -77,7 +76,7 @@ impl BorderLink {
                 }
                 (None, Phase::Active) => {
                     self.admit_clients(None);
-                    Box::pin(self.open_for_joins(&topology)).await;
+                    self.open_for_joins(&topology).await;
                     let is_settled = topology
                         .peers
                         .iter()
@@ -94,6 +93,7 @@ impl BorderLink {
     }
 
     /// A cluster that already has users keeps serving them. An empty one must stay empty, in case it has to join.
+    #[crate::boxed]
     async fn while_inactive(
         &self,
         topology: &Topology,
@@ -138,9 +138,10 @@ impl BorderLink {
     }
 
     /// Merges the databases' copies, `change` and the configuration, stores the result, and publishes it on this node.
+    #[crate::boxed]
     pub(super) async fn sync(
         &self,
-        change: impl FnOnce(&mut Option<Record>) + Send,
+        change: impl FnOnce(&mut Option<Record>) + Send + '_,
     ) -> Result<(), SyncError> {
         let (runtime, config) = (&self.border.runtime, self.config.load_full());
         let mut known = self.record.lock().await;

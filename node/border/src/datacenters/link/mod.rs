@@ -104,11 +104,11 @@ impl BorderLink {
         let _ = self.loaded.subscribe().wait_for(|loaded| *loaded).await;
         let connections = self
             .data_centers()
-            .for_each_peer(|peer| Box::pin(self.stay_connected(peer)));
+            .for_each_peer(|peer| self.stay_connected(peer));
         tokio::select! {
             () = Box::pin(connections) => {}
-            () = Box::pin(self.lead()) => {}
-            report = Box::pin(self.follow()) => tracing::error!(code = report.cause().code, "{report}"),
+            () = self.lead() => {}
+            report = self.follow() => tracing::error!(code = report.cause().code, "{report}"),
         }
     }
 

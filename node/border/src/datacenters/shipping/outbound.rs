@@ -61,7 +61,7 @@ impl Outbound {
         let (requests, queue) = mpsc::unbounded_channel();
         let (events, data_center) = (self.events.0.clone(), self.gateway.peer.name.clone());
         let reader = tokio::spawn(async move {
-            if let Err(status) = Box::pin(read(channel, queue, &events)).await {
+            if let Err(status) = read(channel, queue, &events).await {
                 tracing::debug!(data_center, %status, "the replication stream broke");
             }
             drop(events.send(Event::Disconnected(stream)));
@@ -151,6 +151,7 @@ async fn open(
     Ok(client.ship(requests).await?.into_inner())
 }
 
+#[crate::boxed]
 async fn read(
     channel: Channel,
     requests: mpsc::UnboundedReceiver<ShipRequest>,

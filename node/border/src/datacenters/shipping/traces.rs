@@ -15,17 +15,19 @@ use tokio_stream::wrappers::BroadcastStream;
 const MESSAGES_AT_ONCE: usize = 32;
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
+#[crate::boxed]
 pub(super) async fn forward(border: &Border) {
     let messages = BroadcastStream::new(border.runtime.engine.sampled.subscribe());
     let each = |message| async move {
         if let Ok(message) = message {
-            let sent = Box::pin(to_gateways(border, message));
+            let sent = to_gateways(border, message);
             let _ = tokio::time::timeout(CALL_TIMEOUT, sent).await;
         }
     };
     messages.for_each_concurrent(MESSAGES_AT_ONCE, each).await;
 }
 
+#[crate::boxed]
 async fn to_gateways(border: &Border, (conversation, key, context): SampledMessage) {
     let runtime = &border.runtime;
     let (map, view) = (runtime.databases.map(), runtime.view.load_full());

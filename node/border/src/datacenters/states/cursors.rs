@@ -10,6 +10,7 @@ use tim_store::replication::{CursorId, ForeignCursor, Owed, Subject};
 use tonic::Status;
 
 /// Sends the current positions of owed rows. Returns the rows that can be cleared.
+#[crate::boxed]
 pub(crate) async fn send(pass: &Pass<'_>, rows: Vec<Owed>) -> Result<Vec<Owed>, Report> {
     let with_id = |row: Owed| match &row.subject {
         Subject::Cursor(id) => Some((id.clone(), row)),
@@ -35,6 +36,7 @@ pub(crate) async fn send(pass: &Pass<'_>, rows: Vec<Owed>) -> Result<Vec<Owed>, 
 }
 
 /// Advances the local cursors. Returns for each one whether the sender can clear its owed row.
+#[crate::boxed]
 pub(crate) async fn merge(
     border: &Border,
     from: DataCenterNumber,

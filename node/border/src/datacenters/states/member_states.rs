@@ -17,6 +17,7 @@ use tonic::Status;
 const NOTIFIED_MAX: usize = 64;
 
 /// Sends the current states of owed rows. Returns the rows that can be cleared.
+#[crate::boxed]
 pub(crate) async fn send(pass: &Pass<'_>, rows: Vec<Owed>) -> Result<Vec<Owed>, Report> {
     let with_id = |row: Owed| match &row.subject {
         Subject::MemberState(id) => Some((id.clone(), row)),
@@ -43,6 +44,7 @@ pub(crate) async fn send(pass: &Pass<'_>, rows: Vec<Owed>) -> Result<Vec<Owed>, 
 }
 
 /// Merges a peer's states. Returns for each one whether the sender can clear its owed row.
+#[crate::boxed]
 pub(crate) async fn merge(
     border: &Border,
     from: DataCenterNumber,
@@ -60,11 +62,12 @@ pub(crate) async fn merge(
         received.merged[*index] = !matches!(outcome, MemberStateOutcome::Unreadable(_));
     }
     let ids = received.items.iter().map(|(id, _)| id);
-    Box::pin(notify(border, ids.zip(outcomes).collect())).await;
+    notify(border, ids.zip(outcomes).collect()).await;
     Ok(received.merged)
 }
 
 /// Notifies the accounts whose preferences have changed. The origin's own event usually arrives before the state does.
+#[crate::boxed]
 async fn notify(border: &Border, outcomes: Vec<(&MemberStateId, MemberStateOutcome)>) {
     let mut changed: BTreeMap<&AccountId, Vec<ConversationId>> = BTreeMap::new();
     for (id, outcome) in outcomes {

@@ -69,7 +69,7 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
     }
     found.until = page.until;
     if range.kind == Kind::Registers {
-        let (n_differences, n_parts) = Box::pin(registers::repair(runtime, peer, &page, &theirs)).await;
+        let (n_differences, n_parts) = registers::repair(runtime, peer, &page, &theirs).await;
         found.n_differences = n_differences;
         found.n_items += n_parts;
         return Ok(found);

@@ -16,6 +16,7 @@ const CONVERSATIONS_MAX: usize = 32;
 
 /// Sends the registers of the conversations in `page` that differ from the peer's. Returns the number of those that it has sent,
 /// and of their parts.
+#[crate::boxed]
 pub(super) async fn repair(
     runtime: &Runtime,
     peer: &Member,
@@ -29,7 +30,7 @@ pub(super) async fn repair(
     let (mut n_conversations, mut n_parts) = (0, 0);
     for subject in page.subjects(&differing).into_iter().take(CONVERSATIONS_MAX) {
         if let Subject::Conversation(conversation) = subject {
-            let sent = Box::pin(send(runtime, peer, conversation)).await;
+            let sent = send(runtime, peer, conversation).await;
             n_conversations += u64::from(sent > 0);
             n_parts += sent;
         }
@@ -38,6 +39,7 @@ pub(super) async fn repair(
 }
 
 /// Returns the number of parts sent. It stops at a failure, or once the peer lacks an event.
+#[crate::boxed]
 async fn send(runtime: &Runtime, peer: &Member, conversation: ConversationId) -> usize {
     let (mut after, mut sent) = (None, 0);
     // `Databases` reports the error.

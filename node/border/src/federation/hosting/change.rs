@@ -13,7 +13,8 @@ const HOLDERS_PER_READ: usize = 64;
 impl Attempt<'_> {
     /// Publishes the newest record, and plans the rest. A dropped host announces it too, because it may know contacts that the
     /// new host does not.
-    pub(super) async fn spread_change(self, former: &[ClusterId]) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn spread_change(&self, former: &[ClusterId]) -> Followers {
         let (service, network) = (&self.federation.service, &self.federation.network);
         let databases = &self.federation.runtime.databases;
         let Some(host) = databases
@@ -50,7 +51,8 @@ impl Attempt<'_> {
         Ok(work)
     }
 
-    pub(super) async fn announce(self, cluster: ClusterId) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn announce(&self, cluster: ClusterId) -> Followers {
         let network = &self.federation.network;
         let host = self.federation.runtime.databases.host(&self.address).await?;
         if let Some(host) = host.filter(|_| network.permits(cluster)) {
@@ -59,7 +61,8 @@ impl Attempt<'_> {
         Ok(Vec::new())
     }
 
-    pub(super) async fn log(self, scope: Scope) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn log(&self, scope: Scope) -> Followers {
         if let Some(host) = self.acting_host(scope).await? {
             self.federation.service.addresses.log_record(&host, scope).await?;
         }
@@ -67,14 +70,15 @@ impl Attempt<'_> {
     }
 
     /// Restates the registers of every hosted participant that owns any. The task's own address need not be one of them.
-    pub(super) async fn restate(self, scope: Scope) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn restate(&self, scope: Scope) -> Followers {
         let owners = match scope {
             Scope::Direct(peer) => vec![(self.address, scope), (peer, Scope::Direct(self.address))],
             Scope::Room(name) => vec![(name.founder, scope)],
         };
         let databases = &self.federation.runtime.databases;
         for (address, scope) in owners {
-            let Some(host) = Self { address, ..self }.acting_host(scope).await? else {
+            let Some(host) = Self { address, ..*self }.acting_host(scope).await? else {
                 continue;
             };
             let holders = databases.holders(&[scope.conversation(address)]).await?;
@@ -92,7 +96,7 @@ impl Attempt<'_> {
     /// Returns the address's row once this cluster may sign for it in the conversation, or `None` if it will not.
     ///
     /// The event may log a record that drops a host. So this first fetches that host's last events from the other holders.
-    async fn acting_host(self, scope: Scope) -> Result<Option<Host>, Retry> {
+    async fn acting_host(&self, scope: Scope) -> Result<Option<Host>, Retry> {
         let Some(host) = self.host_in(&[Copying, Active]).await? else {
             return Ok(None);
         };
@@ -101,7 +105,7 @@ impl Attempt<'_> {
         Ok(Some(host))
     }
 
-    pub(super) fn conversation(self, scope: Scope) -> Conversation {
+    pub(super) fn conversation(&self, scope: Scope) -> Conversation {
         scope.conversation(self.address)
     }
 }

@@ -50,7 +50,8 @@ fn is_complete(sources: &[Source], age_ms: i64) -> bool {
 
 impl Attempt<'_> {
     /// Fetches the account and its conversation list from the other host.
-    pub(super) async fn join(self) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn join(&self) -> Followers {
         let service = &self.federation.service;
         let Some(host) = self.host_in(&[Copying]).await? else {
             return Ok(Vec::new());
@@ -71,7 +72,8 @@ impl Attempt<'_> {
         Ok(scopes.into_iter().map(copy).chain([Work::Activate]).collect())
     }
 
-    pub(super) async fn copy(self, scope: Scope, members: &[Address]) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn copy(&self, scope: Scope, members: &[Address]) -> Followers {
         let (federation, service) = (self.federation, &self.federation.service);
         let Some(host) = self.host_in(&[Copying, Active, Leaving]).await? else {
             return Ok(Vec::new());
@@ -104,7 +106,7 @@ impl Attempt<'_> {
     }
 
     /// Lets the hosts of the founder, the address and `members` send a room's events.
-    async fn admit_sources(self, scope: Scope, members: &[Address]) -> Result<(), Retry> {
+    async fn admit_sources(&self, scope: Scope, members: &[Address]) -> Result<(), Retry> {
         if let Scope::Room(room) = scope {
             let members = members.to_vec();
             let accept = Work::Accept { room, members }.of(self.address);
@@ -119,7 +121,8 @@ impl Attempt<'_> {
 
     /// Applies a change of the address's keys to a copied conversation. The change skips conversations that are being
     /// copied, and no other host makes up for that.
-    pub(super) async fn rekey(self, scope: Scope) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn rekey(&self, scope: Scope) -> Followers {
         if let Some(host) = self.host_in(&[Copying, Active]).await? {
             self.federation.service.addresses.acts_for(&host, scope).await?;
             self.federation
@@ -132,7 +135,8 @@ impl Attempt<'_> {
     }
 
     /// This task lasts as long as the room is being copied.
-    pub(super) async fn accept(self, room: RoomName) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn accept(&self, room: RoomName) -> Followers {
         let (scope, members) = (Scope::Room(room), Vec::new());
         let copy = [Work::Copy { scope, members }.of(self.address)];
         if self
@@ -149,7 +153,8 @@ impl Attempt<'_> {
         }
     }
 
-    pub(super) async fn activate(self) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn activate(&self) -> Followers {
         self.after(&[Kind::Join, Kind::Copy]).await?;
         let service = &self.federation.service;
         service
@@ -160,7 +165,7 @@ impl Attempt<'_> {
     }
 
     /// Fetches what the other participants' hosts have, as far as they are reachable.
-    pub(super) async fn catch_up(self, scope: Scope) -> Result<(), Retry> {
+    pub(super) async fn catch_up(&self, scope: Scope) -> Result<(), Retry> {
         let sources = self.fetch_all(self.holding_clusters(scope).await?, scope).await;
         if sources.contains(&Source::Arriving) && self.age_ms <= STALL_LIMIT_MS {
             Err("events are arriving".into())
@@ -171,7 +176,7 @@ impl Attempt<'_> {
 
     /// Copies from the hosts of the contact or the founder, then from those of the room's members. The hosts of `named` are
     /// asked only while no other cluster has the room, because the request reveals its name.
-    async fn restore(self, scope: Scope, named: &[Address]) -> Result<Vec<Source>, Retry> {
+    async fn restore(&self, scope: Scope, named: &[Address]) -> Result<Vec<Source>, Retry> {
         let contact = match scope {
             Scope::Direct(peer) => peer,
             Scope::Room(name) => name.founder,
@@ -204,7 +209,7 @@ impl Attempt<'_> {
     }
 
     /// Returns the hosts of another address, or `None` if they cannot be found now.
-    async fn hosts_of(self, address: &Address) -> Option<Vec<ClusterId>> {
+    async fn hosts_of(&self, address: &Address) -> Option<Vec<ClusterId>> {
         if *address == self.address {
             return Some(Vec::new());
         }
@@ -214,7 +219,7 @@ impl Attempt<'_> {
     }
 
     /// Returns some of the other clusters that host a participant according to the local log.
-    async fn holding_clusters(self, scope: Scope) -> Result<Vec<ClusterId>, Retry> {
+    async fn holding_clusters(&self, scope: Scope) -> Result<Vec<ClusterId>, Retry> {
         let databases = &self.federation.runtime.databases;
         let holders = databases.holders(&[self.conversation(scope)]).await?;
         let clusters = holders.iter().flat_map(tim_federation::Holders::clusters);
@@ -225,19 +230,20 @@ impl Attempt<'_> {
             .collect())
     }
 
-    async fn fetch_all(self, clusters: Vec<ClusterId>, scope: Scope) -> Vec<Source> {
+    async fn fetch_all(&self, clusters: Vec<ClusterId>, scope: Scope) -> Vec<Source> {
         join_all(clusters.into_iter().map(|cluster| self.fetch(cluster, scope))).await
     }
 
-    async fn fetch(self, cluster: ClusterId, scope: Scope) -> Source {
-        let fetched = Box::pin(self.try_fetch(cluster, scope)).await;
+    async fn fetch(&self, cluster: ClusterId, scope: Scope) -> Source {
+        let fetched = self.try_fetch(cluster, scope).await;
         fetched.unwrap_or_else(|Retry(reason)| {
             tracing::debug!(%cluster, reason, "cannot copy a conversation");
             Source::Unreachable
         })
     }
 
-    async fn try_fetch(self, cluster: ClusterId, scope: Scope) -> Result<Source, Retry> {
+    #[crate::boxed]
+    async fn try_fetch(&self, cluster: ClusterId, scope: Scope) -> Result<Source, Retry> {
         let (federation, conversation) = (self.federation, self.conversation(scope));
         if cluster == federation.network.id() {
             let log = federation
@@ -260,7 +266,7 @@ impl Attempt<'_> {
 
     /// Waits for the events up to `heads`. The heads are fixed, so that the copy completes even while contacts keep
     /// writing.
-    async fn await_heads(self, scope: Scope, heads: Vec<EventRef>) -> Result<Source, Retry> {
+    async fn await_heads(&self, scope: Scope, heads: Vec<EventRef>) -> Result<Source, Retry> {
         let wanted = [(self.conversation(scope).id(), heads)];
         for _ in 0..ARRIVAL_POLLS {
             if self.federation.runtime.databases.has_events(&wanted).await? == [true] {

@@ -128,7 +128,7 @@ fn is_enabled(federation: &Federation) -> bool {
 
 impl Attempt<'_> {
     /// Begins to offer the address's files to a host, unless that is under way.
-    pub(super) async fn ensure_offers(self, other: ClusterId) -> Result<(), Retry> {
+    pub(super) async fn ensure_offers(&self, other: ClusterId) -> Result<(), Retry> {
         let pass = self.federation.service.addresses.files_pass(self.address).await?;
         if pass.is_none_or(|pass| pass.other != other) {
             self.restart_offers(other, false).await?;
@@ -137,7 +137,7 @@ impl Attempt<'_> {
     }
 
     /// Begins a new pass. Returns `false`, and does nothing, if there is nothing to offer.
-    pub(super) async fn restart_offers(self, other: ClusterId, is_final: bool) -> Result<bool, Retry> {
+    pub(super) async fn restart_offers(&self, other: ClusterId, is_final: bool) -> Result<bool, Retry> {
         let databases = &self.federation.runtime.databases;
         if !is_enabled(self.federation)
             || databases.attachment_usage(&self.address.account()).await?.files == 0
@@ -150,7 +150,7 @@ impl Attempt<'_> {
     }
 
     /// Call it once the conversations are handed over. Returns the result of a pass that began afterwards, if there is one yet.
-    pub(super) async fn final_tally(self, other: ClusterId) -> Result<Option<FileTally>, Retry> {
+    pub(super) async fn final_tally(&self, other: ClusterId) -> Result<Option<FileTally>, Retry> {
         match self.federation.service.addresses.files_pass(self.address).await? {
             Some(pass) if pass.is_final && pass.other == other => Ok(pass.last),
             _ => Ok((!self.restart_offers(other, true).await?).then(FileTally::default)),
@@ -158,7 +158,8 @@ impl Attempt<'_> {
     }
 
     /// Offers one page, and returns the task's next state.
-    pub(super) async fn offer_files(self, pass: &FilesPass) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn offer_files(&self, pass: &FilesPass) -> Followers {
         let (service, sender) = (&self.federation.service, self.address.account());
         let host = self.host_in(&[Copying, Active, Leaving]).await?;
         let Some(host) = host.filter(|host| service.addresses.other_host(host) == Some(pass.other)) else {
@@ -168,7 +169,7 @@ impl Attempt<'_> {
         // A move may have been cancelled.
         pass.is_final &= service.addresses.hosting_state(&host) == Some(Leaving);
         let (messages, next) = service.attachments.list_sent_by(&sender, pass.after).await?;
-        let offered = timeout(OFFER_TIMEOUT, Box::pin(self.offer(&pass, &messages))).await;
+        let offered = timeout(OFFER_TIMEOUT, self.offer(&pass, &messages)).await;
         let standings = offered.unwrap_or(Err(Obstacle::Unreachable));
         let standings =
             standings.unwrap_or_else(|obstacle| vec![Standing::Missing(Some(obstacle)); messages.len()]);
@@ -176,8 +177,9 @@ impl Attempt<'_> {
         Ok(vec![Work::Files(pass)])
     }
 
+    #[crate::boxed]
     async fn offer(
-        self,
+        &self,
         pass: &FilesPass,
         messages: &[(ConversationId, Mid)],
     ) -> Result<Vec<Standing>, Obstacle> {
@@ -213,6 +215,7 @@ fn unavailable(error: impl std::fmt::Display) -> Status {
 }
 
 /// Answers an offer from the address's other host. A file is described by its signed message here, not by the offer.
+#[crate::boxed]
 pub(super) async fn answer(
     federation: &Federation,
     peer: ClusterId,

@@ -29,7 +29,8 @@ const ARRIVAL_POLLS: u32 = 10;
 impl Attempt<'_> {
     /// Plans the handover of each conversation. Once all are done and the other host has the address's files, gives `record` to
     /// that host and then stores it here.
-    pub(super) async fn leave(self, record: &Bytes, is_planned: bool) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn leave(&self, record: &Bytes, is_planned: bool) -> Followers {
         let (service, network) = (&self.federation.service, &self.federation.network);
         let Some(host) = self.host_in(&[Leaving]).await? else {
             return Ok(Vec::new());
@@ -75,7 +76,7 @@ impl Attempt<'_> {
     }
 
     /// Cancels a move that a newer record has overtaken, unless the owner is being deleted.
-    async fn stay(self) -> Followers {
+    async fn stay(&self) -> Followers {
         let service = &self.federation.service;
         if !service
             .addresses
@@ -91,7 +92,8 @@ impl Attempt<'_> {
     }
 
     /// Finishes when the other host has the conversation's events, and the address's cursors and member state in it.
-    pub(super) async fn hand_over(self, scope: Scope) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn hand_over(&self, scope: Scope) -> Followers {
         let (federation, conversation) = (self.federation, self.conversation(scope));
         let databases = &federation.runtime.databases;
         let host = self.host_in(&[Leaving]).await?;
@@ -128,7 +130,7 @@ impl Attempt<'_> {
     /// Waits until the other host has the conversation's events. The heads are fixed, so that the handover completes
     /// even while contacts keep writing.
     async fn await_receipt(
-        self,
+        &self,
         host: &Host,
         other: ClusterId,
         scope: Scope,
@@ -154,7 +156,8 @@ impl Attempt<'_> {
     }
 
     /// The last host withdraws the address from its conversations. Otherwise it hands them over to the other host.
-    pub(super) async fn close(self, sent: SentMessages) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn close(&self, sent: SentMessages) -> Followers {
         let service = &self.federation.service;
         service.addresses.log_out_address(&self.address).await?;
         let Some(host) = self.host_in(&[Leaving]).await? else {
@@ -178,7 +181,8 @@ impl Attempt<'_> {
         Ok(work)
     }
 
-    pub(super) async fn withdraw(self, scope: Scope, sent: SentMessages) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn withdraw(&self, scope: Scope, sent: SentMessages) -> Followers {
         let Some(host) = self.host_in(&[Leaving]).await? else {
             return Ok(Vec::new());
         };
@@ -199,7 +203,8 @@ impl Attempt<'_> {
         }
     }
 
-    pub(super) async fn erase(self) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn erase(&self) -> Followers {
         if self.age_ms <= EXPIRY_MS {
             self.after(&[Kind::Withdraw, Kind::Handover]).await?;
         }

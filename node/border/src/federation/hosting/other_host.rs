@@ -23,7 +23,8 @@ pub(super) struct Synced {
 }
 
 impl Attempt<'_> {
-    pub(super) async fn sync(self) -> Followers {
+    #[crate::boxed]
+    pub(super) async fn sync(&self) -> Followers {
         let host = self.host_in(&[Copying, Active, Leaving]).await?;
         let other = host
             .as_ref()
@@ -38,7 +39,7 @@ impl Attempt<'_> {
 
     /// Merges the account with the other host's. It fails if that host has a newer record, which is stored first.
     pub(super) async fn sync_with(
-        self,
+        &self,
         host: &Host,
         other: ClusterId,
         wants_conversations: bool,

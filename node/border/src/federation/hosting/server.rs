@@ -51,7 +51,7 @@ impl Hosting for Handler {
         }
         if host.record.hosts.contains(&peer) {
             let theirs = AccountRecord::decode(&request.account).map_err(invalid)?;
-            let synced = Box::pin(self.sync(&host, theirs, request.wants_conversations, &mut response));
+            let synced = self.sync(&host, theirs, request.wants_conversations, &mut response);
             synced.await.map_err(Error::Storage)?;
             let bytes = response.account.len() + response.conversations.len() * NAME_BYTES;
             network.charge(peer, 0, bytes).await;
@@ -64,9 +64,7 @@ impl Hosting for Handler {
         request: Request<OfferFilesRequest>,
     ) -> Result<Response<OfferFilesResponse>, Status> {
         let (peer, request) = (caller(&request)?, request.into_inner());
-        Box::pin(files::answer(&self.0, peer, request))
-            .await
-            .map(Response::new)
+        files::answer(&self.0, peer, request).await.map(Response::new)
     }
 
     async fn request_states(
@@ -84,12 +82,13 @@ impl Hosting for Handler {
                 "the two clusters do not host the address together",
             ));
         }
-        let is_complete = Box::pin(states::push(&self.0, peer, &address, &conversation.id())).await?;
+        let is_complete = states::push(&self.0, peer, &address, &conversation.id()).await?;
         Ok(Response::new(RequestStatesResponse { is_complete }))
     }
 }
 
 impl Handler {
+    #[crate::boxed]
     async fn sync(
         &self,
         host: &Host,

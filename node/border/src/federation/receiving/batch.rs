@@ -41,6 +41,7 @@ impl Batch {
 }
 
 /// Waits for one request, and adds those that have already arrived. Also returns whether the stream is still open.
+#[crate::boxed]
 pub(super) async fn next_batch(
     peer: ClusterId,
     requests: &mut Streaming<ShipRequest>,

@@ -11,6 +11,7 @@ use tim_proto::federation::v1::comparison_result::Status as Outcome;
 use tim_proto::federation::v1::{Comparison, ComparisonResult};
 use tonic::Status;
 
+#[crate::boxed]
 pub(super) async fn all(
     federation: &Federation,
     peer: ClusterId,
@@ -26,7 +27,7 @@ pub(super) async fn all(
     let events: usize = comparisons.iter().map(|(_, claim)| claim.cost()).sum();
     federation.network.charge(peer, events.saturating_sub(1), 0).await;
 
-    let compare = |comparison| Box::pin(one(federation, peer, comparison));
+    let compare = |comparison| one(federation, peer, comparison);
     let mut compared = futures::stream::iter(comparisons)
         .map(compare)
         .buffered(CONCURRENCY);
@@ -50,6 +51,7 @@ pub(super) async fn all(
     Ok(results)
 }
 
+#[crate::boxed]
 async fn one(
     federation: &Federation,
     peer: ClusterId,
@@ -59,7 +61,7 @@ async fn one(
         records: &claim.records,
         ..Evidence::default()
     };
-    let access = Box::pin(Access::check(federation, peer, claim.conversation, evidence)).await?;
+    let access = Access::check(federation, peer, claim.conversation, evidence).await?;
     let (databases, id) = (&federation.runtime.databases, claim.conversation.id());
     let log = databases
         .signed_logs(&[id])
@@ -78,9 +80,9 @@ async fn one(
     }
     if !heads.iter().all(|head| claim.heads.contains(head)) {
         let offered = if claim.heads.is_empty() {
-            Box::pin(databases.offer_log(&[id], peer)).await
+            databases.offer_log(&[id], peer).await
         } else {
-            Box::pin(databases.offer(&[id], Some(peer))).await
+            databases.offer(&[id], Some(peer)).await
         };
         offered.map_err(unavailable)?;
     }

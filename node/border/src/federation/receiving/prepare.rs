@@ -25,10 +25,11 @@ pub(super) struct Prepared {
     pub(super) awaited: Awaited,
 }
 
+#[crate::boxed]
 pub(super) async fn shipment(shared: &Shared, peer: ClusterId, mut claim: Claim) -> Prepared {
     let (events, verdict) = verify(&shared.federation, claim.conversation, &claim.transfers).await;
     let mut reservations = Vec::new();
-    let admitted = Box::pin(admit(shared, peer, &claim, &events, &mut reservations)).await;
+    let admitted = admit(shared, peer, &claim, &events, &mut reservations).await;
     if admitted.is_err() {
         reservations.drain(..).for_each(Reservation::cancel);
     }
@@ -37,7 +38,7 @@ pub(super) async fn shipment(shared: &Shared, peer: ClusterId, mut claim: Claim)
         Ok(cut_short) => cut_short,
         // An invalid first event may be the one that carries the peer's record, so it is the better reason.
         Err(Answer::Refused(_)) if verdict != Answer::Present => (Vec::new(), verdict),
-        Err(Answer::Refused(_)) if Box::pin(is_repeated(&shared.federation, peer, &claim)).await => {
+        Err(Answer::Refused(_)) if is_repeated(&shared.federation, peer, &claim).await => {
             (Vec::new(), Answer::Present)
         }
         Err(answer) => (Vec::new(), answer),
@@ -81,6 +82,7 @@ async fn verify(
 }
 
 /// Returns the submissions, and the answer that applies if all of them are stored.
+#[crate::boxed]
 async fn admit(
     shared: &Shared,
     peer: ClusterId,
@@ -100,7 +102,7 @@ async fn admit(
         admitted: admitted.clone(),
         revocations: revocations(events, peer),
     };
-    let access = Box::pin(Access::check(federation, peer, conversation, evidence)).await?;
+    let access = Access::check(federation, peer, conversation, evidence).await?;
     if access.is_former_host
         && !shared
             .former_hosts
@@ -115,7 +117,7 @@ async fn admit(
         };
         check_first(first)?;
         if let Conversation::Direct(one, other) = conversation {
-            open_requests = Box::pin(count_requests(shared, peer, &access, [one, other])).await?;
+            open_requests = count_requests(shared, peer, &access, [one, other]).await?;
         }
     }
     let accepted = Box::pin(storage::accept(
@@ -127,14 +129,7 @@ async fn admit(
     .await?;
     reservations.extend(accepted.reservations);
     if !accepted.events.is_empty() || events.is_empty() {
-        Box::pin(store_participants(
-            federation,
-            (peer, conversation),
-            &access,
-            events,
-            admitted,
-        ))
-        .await?;
+        store_participants(federation, (peer, conversation), &access, events, admitted).await?;
     }
     let arrival = access.arrival(peer, open_requests);
     let submissions = accepted.events.iter().map(|event| {
@@ -148,6 +143,7 @@ async fn admit(
 }
 
 /// Charges and writes the records, accounts and list entries.
+#[crate::boxed]
 async fn store_participants(
     federation: &Federation,
     (peer, conversation): (ClusterId, Conversation),
@@ -178,12 +174,13 @@ async fn store_participants(
     charged.await.map_err(|report| storage::answer(&report))?;
     access.store_new_records(federation).await?;
     if is_new {
-        Box::pin(copy_if_moved_here(federation, access, events)).await?;
+        copy_if_moved_here(federation, access, events).await?;
     }
-    Box::pin(list(federation, conversation.id(), entries)).await
+    list(federation, conversation.id(), entries).await
 }
 
 /// A new log with events of a local user's former host must arrive in full before this cluster adds to it for that user.
+#[crate::boxed]
 async fn copy_if_moved_here(
     federation: &Federation,
     access: &Access,
@@ -224,6 +221,7 @@ fn check_first(event: &Event) -> Result<(), Answer> {
 }
 
 /// Returns the open requests of the local addresses that the peer does not host too. Fails if one of them has too many.
+#[crate::boxed]
 async fn count_requests(
     shared: &Shared,
     peer: ClusterId,
@@ -306,6 +304,7 @@ async fn room_entries(
 }
 
 /// Foreign addresses have lists too, so that their conversations are found when they move.
+#[crate::boxed]
 async fn list(
     federation: &Federation,
     conversation: ConversationId,
@@ -328,6 +327,7 @@ async fn list(
 
 /// Returns whether a present or former member's host sends only events that are stored. A shipment that removes the last
 /// member of either cluster is repeated if its response is lost, and must not stay owed.
+#[crate::boxed]
 async fn is_repeated(federation: &Federation, peer: ClusterId, claim: &Claim) -> bool {
     if claim.heads.is_empty() || matches!(claim.conversation, Conversation::Direct(..)) {
         return false;

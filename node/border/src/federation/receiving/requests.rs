@@ -53,7 +53,7 @@ impl OpenRequests {
             return Ok(MAX_OPEN_REQUESTS);
         }
         let (mut waiting, mut answered) = (BTreeSet::new(), BTreeSet::new());
-        for known in Box::pin(databases.acquaintances(&recipient.account())).await? {
+        for known in databases.acquaintances(&recipient.account()).await? {
             if known.awaits_answer() {
                 waiting.insert(known.account);
             } else if known.is_friend() || known.is_blocked() {

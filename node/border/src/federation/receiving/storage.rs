@@ -142,9 +142,10 @@ pub(super) fn answer(report: &Report) -> Answer {
 }
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub(in crate::federation) async fn run(federation: &Federation) {
     register_metrics(&federation.runtime.databases);
-    tokio::join!(Box::pin(measure(federation)), Box::pin(count_older(federation)));
+    tokio::join!(measure(federation), count_older(federation));
 }
 
 fn register_metrics(databases: &Databases) {
@@ -168,6 +169,7 @@ fn register_metrics(databases: &Databases) {
     observe_u64(&names::FEDERATION_STORAGE_LIMIT, limits);
 }
 
+#[crate::boxed]
 async fn measure(federation: &Federation) {
     let runtime = &federation.runtime;
     let configured = runtime.config.federation.limits;
@@ -185,6 +187,7 @@ async fn measure(federation: &Federation) {
 }
 
 /// One node charges the events that were stored below feature level 3.
+#[crate::boxed]
 async fn count_older(federation: &Federation) {
     let runtime = &federation.runtime;
     loop {
@@ -193,7 +196,7 @@ async fn count_older(federation: &Federation) {
         // `Databases` reports the error.
         if was_counting
             && runtime.owns(Duty::RemoteStorageCount)
-            && Box::pin(count_all(&runtime.databases)).await.is_ok()
+            && count_all(&runtime.databases).await.is_ok()
         {
             sleep(COUNT_INTERVAL).await;
         }
@@ -201,6 +204,7 @@ async fn count_older(federation: &Federation) {
 }
 
 /// A damaged conversation does not keep the others from being counted.
+#[crate::boxed]
 async fn count_all(databases: &Databases) -> Result<(), Report> {
     let (mut from, mut result) = (Slot(0), Ok(()));
     while from.0 < SLOT_COUNT {

@@ -87,7 +87,7 @@ impl Link for ClusterLink {
                 sent: counter(&names::FEDERATION_EVENTS_SENT),
             };
             let (batches, queue) = mpsc::unbounded_channel();
-            let task = tokio::spawn(Box::pin(connection.run(stream, queue)));
+            let task = tokio::spawn(connection.run(stream, queue));
             (batches, AbortOnDropHandle::new(task))
         });
         // If the stream has broken, its task reports that.
@@ -130,12 +130,13 @@ struct Connection {
 }
 
 impl Connection {
+    #[crate::boxed]
     async fn run(self, stream: Stream, batches: mpsc::UnboundedReceiver<Batch>) {
         let (requests, queue) = mpsc::unbounded_channel();
         tokio::select! {
-            () = Box::pin(self.write(batches, requests)) => {}
+            () = self.write(batches, requests) => {}
             () = self.suspect_stalls() => {}
-            result = Box::pin(self.read(queue)) => if let Err(status) = result {
+            result = self.read(queue) => if let Err(status) = result {
                 tracing::debug!(cluster = %self.cluster, %status, "the stream of events broke");
             },
         }
@@ -157,6 +158,7 @@ impl Connection {
         }
     }
 
+    #[crate::boxed]
     async fn write(
         &self,
         mut batches: mpsc::UnboundedReceiver<Batch>,
@@ -200,6 +202,7 @@ impl Connection {
         }
     }
 
+    #[crate::boxed]
     async fn read(&self, requests: mpsc::UnboundedReceiver<proto::ShipRequest>) -> Result<(), Status> {
         let channel = self.gateway.federation.network.channel(self.cluster).await?;
         let mut client = EventsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);

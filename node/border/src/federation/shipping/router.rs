@@ -26,12 +26,13 @@ const RECEIPT_CLUSTERS_MAX: usize = 32;
 
 type Targets = Vec<(ClusterId, Seq, Seq)>;
 
+#[crate::boxed]
 pub(super) async fn route_events(gateway: &Gateway) {
     let runtime = &gateway.federation.runtime;
     let mut commits = runtime.databases.owed_to_router.subscribe();
     loop {
         let begun = Instant::now();
-        if let Err(report) = Box::pin(pass(gateway, OwedKind::Conversation)).await {
+        if let Err(report) = pass(gateway, OwedKind::Conversation).await {
             pause_after(&report).await;
         }
         tokio::time::sleep(BATCH_INTERVAL.saturating_sub(begun.elapsed())).await;
@@ -41,10 +42,11 @@ pub(super) async fn route_events(gateway: &Gateway) {
     }
 }
 
+#[crate::boxed]
 pub(super) async fn route_states(gateway: &Gateway) {
     loop {
         for kind in Job::States.kinds() {
-            if let Err(report) = Box::pin(pass(gateway, *kind)).await {
+            if let Err(report) = pass(gateway, *kind).await {
                 pause_after(&report).await;
             }
         }
@@ -53,6 +55,7 @@ pub(super) async fn route_states(gateway: &Gateway) {
 }
 
 /// Routes all rows of one kind, oldest first.
+#[crate::boxed]
 async fn pass(gateway: &Gateway, kind: OwedKind) -> Result<(), Report> {
     let (queue, mut after) = (gateway.queue(OwedPeer::Router), None);
     loop {
@@ -61,7 +64,7 @@ async fn pass(gateway: &Gateway, kind: OwedKind) -> Result<(), Report> {
             return Ok(());
         }
         after = rows.last().map(Owed::position);
-        let routed = Box::pin(route_each(gateway, &rows)).await?;
+        let routed = route_each(gateway, &rows).await?;
         queue.databases.route_owed(&queue.database, &routed).await?;
         let job = if kind == OwedKind::Conversation {
             Job::Events
@@ -82,14 +85,15 @@ async fn pass(gateway: &Gateway, kind: OwedKind) -> Result<(), Report> {
 }
 
 /// Leaves out rows that cannot be routed, for example because a participant's database is down. Fails if that is all of them.
+#[crate::boxed]
 async fn route_each(gateway: &Gateway, rows: &[Owed]) -> Result<Vec<Routed>, Report> {
-    let report = match Box::pin(route(gateway, rows)).await {
+    let report = match route(gateway, rows).await {
         Ok(routed) => return Ok(routed),
         Err(report) => report,
     };
     let mut routed = Vec::new();
     for row in rows.chunks(1) {
-        routed.extend(Box::pin(route(gateway, row)).await.unwrap_or_default());
+        routed.extend(route(gateway, row).await.unwrap_or_default());
     }
     if routed.is_empty() && rows.len() < PAGE_ROWS {
         Err(report)
@@ -98,6 +102,7 @@ async fn route_each(gateway: &Gateway, rows: &[Owed]) -> Result<Vec<Routed>, Rep
     }
 }
 
+#[crate::boxed]
 async fn route(gateway: &Gateway, rows: &[Owed]) -> Result<Vec<Routed>, Report> {
     for row in rows {
         if let Subject::Offer(conversation, _) = &row.subject {
@@ -160,7 +165,7 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
             clusters.iter().for_each(|cluster| network.mark_known(*cluster));
         }
         if holders.is_founded_at(local) {
-            targets.extend(Box::pin(changed_holders(gateway, row, route)).await?);
+            targets.extend(changed_holders(gateway, row, route).await?);
         }
     }
     Ok(targets)
@@ -168,6 +173,7 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
 
 /// Returns what the founder's host owes to the hosts of new and removed members. The rings do not include the latter, and the
 /// former accept a room only from a host of the founder.
+#[crate::boxed]
 async fn changed_holders(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets, Report> {
     let admitted = route.holders.admitted(row.first, row.last).into_iter();
     let mut targets: Targets = admitted.map(|cluster| (cluster, Seq(0), row.last)).collect();

@@ -78,13 +78,14 @@ impl Worker {
         self.is_down.load(Ordering::Relaxed)
     }
 
+    #[crate::boxed]
     pub(super) async fn run(self: Arc<Self>, gateway: Arc<Gateway>) {
         loop {
-            if let Err(report) = Box::pin(self.ship(&gateway)).await {
+            if let Err(report) = self.ship(&gateway).await {
                 pause_after(&report).await;
             }
             self.was_woken.store(false, Ordering::SeqCst);
-            match Box::pin(self.newest_row_ns(&gateway)).await {
+            match self.newest_row_ns(&gateway).await {
                 Ok(None) if gateway.retire(&self) => return,
                 Ok(None) => {}
                 Ok(Some(since_ns)) => {
@@ -99,6 +100,7 @@ impl Worker {
         }
     }
 
+    #[crate::boxed]
     async fn ship(self: &Arc<Self>, gateway: &Arc<Gateway>) -> Result<(), Report> {
         let (network, cluster) = (&gateway.federation.network, self.cluster);
         let suspicions = &gateway.federation.runtime.suspicions;
@@ -109,13 +111,13 @@ impl Worker {
             tracing::debug!(%cluster, %error, "changes stay owed to a cluster");
             let was_down = self.is_down.swap(true, Ordering::Relaxed);
             return match self.job {
-                Job::Events => Box::pin(self.avoid(gateway, was_down)).await,
+                Job::Events => self.avoid(gateway, was_down).await,
                 Job::States => Ok(()),
             };
         }
         self.is_down.store(false, Ordering::Relaxed);
         if self.job == Job::States {
-            return Box::pin(states::send(gateway, cluster)).await;
+            return states::send(gateway, cluster).await;
         }
         let config = Config {
             live: WINDOW,
@@ -137,6 +139,7 @@ impl Worker {
     }
 
     /// Checks whether the users of an unreachable cluster have moved. After its first failure, routes its rooms around it.
+    #[crate::boxed]
     async fn avoid(&self, gateway: &Gateway, was_down: bool) -> Result<(), Report> {
         let queue = gateway.queue(OwedPeer::Cluster(self.cluster));
         let order = OwedOrder::Newest;
@@ -162,6 +165,7 @@ impl Worker {
     }
 
     /// Returns since when the newest row is owed.
+    #[crate::boxed]
     async fn newest_row_ns(&self, gateway: &Gateway) -> Result<Option<i64>, Report> {
         let (queue, mut newest) = (gateway.queue(OwedPeer::Cluster(self.cluster)), None);
         for kind in self.job.kinds() {

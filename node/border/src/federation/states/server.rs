@@ -47,7 +47,7 @@ impl States for Server {
         });
         let items: Option<Vec<_>> = items.collect();
         let items = items.ok_or_else(|| Status::invalid_argument("a cursor is malformed"))?;
-        let merged = Box::pin(self.cursors(peer, items)).await;
+        let merged = self.cursors(peer, items).await;
         let merged = merged.map_err(Error::Storage)?;
         Ok(Response::new(MergeCursorsResponse { merged }))
     }
@@ -60,7 +60,7 @@ impl States for Server {
         self.charge(peer, items.len()).await?;
         let items: Option<Vec<_>> = items.iter().map(member_states::decode).collect();
         let items = items.ok_or_else(|| Status::invalid_argument("a member state is malformed"))?;
-        let merged = Box::pin(self.member_states(peer, items)).await;
+        let merged = self.member_states(peer, items).await;
         let merged = merged.map_err(Error::Storage)?;
         Ok(Response::new(MergeMemberStatesResponse { merged }))
     }
@@ -77,6 +77,7 @@ impl Server {
         Ok(())
     }
 
+    #[crate::boxed]
     async fn cursors(
         &self,
         peer: ClusterId,
@@ -87,7 +88,7 @@ impl Server {
             .iter()
             .map(|(cursor, _)| (cursor.id.conversation, cursor.id.account.clone()));
         let (conversations, accounts): (Vec<_>, Vec<_>) = subjects.unzip();
-        let verdicts = Box::pin(self.authorise(peer, &conversations, &accounts)).await?;
+        let verdicts = self.authorise(peer, &conversations, &accounts).await?;
         let mut merged: Vec<bool> = verdicts
             .iter()
             .map(|one| !matches!(one, Verdict::Retry))
@@ -110,6 +111,7 @@ impl Server {
         Ok(merged)
     }
 
+    #[crate::boxed]
     async fn member_states(
         &self,
         peer: ClusterId,
@@ -117,7 +119,7 @@ impl Server {
     ) -> Result<Vec<bool>, Report> {
         let subjects = items.iter().map(|(id, _)| (id.conversation, id.account.clone()));
         let (conversations, accounts): (Vec<_>, Vec<_>) = subjects.unzip();
-        let verdicts = Box::pin(self.authorise(peer, &conversations, &accounts)).await?;
+        let verdicts = self.authorise(peer, &conversations, &accounts).await?;
         let mut merged: Vec<bool> = verdicts
             .iter()
             .map(|one| !matches!(one, Verdict::Retry))
@@ -167,6 +169,7 @@ impl Server {
     }
 
     /// Accepts an item if the peer hosts its account, and the account takes part in the stored conversation.
+    #[crate::boxed]
     async fn authorise(
         &self,
         peer: ClusterId,
