@@ -144,7 +144,7 @@ async fn upload(
         let mut span = Span::root(&names::ATTACHMENT_UPLOAD, Kind::Server);
         let busy = arrival.busy();
         let result = match step {
-            Ok(step) => Box::pin(receive(&edge, &ticket, step, length, &mut body)).await,
+            Ok(step) => receive(&edge, &ticket, step, length, &mut body).await,
             Err((status, expected)) => {
                 let error = Error::Invalid(expected.to_owned());
                 span.fail(error.name());
@@ -164,6 +164,7 @@ async fn upload(
     result.unwrap_or_else(|error| error_response(&error))
 }
 
+#[crate::boxed]
 async fn receive(
     edge: &Edge,
     ticket: &str,
@@ -188,7 +189,7 @@ async fn receive(
 }
 
 async fn cancel(edge: &Edge, ticket: &str) -> Response {
-    match Box::pin(edge.service.cancel_upload(ticket)).await {
+    match edge.service.cancel_upload(ticket).await {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(error) => error_response(&error),
     }
@@ -202,7 +203,7 @@ async fn download(
     request: &HeaderMap,
 ) -> Response {
     let mut span = Span::root(&names::ATTACHMENT_DOWNLOAD, Kind::Server);
-    let served = Box::pin(serve(edge, arrival, ticket, method, request)).await;
+    let served = serve(edge, arrival, ticket, method, request).await;
     count(edge, &served);
     served.unwrap_or_else(|error| {
         span.fail(error.name());
@@ -210,6 +211,7 @@ async fn download(
     })
 }
 
+#[crate::boxed]
 async fn serve(
     edge: &Edge,
     arrival: Arrival,

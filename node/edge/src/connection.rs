@@ -229,7 +229,7 @@ impl Connection {
         poll_fn(|context| self.poll_moderation(context)).await;
         self.leave();
         if let Some(reason) = self.out.closing() {
-            Box::pin(self.end(socket, reason)).await;
+            self.end(socket, reason).await;
         }
     }
 

@@ -25,13 +25,14 @@ impl AsRef<[u8]> for Held {
 }
 
 /// Returns the frame of the response, which may hold an error.
+#[crate::boxed]
 pub(crate) async fn respond(edge: &Edge, frame: &ClientFrame, from: IpAddr) -> Bytes {
     let (since, encoding) = (Instant::now(), frame.encoding);
     let decoded = TimFetch::decode_payload(&frame.payload, encoding).map(Box::new);
     let id = decoded.as_ref().ok().map(|fetch| fetch.request.id);
     let op = messenger::policy(decoded.as_ref().map_or("", |fetch| fetch.request.op.as_str())).name;
     let mut result = match decoded {
-        Ok(fetch) => Box::pin(run(edge, fetch, encoding, from)).await,
+        Ok(fetch) => run(edge, fetch, encoding, from).await,
         Err(error) => Err(Error::Invalid(format!("cannot decode the request: {error}")).into()),
     };
     let metrics = &edge.runtime.metrics;
@@ -43,6 +44,7 @@ pub(crate) async fn respond(edge: &Edge, frame: &ClientFrame, from: IpAddr) -> B
     result.unwrap_or_else(|refusal| refusal.response(id, encoding))
 }
 
+#[crate::boxed]
 async fn run(edge: &Edge, fetch: Box<TimFetch>, encoding: Encoding, from: IpAddr) -> Result<Bytes, Refusal> {
     if edge.throttle.is_off(COMMAND) {
         edge.runtime.metrics.limit_reached("sessions.commands_off");

@@ -151,7 +151,7 @@ async fn request(
         }
     };
     let _busy = arrival.busy();
-    let answer = Box::pin(registration::http_request(&edge, body, arrival.remote.ip())).await;
+    let answer = registration::http_request(&edge, body, arrival.remote.ip()).await;
     ([(header::CONTENT_TYPE, "application/octet-stream")], answer).into_response()
 }
 

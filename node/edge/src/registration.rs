@@ -10,12 +10,13 @@ use tim_node_service::accounts::{Accounts, Requester};
 use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 
 /// Handles `/tim2`. Commands other than register, token and 98 get an empty response, as in upstream tim.
+#[crate::boxed]
 pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Bytes {
     let Ok(frame) = ClientFrame::parse(body) else {
         return Bytes::new();
     };
     if frame.number == tim_wire::extension::COMMAND {
-        return Box::pin(fetch::respond(edge, &frame, from)).await;
+        return fetch::respond(edge, &frame, from).await;
     }
     let command = match frame.command() {
         Some(command @ (Command::Register | Command::Token)) => command,
@@ -49,7 +50,7 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
 }
 
 async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
-    let verified = Box::pin(accounts.verify(auth, Requester::client(from)));
+    let verified = accounts.verify(auth, Requester::client(from));
     let Some(verified) = verified.await? else {
         return Err(Refusal::plain(ErrorCode::NoPass, Error::WrongPassword.name()));
     };
@@ -58,7 +59,7 @@ async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimA
         extend: auth.extend.clone(),
         ..Tid::of(verified.account.as_str())
     };
-    let (token, _) = Box::pin(accounts.make_token(&verified, owner)).await?;
+    let (token, _) = accounts.make_token(&verified, owner).await?;
     // Set both forms, one for each generation of clients.
     Ok(TimAck {
         t: Some(token.number()),

@@ -94,6 +94,7 @@ impl Connection {
     }
 
     /// Sends the close reason and ends the connection, within [`CLOSE_LIMIT`].
+    #[crate::boxed]
     pub(super) async fn end(mut self: Box<Self>, mut socket: Box<Socket>, reason: CloseReason) {
         let why = self.turned_away.take().map(|turned_away| turned_away.why);
         let why = why.unwrap_or_else(|| reason.text().to_owned());
@@ -108,7 +109,7 @@ impl Connection {
                 .as_ref()
                 .map_or(Poll::Pending, |place| place.poll_yields(context))
         });
-        let closing = Box::pin(close(&mut socket, &mut self.out, (reason, why)));
+        let closing = close(&mut socket, &mut self.out, (reason, why));
         if reason == CloseReason::Yields {
             // It has lost its permit, so write only what the socket accepts at once.
             let _ = closing.now_or_never();
@@ -127,6 +128,7 @@ impl Connection {
     }
 }
 
+#[crate::boxed]
 async fn close(
     socket: &mut Socket,
     out: &mut Outbox,

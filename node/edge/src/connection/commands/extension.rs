@@ -98,7 +98,7 @@ fn delete_account(connection: &mut Connection, call: Call, request: TimRequest) 
     let requester = Requester::client(connection.address);
     connection.call(
         |service, principal| async move {
-            let result = Box::pin(service.delete_account(&principal, requester, &request)).await;
+            let result = service.delete_account(&principal, requester, &request).await;
             (result, principal.account)
         },
         |connection, (result, account)| {
