@@ -58,12 +58,13 @@ pub(super) async fn upgrade(State(state): State<AdminState>, request: Request) -
         let observed = "the tim 2.1 admin WebSocket is disabled (admin.tim_2_1_websocket)";
         return Problem::new(StatusCode::NOT_FOUND, &NO_SUCH_PATH, observed).into_response();
     }
-    match Box::pin(try_upgrade(state, request)).await {
+    match try_upgrade(state, request).await {
         Ok(response) => response,
         Err(problem) => problem.into_response(),
     }
 }
 
+#[crate::boxed]
 async fn try_upgrade(state: AdminState, request: Request) -> Result<Response, Problem> {
     let service = super::access::started(&state)?;
     let (mut parts, _) = request.into_parts();
@@ -87,7 +88,7 @@ async fn try_upgrade(state: AdminState, request: Request) -> Result<Response, Pr
         .max_frame_size(most)
         .max_message_size(most)
         .on_upgrade(move |socket| async move {
-            Box::pin(AdminSocket::new(state, service, from).run(socket)).await;
+            AdminSocket::new(state, service, from).run(socket).await;
             drop(place);
         }))
 }
@@ -137,10 +138,11 @@ impl AdminSocket {
         }
     }
 
+    #[crate::boxed]
     async fn run(mut self, mut socket: WebSocket) {
         let End(close) = loop {
             let happened = self.next(&mut socket).await;
-            if let Err(end) = Box::pin(self.handle(&mut socket, happened)).await {
+            if let Err(end) = self.handle(&mut socket, happened).await {
                 break end;
             }
         };
@@ -184,6 +186,7 @@ impl AdminSocket {
         }
     }
 
+    #[crate::boxed]
     async fn handle(&mut self, socket: &mut WebSocket, happened: SocketEvent) -> Result<(), End> {
         let access = &self.state.access;
         if self
@@ -209,7 +212,7 @@ impl AdminSocket {
                 }
                 Ok(())
             }
-            SocketEvent::Frame(Some(Ok(Message::Binary(frame)))) => Box::pin(self.frame(socket, frame)).await,
+            SocketEvent::Frame(Some(Ok(Message::Binary(frame)))) => self.frame(socket, frame).await,
             SocketEvent::Frame(Some(Err(error))) => Err(End(unreadable(error))),
             SocketEvent::Frame(Some(Ok(Message::Close(_))) | None) => Err(End(None)),
             // Other WebSocket messages are ignored.
@@ -217,6 +220,7 @@ impl AdminSocket {
         }
     }
 
+    #[crate::boxed]
     async fn frame(&mut self, socket: &mut WebSocket, frame: Bytes) -> Result<(), End> {
         let Ok(frame) = SocketFrame::read(&frame) else {
             let ack = refusal(ErrorCode::Parameters);
@@ -225,7 +229,7 @@ impl AdminSocket {
         match frame {
             SocketFrame::Ping => send(socket, SocketFrame::Ping.to_bytes()).await,
             SocketFrame::Auth(bean) => {
-                let ack = Box::pin(self.authenticate(bean)).await;
+                let ack = self.authenticate(bean).await;
                 send(socket, socket_answer(&ack)).await
             }
             _ if self.name.is_none() => Err(End(Some((POLICY, "the first frame must authenticate")))),
@@ -248,6 +252,7 @@ impl AdminSocket {
         }
     }
 
+    #[crate::boxed]
     async fn authenticate(&mut self, bean: AuthBean) -> AdmAck {
         let (name, password) = (
             bean.username.unwrap_or_default(),
@@ -257,7 +262,7 @@ impl AdminSocket {
             .state
             .access
             .by_password(&self.service, (&name, &password), self.from);
-        match Box::pin(fits).await {
+        match fits.await {
             Ok(credential) => {
                 self.credential = Some(credential);
                 Concerned::default().log(&name, "open_websocket", "done");

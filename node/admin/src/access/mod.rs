@@ -307,6 +307,7 @@ impl Access {
 
     /// Authenticates a console user. An unknown user costs the same hashing time. The name and value of a token with
     /// the role `admin` and no tenant are also accepted, because it includes everything a console user may do.
+    #[crate::boxed]
     pub(super) async fn by_password(
         &self,
         service: &Service,

@@ -101,7 +101,7 @@ async fn begin(
     service
         .accounts
         .refuse_address(&account, "deleting the account")?;
-    let begun = Box::pin(deletion::begin(&service.accounts, &account, sent)).await;
+    let begun = deletion::begin(&service.accounts, &account, sent).await;
     begun
         .map_err(Problem::database)?
         .ok_or_else(Problem::no_such_account)
@@ -135,11 +135,7 @@ pub(super) async fn delete(
     operation_id = "listDeletions", responses((status = 200, description = "The deletions in progress.", body = Deletions), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>) -> Result<Json<Deletions>, Problem> {
     let service = Arc::clone(&caller.service);
-    let work = async move {
-        Box::pin(deletion::list(&service.runtime))
-            .await
-            .map_err(Problem::database)
-    };
+    let work = async move { deletion::list(&service.runtime).await.map_err(Problem::database) };
     let mut listed = caller.read("list_deletions", work).await?;
     let accounts = listed.iter().map(|task| task.account.clone()).collect();
     let visible = caller.visible(accounts).await?;

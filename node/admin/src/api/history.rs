@@ -166,7 +166,7 @@ pub(super) async fn of_accounts(
     let work = async move {
         let with = HistoryScope::Peer(peer.clone());
         service.accounts.require(&account).await?;
-        let messages = Box::pin(service.history.page(&account, &with, asked, true)).await?;
+        let messages = service.history.page(&account, &with, asked, true).await?;
         // Distinguish a misspelt ID from an empty history.
         if messages.is_empty() {
             service.accounts.require(&peer).await?;

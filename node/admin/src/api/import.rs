@@ -92,7 +92,7 @@ pub(super) async fn import(
         return Err(Problem::field("body", &observed));
     }
     let service = Arc::clone(&caller.service);
-    let work = async move { Box::pin(all(&service, &lines)).await };
+    let work = async move { all(&service, &lines).await };
     let made = caller.make("import_accounts", Concerned::default(), work, |_, (_, made)| {
         Concerned::from(&made[..])
     });
@@ -100,6 +100,7 @@ pub(super) async fn import(
 }
 
 /// Imports the lines. Returns the summary and the created accounts.
+#[crate::boxed]
 async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<AccountId>), Problem> {
     let (mut imported, mut made) = (Imported::default(), Vec::new());
     for (index, line) in lines

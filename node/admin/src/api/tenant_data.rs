@@ -191,7 +191,7 @@ pub(super) async fn file(
         }
         (None, None, Some(room)) => {
             let room = rooms::room_id(&service, "room", room)?;
-            Box::pin(rooms::find(&service, &room)).await?;
+            rooms::find(&service, &room).await?;
             (placement::room_conversation(&room), Concerned::from(&room))
         }
         _ => return Err(Problem::field("room", "give either room, or account and peer")),

@@ -73,12 +73,12 @@ pub(super) fn credentials(name: String, password: String, domain: Option<String>
 }
 
 pub(super) async fn register(service: Arc<Service>, auth: TimAuth) -> Result<AccountId, Problem> {
-    Ok(Box::pin(service.accounts.create(&auth, Requester::Administrator)).await?)
+    Ok(service.accounts.create(&auth, Requester::Administrator).await?)
 }
 
 /// Returns the account that a login name and password belong to.
 pub(super) async fn owner(service: &Service, auth: &TimAuth) -> Result<Option<Verified>, Problem> {
-    Ok(Box::pin(service.accounts.verify(auth, Requester::Administrator)).await?)
+    Ok(service.accounts.verify(auth, Requester::Administrator).await?)
 }
 
 pub(super) async fn find(service: &Service, name: &LoginName) -> Result<Account, Problem> {
@@ -94,17 +94,18 @@ pub(super) async fn set_password(
     account: AccountId,
     new: String,
 ) -> Result<(), Problem> {
-    let set = Box::pin(service.accounts.set_password(&account, new)).await?;
+    let set = service.accounts.set_password(&account, new).await?;
     set.then_some(()).ok_or_else(Problem::no_such_account)
 }
 
 /// Returns an account's profile. It is empty for an external user who has never logged in, as it is for clients.
+#[crate::boxed]
 pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<TimUserBean, Problem> {
     let found = service.runtime.databases.find_account(account).await;
     if let Some(found) = found.map_err(Problem::database)? {
         return Ok(profiles::profile(&found));
     }
-    let is_elsewhere = Box::pin(service.accounts.is_external_user(account)).await?;
+    let is_elsewhere = service.accounts.is_external_user(account).await?;
     is_elsewhere
         .then(TimUserBean::default)
         .ok_or_else(Problem::no_such_account)
@@ -117,13 +118,13 @@ pub(super) async fn change_profile(
     account: AccountId,
     given: TimUserBean,
 ) -> Result<TimUserBean, Problem> {
-    let store = || Box::pin(service.update_profile(&account, &given));
+    let store = || service.update_profile(&account, &given);
     let mut stored = store().await;
-    if stored == Err(Error::NoSuchAccount) && Box::pin(service.accounts.introduce(&account)).await? {
+    if stored == Err(Error::NoSuchAccount) && service.accounts.introduce(&account).await? {
         stored = store().await;
     }
     stored?;
-    Box::pin(profile(&service, &account)).await
+    profile(&service, &account).await
 }
 
 /// Fails for an address of another cluster, on which a block or a login token would have no effect.
@@ -131,7 +132,7 @@ async fn refuse_foreign(service: &Service, account: &AccountId) -> Result<(), Pr
     let Some(address) = service.addresses.address_of(account) else {
         return Ok(());
     };
-    let host = Box::pin(service.addresses.current_host(&address)).await;
+    let host = service.addresses.current_host(&address).await;
     let observed = "this cluster does not host the address; to refuse its cluster, use federation.deny";
     let host = host.map_err(Problem::database)?;
     host.map(drop).ok_or_else(|| Problem::field("account", observed))
@@ -150,7 +151,7 @@ pub(super) async fn make_token(
         domain,
         ..Tid::of(verified.account.as_str())
     };
-    Ok(Box::pin(service.accounts.make_token(&verified, owner)).await?)
+    Ok(service.accounts.make_token(&verified, owner).await?)
 }
 
 /// Validates the end of a block, given in Unix seconds.
@@ -187,7 +188,7 @@ pub(super) async fn block(
     if until_ms > 0 {
         refuse_foreign(&service, &account).await?;
     }
-    let told = Box::pin(blocks::block(&service.accounts, &account, until_ms)).await;
+    let told = blocks::block(&service.accounts, &account, until_ms).await;
     told.map_err(|error| match error {
         BlockError::NoSuchAccount => Problem::no_such_account(),
         BlockError::Database(report) => Problem::database(report),
@@ -205,14 +206,13 @@ pub(super) async fn block(
 
 /// Returns all blocks with their ends in Unix milliseconds, ordered by account.
 pub(super) async fn blocks(service: &Service) -> Result<Vec<(AccountId, i64)>, Problem> {
-    let listed = Box::pin(blocks::list(&service.runtime))
-        .await
-        .map_err(Problem::database)?;
+    let listed = blocks::list(&service.runtime).await.map_err(Problem::database)?;
     let listed = listed.into_iter().map(|block| (block.account, block.until_ms));
     Ok(listed.collect())
 }
 
 /// Returns an account's sessions in the whole cluster. The list is empty only if the account is certainly offline.
+#[crate::boxed]
 pub(super) async fn sessions(service: &Service, account: &AccountId) -> Result<Vec<SessionEntry>, Problem> {
     service.accounts.require(account).await?;
     let found = service.runtime.look_up(account).await;
@@ -228,14 +228,14 @@ pub(super) async fn sessions(service: &Service, account: &AccountId) -> Result<V
 /// Ends the sessions of an account and revokes its login tokens.
 pub(super) async fn log_out(service: Arc<Service>, account: AccountId) -> Result<LoggedOut, Problem> {
     service.accounts.require(&account).await?;
-    let ended = Box::pin(revocation::log_out(&service.accounts, &account)).await;
+    let ended = revocation::log_out(&service.accounts, &account).await;
     ended.map_err(Problem::database)
 }
 
 /// Pings the accounts' clients, so that dead sessions end.
 pub(super) async fn probe(service: Arc<Service>, accounts: Vec<AccountId>) -> Result<(), Problem> {
     for accounts in accounts.chunks(TARGETS_MAX) {
-        Box::pin(online::probe(&service.runtime, accounts)).await;
+        online::probe(&service.runtime, accounts).await;
     }
     Ok(())
 }
@@ -385,7 +385,7 @@ pub(super) async fn tell(
 
 /// Sends a message on behalf of a session, as if its client had sent it.
 pub(super) async fn send_as(service: Arc<Service>, session: SessionId, frame: Bytes) -> Result<(), Problem> {
-    match Box::pin(online::send_as(&service.runtime, session, frame)).await {
+    match online::send_as(&service.runtime, session, frame).await {
         SentAs::Taken => Ok(()),
         SentAs::NoSuchSession => {
             let observed = "connection not found on any service";

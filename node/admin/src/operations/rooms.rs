@@ -157,6 +157,7 @@ pub(crate) async fn change_any(
 }
 
 /// Returns a room, or an error if it does not exist or was cancelled.
+#[crate::boxed]
 pub(crate) async fn find(service: &Service, room: &RoomId) -> Result<Arc<Room>, Problem> {
     service.access.room(room).await?.ok_or_else(Problem::no_such_room)
 }
@@ -227,7 +228,7 @@ pub(crate) async fn history(
     asked: PageRange,
 ) -> Result<Vec<TimMessage>, Problem> {
     service.accounts.require(&of).await?;
-    let items = Box::pin(service.history.page(&of, &with, asked, false)).await?;
+    let items = service.history.page(&of, &with, asked, false).await?;
     Ok(items.into_iter().map(|item| item.message).collect())
 }
 
@@ -239,7 +240,7 @@ pub(crate) async fn room_history(
 ) -> Result<Vec<TimHistoryItem>, Problem> {
     let founder = find(&service, &room).await?.founder.clone();
     let of = HistoryScope::AnyRoom(room);
-    Ok(Box::pin(service.history.page(&founder, &of, asked, true)).await?)
+    Ok(service.history.page(&founder, &of, asked, true).await?)
 }
 
 /// Returns an account's undelivered messages.
@@ -248,7 +249,7 @@ pub(crate) async fn waiting(
     actor: &Principal,
     limit: usize,
 ) -> Result<Vec<TimMessage>, Problem> {
-    let entries = Box::pin(service.history.undelivered(actor)).await?;
+    let entries = service.history.undelivered(actor).await?;
     let messages = entries
         .iter()
         .filter_map(|entry| tim::stored_message(entry, &actor.account, true));
@@ -261,7 +262,7 @@ pub(crate) async fn confirm(
     actor: Principal,
     ids: HashSet<i64>,
 ) -> Result<(), Problem> {
-    Ok(Box::pin(service.history.confirm(&actor, &ids)).await?)
+    Ok(service.history.confirm(&actor, &ids).await?)
 }
 
 /// Grants or revokes another account's permission to push to a virtual room.

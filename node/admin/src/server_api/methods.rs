@@ -60,22 +60,24 @@ pub(super) fn account(field: &str, given: Option<String>) -> Result<AccountId, P
 }
 
 /// Runs a call, and returns the encoded response.
+#[crate::boxed]
 pub(super) async fn answer(caller: &Caller<Admin>, message: &Message, call: Call) -> Bytes {
     let asked = call.clone();
-    match Box::pin(result(caller, message, call)).await {
+    match result(caller, message, call).await {
         Ok(Answer::Ack(ack)) => message.reply(&AdmAck::from(ack)).to_bytes(),
         Ok(Answer::Bytes(bytes)) => bytes,
         Err(problem) => refused(message, &asked, &problem),
     }
 }
 
+#[crate::boxed]
 async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result<Answer, Problem> {
     let ack = match call {
         // The connection's state machine handles these.
         Call::Ping | Call::Auth(_) => Ack::Done,
-        Call::Token(given) => Box::pin(token(caller, given)).await?,
-        Call::Register(given) => Box::pin(register(caller, given)).await?,
-        Call::ModifyPwd(given) => Box::pin(change_password(caller, given)).await?,
+        Call::Token(given) => token(caller, given).await?,
+        Call::Register(given) => register(caller, given).await?,
+        Call::ModifyPwd(given) => change_password(caller, given).await?,
         Call::ModifyUserInfo(given) => {
             let whose = account("node", given.node)?;
             let profile = given.userbean.unwrap_or_default();
@@ -83,7 +85,7 @@ async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result
             caller.change("change_profile", Some(&whose), work).await?;
             Ack::Done
         }
-        Call::SysBlockUser(given) => Box::pin(block(caller, given)).await?,
+        Call::SysBlockUser(given) => block(caller, given).await?,
         Call::SysBlockList => {
             let listed = caller
                 .read("list_blocks", operations::blocks(&caller.service))
@@ -97,7 +99,7 @@ async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result
             return Ok(Answer::Bytes(message.reply(&list).to_bytes()));
         }
         Call::OnlineUser(given) => {
-            let work = async { Ok(Box::pin(online(&caller.service, &given)).await) };
+            let work = async { Ok(online(&caller.service, &given).await) };
             let list = caller.read("list_online", work).await?;
             return Ok(Answer::Bytes(message.reply(&list).to_bytes()));
         }
@@ -108,9 +110,9 @@ async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result
             caller.change("probe_clients", concerned, work).await?;
             Ack::Done
         }
-        Call::TimMessageBroadcast(given) => Box::pin(tell(caller, given)).await?,
-        Call::TimPresenceBroadcast(given) => Box::pin(tell_presence(caller, given)).await?,
-        Call::ProxyMessage(given) => Box::pin(send_as(caller, given)).await?,
+        Call::TimMessageBroadcast(given) => tell(caller, given).await?,
+        Call::TimPresenceBroadcast(given) => tell_presence(caller, given).await?,
+        Call::ProxyMessage(given) => send_as(caller, given).await?,
         Call::Vroom(given) => {
             let owner = account("node", given.node)?;
             if given.rtype != Some(CREATE) {
@@ -122,11 +124,12 @@ async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result
             });
             Ack::named(&made.await?)
         }
-        call => return Box::pin(people::result(caller, message, call)).await,
+        call => return people::result(caller, message, call).await,
     };
     Ok(Answer::Ack(ack))
 }
 
+#[crate::boxed]
 async fn token(caller: &Caller<Admin>, given: AdmToken) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
     let name = text("name", given.name)?;
@@ -153,6 +156,7 @@ async fn token(caller: &Caller<Admin>, given: AdmToken) -> Result<Ack, Problem> 
     Ok(Ack::Token(account, token))
 }
 
+#[crate::boxed]
 async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
     let (name, password) = (
@@ -172,6 +176,7 @@ async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Proble
 
 /// The positional arguments are the account, current password, new password and domain. Without the current password,
 /// this is a reset.
+#[crate::boxed]
 async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack, Problem> {
     let whose = account("fromnode", given.node)?;
     let new = text("newpwd", given.newpwd)?;
@@ -191,7 +196,7 @@ async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack
             new,
         };
         let changed = service.accounts.change_password(Requester::Administrator, change);
-        Ok(Box::pin(changed).await?)
+        Ok(changed.await?)
     };
     match caller.change("change_password", Some(&whose), work).await? {
         PasswordChange::Changed => Ok(Ack::Done),
@@ -204,6 +209,7 @@ async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack
 
 /// Blocks accounts for a number of seconds. A negative number lifts the blocks, and 0 only ends the sessions, as in
 /// upstream tim.
+#[crate::boxed]
 async fn block(caller: &Caller<Admin>, given: AdmSysBlockUser) -> Result<Ack, Problem> {
     let names = given.nodelist.unwrap_or_default();
     if names.is_empty() || names.len() > BLOCKED_MAX {
@@ -247,6 +253,7 @@ async fn block_one(
 }
 
 /// Lists one address per online device, starting at `index`.
+#[crate::boxed]
 async fn online(service: &Service, given: &AdmOnlineUser) -> AdmTidList {
     let from = usize::try_from(given.index.unwrap_or_default()).unwrap_or_default();
     let wanted = usize::try_from(given.limit.unwrap_or_default()).unwrap_or_default();
@@ -277,6 +284,7 @@ async fn online(service: &Service, given: &AdmOnlineUser) -> AdmTidList {
     }
 }
 
+#[crate::boxed]
 async fn tell(caller: &Caller<Admin>, given: AdmMessageBroadcast) -> Result<Ack, Problem> {
     let accounts = operations::any_targets("nodes", &given.nodes.unwrap_or_default())?;
     let message = convert::message(given.message.unwrap_or_default());
@@ -287,6 +295,7 @@ async fn tell(caller: &Caller<Admin>, given: AdmMessageBroadcast) -> Result<Ack,
     Ok(Ack::of_untold(count, &untold))
 }
 
+#[crate::boxed]
 async fn tell_presence(caller: &Caller<Admin>, given: AdmPresenceBroadcast) -> Result<Ack, Problem> {
     let presence = given.presence.unwrap_or_default();
     let mut names = given.nodes.unwrap_or_default();
@@ -305,7 +314,10 @@ async fn tell_presence(caller: &Caller<Admin>, given: AdmPresenceBroadcast) -> R
     let service = Arc::clone(&caller.service);
     let work = async move {
         for accounts in accounts.chunks(TARGETS_MAX) {
-            Box::pin(service.presence.broadcast_presence(accounts.to_vec(), &presence)).await?;
+            service
+                .presence
+                .broadcast_presence(accounts.to_vec(), &presence)
+                .await?;
         }
         Ok(())
     };
@@ -322,10 +334,11 @@ pub(super) fn connection(number: Option<i64>, field: &str) -> Result<SessionId, 
 
 /// Sends a message on behalf of a connection if one is given. tim 2.1 backends give only the account, which need not be
 /// online.
+#[crate::boxed]
 async fn send_as(caller: &Caller<Admin>, given: AdmProxyMessage) -> Result<Ack, Problem> {
     let message = given.message.unwrap_or_default();
     if given.connectid.unwrap_or_default() == 0 {
-        return Box::pin(send_for(caller, message)).await;
+        return send_for(caller, message).await;
     }
     let session = connection(given.connectid, "connectid")?;
     let message = convert::message(message);
@@ -337,6 +350,7 @@ async fn send_as(caller: &Caller<Admin>, given: AdmProxyMessage) -> Result<Ack, 
     Ok(Ack::Done)
 }
 
+#[crate::boxed]
 async fn send_for(caller: &Caller<Admin>, mut given: AdmMessage) -> Result<Ack, Problem> {
     let from = account("message.fromNode", given.from_node.take())?;
     let actor = Principal::administered(from.clone(), given.domain.take());

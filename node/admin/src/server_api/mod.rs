@@ -56,13 +56,14 @@ pub async fn serve(bound: BoundListener, door: ApiContext) {
         let (door, proxies) = (door.clone(), Arc::clone(&proxies));
         tokio::spawn(async move {
             if let Some(remote) = proxies.source(&mut socket, peer).await {
-                Box::pin(connection(socket, remote, &door)).await;
+                connection(socket, remote, &door).await;
             }
             drop(place);
         });
     }
 }
 
+#[crate::boxed]
 async fn connection(socket: tokio::net::TcpStream, remote: SocketAddr, door: &ApiContext) {
     let Some(tls) = &door.tls else {
         return Box::pin(talk(socket, remote.ip(), door)).await;
@@ -109,7 +110,7 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
                 return;
             }
             Step::Authenticate(message, bean) => {
-                let outcome = Box::pin(authenticate(door, bean, from)).await;
+                let outcome = authenticate(door, bean, from).await;
                 let outcome = match outcome {
                     Ok((name, used)) => {
                         credential = Some(used);
@@ -128,7 +129,7 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
             }
             Step::Do(message, call) => {
                 let caller = machine.caller().unwrap_or_default().to_owned();
-                (Box::pin(done(door, caller, message, *call)).await, false)
+                (done(door, caller, message, *call).await, false)
             }
         };
         let written = tokio::time::timeout(IO_LIMIT, stream.write_all(&answer)).await;
@@ -140,6 +141,7 @@ async fn talk(mut stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr, doo
     }
 }
 
+#[crate::boxed]
 async fn authenticate(
     door: &ApiContext,
     bean: AuthBean,
@@ -150,7 +152,7 @@ async fn authenticate(
         bean.password.unwrap_or_default(),
     );
     let fits = door.access.by_password(&door.service, (&name, &password), from);
-    match Box::pin(fits).await {
+    match fits.await {
         Ok(credential) => Ok((name, credential)),
         Err(problem) => {
             Observed::refused(Interface::ServerApi, &door.service, (None, from), problem.name());
@@ -160,6 +162,7 @@ async fn authenticate(
 }
 
 /// Runs a call within the timeout, or rejects it if no permit is free.
+#[crate::boxed]
 async fn done(door: &ApiContext, caller: String, message: Message, call: Call) -> bytes::Bytes {
     let Ok(_place) = door.access.places.try_acquire() else {
         let observed = "too many concurrent requests (admin.requests_max)";
@@ -172,7 +175,7 @@ async fn done(door: &ApiContext, caller: String, message: Message, call: Call) -
     let asked = call.clone();
     let answered = tokio::time::timeout(
         Duration::from_millis(millis),
-        Box::pin(methods::answer(&caller, &message, call)),
+        methods::answer(&caller, &message, call),
     );
     answered.await.unwrap_or_else(|_| {
         let observed = format!("the call timed out after {millis} ms");

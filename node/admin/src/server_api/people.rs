@@ -26,28 +26,21 @@ const WAITING_MAX: usize = 1_000;
 type What<T> = (&'static str, T);
 
 /// Runs a call, and returns its result.
+#[crate::boxed]
 pub(super) async fn result(caller: &Caller<Admin>, message: &Message, call: Call) -> Result<Answer, Problem> {
     let listed = match call {
-        Call::Roster(given) => Box::pin(list(caller, "list_roster", given, List::Friends)).await,
-        Call::UserRoom(given) => Box::pin(list(caller, "list_rooms", given, List::Rooms)).await,
+        Call::Roster(given) => list(caller, "list_roster", given, List::Friends).await,
+        Call::UserRoom(given) => list(caller, "list_rooms", given, List::Rooms).await,
         Call::BlockRosterList(given) => {
-            Box::pin(list(
-                caller,
-                "list_blocked_accounts",
-                given,
-                List::BlockedAccounts,
-            ))
-            .await
+            list(caller, "list_blocked_accounts", given, List::BlockedAccounts).await
         }
-        Call::BlockRoomList(given) => {
-            Box::pin(list(caller, "list_blocked_rooms", given, List::BlockedRooms)).await
-        }
-        Call::RoomUsers(given) => Box::pin(members(caller, given)).await,
-        Call::BlockRoomMemberlist(given) => Box::pin(banned(caller, given)).await,
-        Call::PullUserMessage(given) => return Box::pin(history(caller, message, given, false)).await,
-        Call::PullRoomMessage(given) => return Box::pin(history(caller, message, given, true)).await,
-        Call::OfflineMsg(given) => return Box::pin(waiting(caller, message, given)).await,
-        call => return Ok(Answer::Ack(Box::pin(ack(caller, call)).await?)),
+        Call::BlockRoomList(given) => list(caller, "list_blocked_rooms", given, List::BlockedRooms).await,
+        Call::RoomUsers(given) => members(caller, given).await,
+        Call::BlockRoomMemberlist(given) => banned(caller, given).await,
+        Call::PullUserMessage(given) => return history(caller, message, given, false).await,
+        Call::PullRoomMessage(given) => return history(caller, message, given, true).await,
+        Call::OfflineMsg(given) => return waiting(caller, message, given).await,
+        call => return Ok(Answer::Ack(ack(caller, call).await?)),
     };
     // Return an empty list. Upstream tim returns no result at all, which every client treats as an error.
     let list = AdmNodeList {
@@ -56,6 +49,7 @@ pub(super) async fn result(caller: &Caller<Admin>, message: &Message, call: Call
     Ok(Answer::Bytes(message.reply(&list).to_bytes()))
 }
 
+#[crate::boxed]
 async fn ack(caller: &Caller<Admin>, call: Call) -> Result<Ack, Problem> {
     match call {
         Call::Addroster(given) => with_peer(caller, given, ("add_to_roster", Operation::AddFriend)).await,
@@ -65,9 +59,9 @@ async fn ack(caller: &Caller<Admin>, call: Call) -> Result<Ack, Problem> {
         Call::Blockroster(given) => {
             with_peer(caller, given, ("block_for_account", Operation::BlockAccount)).await
         }
-        Call::Authroster(given) => Box::pin(are_friends(caller, given)).await,
-        Call::Authgroupuser(given) => Box::pin(is_member(caller, given)).await,
-        Call::CreateRoom(given) => Box::pin(create(caller, given)).await,
+        Call::Authroster(given) => are_friends(caller, given).await,
+        Call::Authgroupuser(given) => is_member(caller, given).await,
+        Call::CreateRoom(given) => create(caller, given).await,
         Call::ModifyRoomInfo(given) => {
             // The field is required but unused, because the administrator makes the change.
             rooms::actor("unode", &text("unode", given.unode)?, None)?;
@@ -100,7 +94,7 @@ async fn ack(caller: &Caller<Admin>, call: Call) -> Result<Ack, Problem> {
                 .await?;
             Ok(Ack::Done)
         }
-        call => Box::pin(virtual_rooms(caller, call)).await,
+        call => virtual_rooms(caller, call).await,
     }
 }
 
@@ -108,6 +102,7 @@ fn actor(node: Option<String>, domain: Option<String>) -> Result<Principal, Prob
     rooms::actor("fromnode", &text("fromnode", node)?, domain)
 }
 
+#[crate::boxed]
 async fn list(
     caller: &Caller<Admin>,
     operation: &'static str,
@@ -121,6 +116,7 @@ async fn list(
 }
 
 /// Lists a room's members. The call names no account to act as, so any authenticated caller may see them.
+#[crate::boxed]
 async fn members(caller: &Caller<Admin>, given: ByNode) -> Result<Vec<String>, Problem> {
     let room = rooms::room_id(&caller.service, "room", &text("room", given.node)?)?;
     let work = rooms::members(&caller.service, &room);
@@ -128,6 +124,7 @@ async fn members(caller: &Caller<Admin>, given: ByNode) -> Result<Vec<String>, P
     Ok(members.iter().map(|member| member.as_str().to_owned()).collect())
 }
 
+#[crate::boxed]
 async fn banned(caller: &Caller<Admin>, given: ToNode) -> Result<Vec<String>, Problem> {
     let account = account("fromnode", given.node)?;
     let room = rooms::room_id(&caller.service, "room", &text("room", given.to)?)?;
@@ -135,6 +132,7 @@ async fn banned(caller: &Caller<Admin>, given: ToNode) -> Result<Vec<String>, Pr
     caller.read("list_room_bans", work).await
 }
 
+#[crate::boxed]
 async fn history(
     caller: &Caller<Admin>,
     message: &Message,
@@ -169,6 +167,7 @@ async fn history(
     Ok(Answer::Bytes(message.reply(&message_list(messages)).to_bytes()))
 }
 
+#[crate::boxed]
 async fn waiting(caller: &Caller<Admin>, message: &Message, given: OfflineMsg) -> Result<Answer, Problem> {
     let actor = actor(given.node, given.domain)?;
     let (service, account) = (Arc::clone(&caller.service), actor.account.clone());
@@ -203,7 +202,7 @@ async fn with_peer(
     let peer = (text("tonode", given.to)?, given.msg);
     let concerned = Concerned::from(&actor.account).account(&peer.0);
     let work = rooms::roster(Arc::clone(&caller.service), actor, action, peer);
-    Box::pin(caller.change(operation, concerned, work)).await?;
+    caller.change(operation, concerned, work).await?;
     Ok(Ack::Done)
 }
 
@@ -211,12 +210,14 @@ fn may(is: bool) -> Ack {
     if is { Ack::Done } else { Ack::No }
 }
 
+#[crate::boxed]
 async fn are_friends(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem> {
     let (one, other) = (account("fromnode", given.node)?, account("tonode", given.to)?);
     let work = async { Ok(caller.service.accounts.are_friends(&one, &other).await?) };
     Ok(may(caller.read("look_up_friendship", work).await?))
 }
 
+#[crate::boxed]
 async fn is_member(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem> {
     let account = account("fromnode", given.node)?;
     let room = rooms::room_id(&caller.service, "room", &text("room", given.to)?)?;
@@ -224,6 +225,7 @@ async fn is_member(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem
     Ok(may(caller.read("look_up_membership", work).await?))
 }
 
+#[crate::boxed]
 async fn create(caller: &Caller<Admin>, given: CreateRoom) -> Result<Ack, Problem> {
     let founder = actor(given.node, given.domain)?;
     let account = founder.account.clone();
@@ -264,10 +266,11 @@ async fn with_room(
     };
     let concerned = about.concerned(&actor);
     let work = rooms::room(Arc::clone(&caller.service), actor, action, about);
-    let room = Box::pin(caller.change(operation, concerned, work)).await?;
+    let room = caller.change(operation, concerned, work).await?;
     Ok(Ack::named(room.as_str()))
 }
 
+#[crate::boxed]
 async fn virtual_rooms(caller: &Caller<Admin>, call: Call) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
     match call {
@@ -288,15 +291,16 @@ async fn virtual_rooms(caller: &Caller<Admin>, call: Call) -> Result<Ack, Proble
             caller.change("remove_virtual_room", concerned, work).await?;
             Ok(Ack::named(&id))
         }
-        Call::VirtualroomAddAuth(given) => Box::pin(let_push(caller, given, true)).await,
-        Call::VirtualroomDelAuth(given) => Box::pin(let_push(caller, given, false)).await,
-        Call::VirtualroomSub(given) => Box::pin(subscribe(caller, given, virtual_room::SUBSCRIBE)).await,
-        Call::VirtualroomUnSub(given) => Box::pin(subscribe(caller, given, virtual_room::UNSUBSCRIBE)).await,
+        Call::VirtualroomAddAuth(given) => let_push(caller, given, true).await,
+        Call::VirtualroomDelAuth(given) => let_push(caller, given, false).await,
+        Call::VirtualroomSub(given) => subscribe(caller, given, virtual_room::SUBSCRIBE).await,
+        Call::VirtualroomUnSub(given) => subscribe(caller, given, virtual_room::UNSUBSCRIBE).await,
         // All other methods are handled earlier.
         _ => Ok(Ack::No),
     }
 }
 
+#[crate::boxed]
 async fn let_push(caller: &Caller<Admin>, given: WithRoom, may: bool) -> Result<Ack, Problem> {
     let (owner, other) = (account("fromnode", given.node)?, account("tonode", given.to)?);
     let room = operations::virtual_room("vNode", &text("vNode", given.room)?)?;
@@ -309,11 +313,12 @@ async fn let_push(caller: &Caller<Admin>, given: WithRoom, may: bool) -> Result<
 
 /// Runs a subscription request on behalf of a connection, which also gets the response. `wsid` 0 means every connection
 /// of `fromnode`.
+#[crate::boxed]
 async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -> Result<Ack, Problem> {
     let (sessions, concerned, subscriber) = match given.wsid.unwrap_or_default() {
         0 => {
             let account = account("fromnode", given.node)?;
-            let mut online = Box::pin(operations::sessions(&caller.service, &account)).await?;
+            let mut online = operations::sessions(&caller.service, &account).await?;
             // Virtual rooms belong to one data centre.
             online.retain(|entry| entry.is_local());
             if online.is_empty() {

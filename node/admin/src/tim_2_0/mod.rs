@@ -47,13 +47,14 @@ struct FrameCall {
 }
 
 /// Authenticates the caller by its password.
+#[crate::boxed]
 async fn caller(parts: &Parts, state: &AdminState) -> Result<Caller<Admin>, Response> {
     let service = started(state).map_err(|problem| refused(&problem))?;
     let from = address(parts).map_err(|problem| refused(&problem))?;
     let text = |name| header_text(&parts.headers, name);
     let (name, password) = (&*text("username"), &*text("password"));
     let fits = state.access.by_password(&service, (name, password), from);
-    if let Err(problem) = Box::pin(fits).await {
+    if let Err(problem) = fits.await {
         Observed::refused(Interface::Tim20, &service, (None, from), problem.name());
         // Only the status, as in upstream tim.
         return Err(problem.status().into_response());
@@ -75,7 +76,7 @@ impl FromRequest<AdminState> for Call {
 
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Response> {
         let (parts, body) = request.into_parts();
-        let caller = Box::pin(caller(&parts, state)).await?;
+        let caller = caller(&parts, state).await?;
         let body = limits::body(body, state)
             .await
             .map_err(|problem| refused(&problem))?;
@@ -92,7 +93,7 @@ impl FromRequest<AdminState> for FrameCall {
 
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Response> {
         let (parts, body) = request.into_parts();
-        let caller = Box::pin(caller(&parts, state)).await?;
+        let caller = caller(&parts, state).await?;
         let body = limits::body(body, state)
             .await
             .map_err(|problem| refused(&problem))?;
@@ -173,11 +174,12 @@ async fn switched_on(State(state): State<AdminState>, request: Request, next: mi
 }
 
 async fn token(call: Call) -> Response {
-    told(Box::pin(try_token(call)).await)
+    told(try_token(call).await)
 }
 
 /// With a password, the name is a login name. Without one, it is an account ID or, if no such account exists, a login
 /// name.
+#[crate::boxed]
 async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
     let name = input.text("name")?;
@@ -186,7 +188,7 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
         .optional_text("password")?
         .filter(|password| !password.is_empty())
     {
-        None => Box::pin(named(&service, &name, domain.as_deref())).await?.into(),
+        None => named(&service, &name, domain.as_deref()).await?.into(),
         Some(password) => {
             let auth = operations::credentials(name, password, domain.clone());
             match operations::owner(&service, &auth).await? {
@@ -203,10 +205,11 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
 
 /// Returns the account with this ID, or else the ID of this login name in the domain, without checking that it exists.
 /// Published versions of tim 2.0 support only login names.
+#[crate::boxed]
 async fn named(service: &Service, name: &str, domain: Option<&str>) -> Result<AccountId, Problem> {
     let is_login = operations::login_name(service, name, domain).is_some();
     match operations::account("name", name) {
-        Ok(account) if !is_login || Box::pin(service.accounts.exists(&account)).await? => Ok(account),
+        Ok(account) if !is_login || service.accounts.exists(&account).await? => Ok(account),
         Err(problem) if !is_login => Err(problem),
         // Login names may be longer than ids.
         _ => operations::resolve(service, name, domain).await,
@@ -214,9 +217,10 @@ async fn named(service: &Service, name: &str, domain: Option<&str>) -> Result<Ac
 }
 
 async fn register(call: Call) -> Response {
-    told(Box::pin(try_register(call)).await)
+    told(try_register(call).await)
 }
 
+#[crate::boxed]
 async fn try_register(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
     let (name, domain) = (input.text("username")?, input.optional_text("domain")?);
@@ -228,9 +232,10 @@ async fn try_register(Call { caller, input }: Call) -> Result<Ack, Problem> {
 }
 
 async fn reset_password(call: Call) -> Response {
-    told(Box::pin(try_reset_password(call)).await)
+    told(try_reset_password(call).await)
 }
 
+#[crate::boxed]
 async fn try_reset_password(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
     let name = input.text("loginname")?;
@@ -242,9 +247,10 @@ async fn try_reset_password(Call { caller, input }: Call) -> Result<Ack, Problem
 }
 
 async fn change_profile(call: Call) -> Response {
-    told(Box::pin(try_change_profile(call)).await)
+    told(try_change_profile(call).await)
 }
 
+#[crate::boxed]
 async fn try_change_profile(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let account = operations::account("node", &input.text("node")?)?;
     let given = input.profile("userbean")?;
@@ -254,9 +260,10 @@ async fn try_change_profile(Call { caller, input }: Call) -> Result<Ack, Problem
 }
 
 async fn virtual_room(call: Call) -> Response {
-    told(Box::pin(try_virtual_room(call)).await)
+    told(try_virtual_room(call).await)
 }
 
+#[crate::boxed]
 async fn try_virtual_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let owner = operations::account("node", &input.text("node")?)?;
     if input.number("rtype")? != 1 {
@@ -271,11 +278,12 @@ async fn try_virtual_room(Call { caller, input }: Call) -> Result<Ack, Problem> 
 }
 
 async fn block(call: Call) -> Response {
-    told(Box::pin(try_block(call)).await)
+    told(try_block(call).await)
 }
 
 /// Blocks an account for a number of seconds. A negative number lifts the block. Zero or no duration only ends the
 /// sessions, because upstream tim logs the account out on every such call.
+#[crate::boxed]
 async fn try_block(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let account = operations::account("account", &input.text("account")?)?;
     let seconds = input.optional_number("time")?.unwrap_or_default();
@@ -321,7 +329,7 @@ async fn who_is_online(Call { caller, .. }: Call) -> Response {
     };
     // Stream the list page by page, so that memory stays bounded.
     let pages = futures::stream::unfold(Some(listing), |listing| async {
-        let (text, rest) = Box::pin(listing?.page()).await;
+        let (text, rest) = listing?.page().await;
         Some((Ok::<_, Infallible>(text), rest))
     });
     let kind = [(header::CONTENT_TYPE, "application/json")];
@@ -338,6 +346,7 @@ struct Listing {
 
 impl Listing {
     /// Returns the next part of the response, with one address per device, and the state for the rest.
+    #[crate::boxed]
     async fn page(mut self) -> (Vec<u8>, Option<Self>) {
         let page = online::list(&self.service.runtime, self.after.as_ref(), ONLINE_PAGE).await;
         self.after = page.accounts.last().map(|(account, _)| account.clone());
@@ -371,10 +380,11 @@ async fn probe(Call { caller, input }: Call) {
 }
 
 async fn system_message(call: Call) -> Response {
-    told(Box::pin(try_system_message(call)).await)
+    told(try_system_message(call).await)
 }
 
 /// Accepts the recipients as a list or as `TimNodes`, to support both generations of backends.
+#[crate::boxed]
 async fn try_system_message(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let accounts = operations::any_targets("nodes", &input.accounts("nodes")?)?;
     let message = tim::system_message(input.message("message")?)?;
@@ -385,11 +395,12 @@ async fn try_system_message(Call { caller, input }: Call) -> Result<Ack, Problem
 }
 
 async fn message(call: FrameCall) -> Response {
-    told(Box::pin(try_message(call)).await)
+    told(try_message(call).await)
 }
 
 /// Sends a message on behalf of the connection in the header `id`. Without that header it is a system message, like
 /// `/timOsMessage`, as in the first versions of tim 2.0.
+#[crate::boxed]
 async fn try_message(call: FrameCall) -> Result<Ack, Problem> {
     let FrameCall {
         caller,
@@ -399,7 +410,7 @@ async fn try_message(call: FrameCall) -> Result<Ack, Problem> {
     } = call;
     if id.is_empty() {
         let input = HttpCall::read(&body, &kind)?;
-        return Box::pin(try_system_message(Call { caller, input })).await;
+        return try_system_message(Call { caller, input }).await;
     }
     let session = operations::connection("id", &id)?;
     let frame = operations::message_frame("body", body)?;

@@ -49,9 +49,10 @@ pub(super) fn router() -> Router<AdminState> {
 }
 
 async fn new_room(call: Call) -> Response {
-    told(Box::pin(try_new_room(call)).await)
+    told(try_new_room(call).await)
 }
 
+#[crate::boxed]
 async fn try_new_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let founder = rooms::actor("node", &input.text("node")?, input.optional_text("domain")?)?;
     let account = founder.account.clone();
@@ -66,9 +67,10 @@ async fn try_new_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
 }
 
 async fn change_room(call: Call) -> Response {
-    told(Box::pin(try_change_room(call)).await)
+    told(try_change_room(call).await)
 }
 
+#[crate::boxed]
 async fn try_change_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
     // The field is required but unused, because the administrator makes the change.
     rooms::actor("unode", &input.text("unode")?, None)?;
@@ -88,9 +90,10 @@ impl Call {
 }
 
 async fn with_peer(call: Call, what: What<Operation>) -> Response {
-    told(Box::pin(try_with_peer(call, what)).await)
+    told(try_with_peer(call, what).await)
 }
 
+#[crate::boxed]
 async fn try_with_peer(call: Call, (operation, action): What<Operation>) -> Result<Ack, Problem> {
     let actor = call.actor()?;
     let peer = (call.input.text("tonode")?, call.input.optional_text("msg")?);
@@ -101,9 +104,10 @@ async fn try_with_peer(call: Call, (operation, action): What<Operation>) -> Resu
 }
 
 async fn with_room(call: Call, what: What<RoomOperation>) -> Response {
-    told(Box::pin(try_with_room(call, what)).await)
+    told(try_with_room(call, what).await)
 }
 
+#[crate::boxed]
 async fn try_with_room(call: Call, (operation, action): What<RoomOperation>) -> Result<Ack, Problem> {
     let actor = call.actor()?;
     let about = About {
@@ -122,24 +126,21 @@ async fn try_with_room(call: Call, (operation, action): What<RoomOperation>) -> 
 }
 
 async fn blocked_accounts(call: Call) -> Response {
-    Box::pin(listed(
-        &call,
-        ("list_blocked_accounts", Ok(List::BlockedAccounts)),
-    ))
-    .await
+    listed(&call, ("list_blocked_accounts", Ok(List::BlockedAccounts))).await
 }
 
 async fn blocked_rooms(call: Call) -> Response {
-    Box::pin(listed(&call, ("list_blocked_rooms", Ok(List::BlockedRooms)))).await
+    listed(&call, ("list_blocked_rooms", Ok(List::BlockedRooms))).await
 }
 
 async fn banned(call: Call) -> Response {
     let room = call.input.text("room").map_err(Problem::from);
     let room = room.and_then(|room| rooms::room_id(&call.caller.service, "room", &room));
-    Box::pin(listed(&call, ("list_room_bans", room.map(List::Banned)))).await
+    listed(&call, ("list_room_bans", room.map(List::Banned))).await
 }
 
 /// Responds with a list in the server API's form: `{"nodelist": […]}`.
+#[crate::boxed]
 async fn listed(call: &Call, (operation, which): (&'static str, Result<List, Problem>)) -> Response {
     let list = async {
         let name = call.input.text("fromnode")?;
