@@ -72,7 +72,7 @@ impl LevelCoordinator {
             let nodes: Vec<_> = nodes
                 .chain(peers.into_iter().map(|(_, support)| support))
                 .collect();
-            if let Err(error) = Box::pin(self.apply(&mut upgrade, active, &nodes)).await {
+            if let Err(error) = self.apply(&mut upgrade, active, &nodes).await {
                 // The database's own probe reports an outage.
                 tracing::debug!(%error, "cannot record the feature level yet");
             }
@@ -117,6 +117,7 @@ impl LevelCoordinator {
         join_all(queries).await
     }
 
+    #[tim_macros::boxed]
     async fn apply(
         &self,
         upgrade: &mut Upgrade,

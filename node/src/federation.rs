@@ -14,6 +14,7 @@ const RETRY: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// A local account has the form of an address.
+#[tim_macros::boxed]
 pub(crate) async fn activate(node: &Layers) -> Result<(), Report> {
     let Some(network) = &node.service.network else {
         return Ok(());
@@ -31,7 +32,7 @@ pub(crate) async fn activate(node: &Layers) -> Result<(), Report> {
 /// Waits until every database has responded.
 async fn has_address_like_account(node: &Layers) -> bool {
     loop {
-        match Box::pin(node.databases.has_address_like_account()).await {
+        match node.databases.has_address_like_account().await {
             Ok(exists) => return exists,
             Err(report) => node.health.raise(Component::Start, Effect::NotReady, report),
         }

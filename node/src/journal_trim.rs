@@ -40,11 +40,12 @@ impl Job for Trimming {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.trim(run))
+        self.trim(run)
     }
 }
 
 impl Trimming {
+    #[tim_macros::boxed]
     async fn trim(&self, run: &Run<'_>) -> Result<(), Stopped> {
         let database = run.store()?;
         let mut trimmer = self.trimmers.lock().remove(database.name()).unwrap_or_default();

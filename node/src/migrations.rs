@@ -57,10 +57,11 @@ impl Job for Migration {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(migrate(run))
+        migrate(run)
     }
 }
 
+#[tim_macros::boxed]
 async fn migrate(run: &Run<'_>) -> Result<(), Stopped> {
     let (name, database) = (run.database(), run.store()?);
     let (pending, rows) = (gauge(&names::MIGRATION_PENDING), counter(&names::MIGRATION_ROWS));
@@ -73,7 +74,7 @@ async fn migrate(run: &Run<'_>) -> Result<(), Stopped> {
     // The series starts at 0, so that the first batch shows as an increase.
     observe(Event::Updated(0));
     observe(Event::Pending(STEPS.len()));
-    let Err(error) = Box::pin(database.migrate_online(STEPS, Pace::default(), &observe)).await else {
+    let Err(error) = database.migrate_online(STEPS, Pace::default(), &observe).await else {
         return Ok(());
     };
     tracing::warn!(code = error.cause().code, database = %name, "online migration failed and will be retried: {error}");

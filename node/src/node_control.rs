@@ -375,12 +375,7 @@ impl NodeControl for Control {
     ) -> Result<Response<api::BlockAccountReply>, Status> {
         let request = request.into_inner();
         let account = account(&request.account)?;
-        let told = Box::pin(blocks::block(
-            &self.0.service.accounts,
-            &account,
-            request.until_ms,
-        ))
-        .await;
+        let told = blocks::block(&self.0.service.accounts, &account, request.until_ms).await;
         Ok(Response::new(blocked(told)?))
     }
 
@@ -389,7 +384,7 @@ impl NodeControl for Control {
         request: Request<api::UnblockAccountRequest>,
     ) -> Result<Response<api::BlockAccountReply>, Status> {
         let account = account(&request.into_inner().account)?;
-        let told = Box::pin(blocks::unblock(&self.0.service.accounts, &account)).await;
+        let told = blocks::unblock(&self.0.service.accounts, &account).await;
         Ok(Response::new(blocked(told)?))
     }
 
@@ -397,7 +392,7 @@ impl NodeControl for Control {
         &self,
         _: Request<api::ListBlockedAccountsRequest>,
     ) -> Result<Response<api::ListBlockedAccountsReply>, Status> {
-        let listed = Box::pin(blocks::list(&self.0.runtime)).await;
+        let listed = blocks::list(&self.0.runtime).await;
         Ok(Response::new(match listed {
             Ok(blocks) => api::ListBlockedAccountsReply {
                 accounts: blocks

@@ -195,15 +195,16 @@ impl OverviewSource for Collector {
     }
 
     fn overview(&self) -> BoxFuture<'_, ClusterOverview> {
-        Box::pin(cached(&self.overview, Box::pin(collect(&self.node))))
+        Box::pin(cached(&self.overview, collect(&self.node)))
     }
 
     fn traffic(&self) -> BoxFuture<'_, Traffic> {
-        let fresh = Box::pin(traffic::collect(&self.node, PEER_TIMEOUT));
+        let fresh = traffic::collect(&self.node, PEER_TIMEOUT);
         Box::pin(cached(&self.traffic, fresh))
     }
 }
 
+#[tim_macros::boxed]
 async fn collect(node: &Layers) -> ClusterOverview {
     let members = node.members.borrow().clone();
     let control = node.control.status().borrow().clone();
@@ -290,7 +291,7 @@ async fn node_overview(
     let reply = match state {
         _ if *name == node.name => Ok(own_summary(node)),
         Some(_) => {
-            let reply = timeout(PEER_TIMEOUT, Box::pin(query(node, name))).await;
+            let reply = timeout(PEER_TIMEOUT, query(node, name)).await;
             reply.unwrap_or(Err(Code::DeadlineExceeded))
         }
         None => Err(Code::Unavailable),
@@ -317,6 +318,7 @@ async fn node_overview(
     (overview, reply.unwrap_or_default())
 }
 
+#[tim_macros::boxed]
 pub(crate) async fn query(node: &Layers, peer: &NodeName) -> Result<NodeSummaryReply, Code> {
     let link = node.peers.links().link(peer).await;
     let mut client = link.map_err(|_| Code::Unavailable)?.overview();

@@ -96,7 +96,7 @@ impl Rebalancing {
             if !self.runtime.owns(Duty::Rebalancing) {
                 *self.machine.lock() = new_machine(&self.runtime);
             } else if self.machine.lock().needs_survey(clock::now()) {
-                Box::pin(self.round()).await;
+                self.round().await;
             }
             let is_active = matches!(
                 self.machine.lock().state(),
@@ -110,6 +110,7 @@ impl Rebalancing {
         }
     }
 
+    #[tim_macros::boxed]
     async fn round(&self) {
         let members = self.runtime.members.borrow().clone();
         let mut queries = Vec::new();

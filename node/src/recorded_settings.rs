@@ -34,7 +34,7 @@ pub(crate) fn deferred(rule: Protections, agreed: Arc<AtomicBool>) -> Protection
 
 /// Tries to record this node's settings before it takes clients.
 pub(crate) async fn record_at_start(node: &Layers) {
-    let _ = timeout(START_TIMEOUT, Box::pin(record(node))).await;
+    let _ = timeout(START_TIMEOUT, record(node)).await;
 }
 
 /// Retries until the settings are recorded, and then idles. Databases that open later record them by themselves.
@@ -42,7 +42,7 @@ pub(crate) async fn run(node: Arc<Layers>) {
     let mut warn_at = Instant::now() + WARNING_DELAY;
     loop {
         if node.takes_logins.load(Ordering::Relaxed) {
-            match Box::pin(record(&node)).await {
+            match record(&node).await {
                 Ok(true) => break,
                 Err(report) if Instant::now() >= warn_at => {
                     tracing::warn!(code = PROTECTION_UNRECORDED.code, "{report}");
@@ -57,6 +57,7 @@ pub(crate) async fn run(node: Arc<Layers>) {
 }
 
 /// Returns whether all databases have recorded this node's settings. Fails while other nodes prevent that.
+#[tim_macros::boxed]
 async fn record(node: &Layers) -> Result<bool, Report> {
     let own = overview::protections(&node.config);
     if own.is_empty() {
@@ -73,7 +74,7 @@ async fn record(node: &Layers) -> Result<bool, Report> {
         let database = node.databases.store().database(&name).ok();
         // The database's own probe reports an outage.
         is_complete &= match database.filter(|_| node.databases.is_open(&name)) {
-            Some(database) => Box::pin(database.keep_protections()).await.is_ok(),
+            Some(database) => database.keep_protections().await.is_ok(),
             None => false,
         };
     }
@@ -98,7 +99,7 @@ async fn obstacles(node: &Layers, settings: &[u32]) -> Vec<String> {
 }
 
 async fn obstacle(node: &Layers, peer: &NodeName, settings: &[u32]) -> Option<String> {
-    match timeout(PEER_TIMEOUT, Box::pin(overview::query(node, peer))).await {
+    match timeout(PEER_TIMEOUT, overview::query(node, peer)).await {
         Ok(Ok(reply)) if settings.iter().all(|number| reply.protections.contains(number)) => None,
         Ok(Ok(reply)) => Some(format!(
             "node {peer} (version {}) does not report all of them",

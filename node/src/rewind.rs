@@ -63,13 +63,14 @@ pub(crate) async fn exchange_high_water_marks(node: Arc<Layers>) {
             () = node.databases.until_settled() => {}
             _ = interval.tick() => {}
         }
-        if let Err(error) = Box::pin(save(&node)).await {
+        if let Err(error) = save(&node).await {
             tracing::debug!(%error, "a mark cannot be saved yet");
         }
     }
 }
 
 /// Every node saves records that the group lacks, and only the leader saves high-water marks.
+#[tim_macros::boxed]
 async fn save(node: &Layers) -> Result<(), ProposeError> {
     let store = node.databases.store();
     let saved = |name: &str| {

@@ -158,7 +158,7 @@ async fn serve(
         listening: sockets.listening,
     };
     let node = tokio::select! {
-        built = Box::pin(build::build(basis, parts, Arc::clone(&health), (&tls, &mut supervisor))) => built?,
+        built = build::build(basis, parts, Arc::clone(&health), (&tls, &mut supervisor)) => built?,
         _ = shutdown.recv() => return Ok(()),
     };
     let _ = apis.overview.set(Box::new(Collector::new(Arc::clone(&node))));
@@ -181,7 +181,7 @@ async fn serve(
         reload::follow(Arc::clone(&node), environment.source),
     );
     let outcome = tokio::select! {
-        outcome = Box::pin(go(&node, sockets.client, &mut supervisor, &ready)) => outcome,
+        outcome = go(&node, sockets.client, &mut supervisor, &ready) => outcome,
         _ = shutdown.recv() => Ok(()),
     };
     leave(&node, &mut shutdown).await;
@@ -240,6 +240,7 @@ async fn warn_of_a_long_start(health: Arc<HealthRegistry>) {
 }
 
 /// Waits for certificate, databases, map and members, then serves clients until something fails.
+#[tim_macros::boxed]
 async fn go(
     node: &Arc<Layers>,
     client: listener::BoundListener,

@@ -21,6 +21,7 @@ pub(crate) fn own(node: &Layers) -> TrafficReply {
     }
 }
 
+#[tim_macros::boxed]
 pub(crate) async fn collect(node: &Layers, peer_timeout: Duration) -> Traffic {
     // The second allows for a peer whose clock is behind, and whose last interval is still open.
     let hour = window(clock::wall_ms() - 1_000);
@@ -28,7 +29,7 @@ pub(crate) async fn collect(node: &Layers, peer_timeout: Duration) -> Traffic {
     let names: BTreeSet<&NodeName> = members.nodes().keys().chain([&node.name]).collect();
     let mut queries = Vec::new();
     for &name in &names {
-        queries.push(timeout(peer_timeout, Box::pin(query(node, name))));
+        queries.push(timeout(peer_timeout, query(node, name)));
     }
     let results = join_all(queries).await;
     let (mut replies, mut missing_nodes) = (Vec::new(), Vec::new());
@@ -45,6 +46,7 @@ pub(crate) async fn collect(node: &Layers, peer_timeout: Duration) -> Traffic {
     }
 }
 
+#[tim_macros::boxed]
 async fn query(node: &Layers, name: &NodeName) -> Option<TrafficReply> {
     if *name == node.name {
         return Some(own(node));

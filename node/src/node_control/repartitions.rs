@@ -53,16 +53,12 @@ pub(super) async fn update(node: &Layers, message: api::UpdateRepartitionRequest
         ..Settings::default()
     };
     let operation = OperationId(message.operation_id.clone());
-    let updated = Box::pin(repartition::update(node, &node.control, operation, settings)).await;
+    let updated = repartition::update(node, &node.control, operation, settings).await;
     reply(node, &message.operation_id, updated)
 }
 
 pub(super) async fn cancel(node: &Layers, operation: &str) -> api::RepartitionReply {
-    let cancelled = Box::pin(repartition::cancel(
-        &node.control,
-        OperationId(operation.to_owned()),
-    ))
-    .await;
+    let cancelled = repartition::cancel(&node.control, OperationId(operation.to_owned())).await;
     reply(node, operation, cancelled)
 }
 

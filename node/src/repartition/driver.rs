@@ -53,7 +53,7 @@ pub(crate) async fn drive(driver: Driver) {
         }
         if group.is_leader && duty == Duty::Recover {
             tokio::select! {
-                result = Box::pin(driver.after_rewind(epoch, group.term, running)) => if let Err(reason) = result {
+                result = driver.after_rewind(epoch, group.term, running) => if let Err(reason) = result {
                     tracing::debug!(%reason, "the cleanup after a rewind waits");
                 },
                 _ = rewinds.changed() => {}
@@ -66,8 +66,8 @@ pub(crate) async fn drive(driver: Driver) {
             let resumed = Measurements::resume(&seen.state, running, group.term);
             driver.recorder.update(|measured| *measured = resumed);
             tokio::select! {
-                () = Box::pin(driver.coordinate(group.term, running.clone())) => {}
-                () = Box::pin(driver.replicate_measurements()) => {}
+                () = driver.coordinate(group.term, running.clone()) => {}
+                () = driver.replicate_measurements() => {}
                 _ = ledger.changed() => {}
                 _ = rewinds.changed() => {}
             }
@@ -100,6 +100,7 @@ async fn until_leadership_lapses(mut status: watch::Receiver<Arc<ControlStatus>>
 
 impl Driver {
     /// Runs one repartition until it ends or this node loses the leadership. Returning aborts the running step.
+    #[tim_macros::boxed]
     async fn coordinate(&self, term: Term, mut known: Repartition) {
         let operation = known.progress.plan.operation.clone();
         tracing::info!(tim.repartition.id = operation.0, term = term.0, phase = ?known.progress.phase, "coordinating");
@@ -130,9 +131,7 @@ impl Driver {
                         return;
                     }
                     let (driver, steps, operation) = (self.clone(), Arc::clone(&steps), operation.clone());
-                    tasks.spawn(
-                        async move { Box::pin(driver.perform(effect, &steps, operation, term)).await },
-                    );
+                    tasks.spawn(async move { driver.perform(effect, &steps, operation, term).await });
                 }
             }
             let wait = coordinator.deadline().map_or(SLEEP_MAX, |deadline| {
@@ -178,6 +177,7 @@ impl Driver {
         effects
     }
 
+    #[tim_macros::boxed]
     async fn perform(&self, effect: Effect, steps: &Steps, operation: OperationId, term: Term) -> Event {
         match effect {
             Effect::Persist(progress) => self.persist(term, progress).await,
@@ -227,6 +227,7 @@ impl Driver {
     }
 
     /// Never returns.
+    #[tim_macros::boxed]
     async fn replicate_measurements(&self) {
         loop {
             sleep(REPLICATION_INTERVAL).await;

@@ -112,7 +112,7 @@ pub(crate) async fn estimate(
             Ok(0)
         }
     };
-    let standbys = Box::pin(has_unknown_standbys(runtime, &start.plan));
+    let standbys = has_unknown_standbys(runtime, &start.plan);
     let (checked, rows, standbys_unknown) = tokio::join!(Box::pin(checks), Box::pin(rows), standbys);
     let mut progress = Progress::new(start.plan);
     progress.statistics.rows_estimated = rows?;
@@ -140,12 +140,13 @@ pub(crate) async fn estimate(
 }
 
 /// Returns false for a target that does not exist yet or does not respond.
+#[tim_macros::boxed]
 async fn has_unknown_standbys(runtime: &Runtime, plan: &Plan) -> bool {
     let target = runtime.databases.store().database(&plan.target).ok();
     let Some(target) = target.filter(|_| plan.moves_data()) else {
         return false;
     };
-    let standbys = timeout(ESTIMATE_TIMEOUT, Box::pin(target.standbys())).await;
+    let standbys = timeout(ESTIMATE_TIMEOUT, target.standbys()).await;
     matches!(standbys, Ok(Ok(Standbys::Unknown)))
 }
 
@@ -248,6 +249,7 @@ fn plan(runtime: &Runtime, state: &ControlState, request: &Request) -> Result<Pl
 }
 
 /// Replaces the settings of a repartition. The cutover policy and an earlier rollback request are kept.
+#[tim_macros::boxed]
 pub(crate) async fn update(
     runtime: &Runtime,
     control: &ControlGroup,
@@ -284,6 +286,7 @@ pub(crate) async fn update(
 }
 
 /// Cancels a repartition that has not begun its cut-over.
+#[tim_macros::boxed]
 pub(crate) async fn cancel(control: &ControlGroup, operation: OperationId) -> Result<(), Report> {
     propose(control, Command::Cancel(operation)).await
 }

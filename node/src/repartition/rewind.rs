@@ -139,6 +139,7 @@ fn outcome(running: &Repartition, map: &PartitionMap) -> Phase {
 
 impl Driver {
     /// `running` is a repartition that began before the epoch, and whose coordinator has stopped.
+    #[tim_macros::boxed]
     pub(super) async fn after_rewind(
         &self,
         epoch: u64,

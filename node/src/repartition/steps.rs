@@ -81,7 +81,7 @@ impl Steps {
             self.state.lock().closed.get_or_insert_with(Instant::now);
         }
         let (limit, started) = (self.limit(step), Instant::now());
-        let result = match tokio::time::timeout(limit, Box::pin(self.execute(plan, term, step))).await {
+        let result = match tokio::time::timeout(limit, self.execute(plan, term, step)).await {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
                 step_result(result)
@@ -153,6 +153,7 @@ impl Steps {
         }
     }
 
+    #[tim_macros::boxed]
     async fn execute(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
         if *step == Step::CleanSource {
             let target = self.databases.store().database(&plan.target)?;
@@ -169,11 +170,12 @@ impl Steps {
         )
         .await?;
         if let Done::Copied { rows, finished } = done {
-            Box::pin(self.count(plan, rows, finished)).await?;
+            self.count(plan, rows, finished).await?;
         }
         Ok(done)
     }
 
+    #[tim_macros::boxed]
     async fn count(&self, plan: &Plan, rows: u64, finished: bool) -> Result<(), StoreError> {
         let store = self.databases.store();
         let counted = self.state.lock().counted;

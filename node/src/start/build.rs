@@ -115,6 +115,7 @@ async fn begin_trust(
 }
 
 /// Builds all components that do not depend on a reachable database or peer.
+#[tim_macros::boxed]
 pub(super) async fn build(
     basis: Basis,
     sockets: Sockets,
@@ -249,7 +250,7 @@ async fn service(
 ) -> anyhow::Result<Arc<Service>> {
     accounts.users.check().await?;
     let push = Push::new(Arc::clone(runtime))?;
-    let network = Box::pin(network(runtime, listening)).await?;
+    let network = network(runtime, listening).await?;
     Ok(Arc::new(Service::new(
         Arc::clone(runtime),
         accounts,
@@ -259,6 +260,7 @@ async fn service(
 }
 
 /// Waits for the cluster's key, and gives it to the store, which signs events.
+#[tim_macros::boxed]
 async fn network(
     runtime: &Arc<Runtime>,
     listening: Option<Listening>,

@@ -39,16 +39,16 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         map = map_of_peers(node) => map,
     };
     let _ = tokio::time::timeout(PARTIAL_AFTER, until_checked(node)).await;
-    Box::pin(node.databases.refresh_level()).await;
+    node.databases.refresh_level().await;
     node.databases.begin_with(Arc::clone(&map));
     node.engine.post(engine::Input::Map(map));
     // The map may be partly a guess if it was read while databases were still opening.
     node.databases.need_map.notify_one();
     match &node.border {
-        Some(border) => Box::pin(border.load()).await?,
-        None => Box::pin(link::check_unconfigured(&node.runtime)).await?,
+        Some(border) => border.load().await?,
+        None => link::check_unconfigured(&node.runtime).await?,
     }
-    Box::pin(crate::federation::activate(node)).await?;
+    crate::federation::activate(node).await?;
     node.journal.catch_up().await;
     crate::recorded_settings::record_at_start(node).await;
     say(node, "joining the cluster");

@@ -149,7 +149,7 @@ fn run_border_tasks(node: &Layers, mut listener: Option<TcpListener>, supervisor
     if let Some(federation) = &node.federation
         && let Some(listener) = listener.take()
     {
-        supervisor.run("border listener", Box::pin(federation.clone().serve(listener)));
+        supervisor.run("border listener", federation.clone().serve(listener));
         supervisor.run(
             "federation start",
             Arc::clone(&federation.network).report_inactivity(),
@@ -278,7 +278,7 @@ fn run_service_tasks(node: &Arc<Layers>, inputs: presence_notifier::Inputs, supe
     let retention = retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans));
     supervisor.run("retention", in_phase(node, Phase::replicates, retention));
     let sweep = attachments::sweep::run(Arc::clone(&node.service.attachments));
-    supervisor.run("attachments", Box::pin(sweep));
+    supervisor.run("attachments", sweep);
     supervisor.run("mailboxes", Arc::clone(&node.service.mailboxes).run());
     supervisor.run("ceilings", Arc::clone(&node.service).measure_ceilings());
     let accounts = || Arc::clone(&node.service.accounts);

@@ -55,11 +55,12 @@ impl Job for Reencryption {
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
-        Box::pin(self.rotate(run))
+        self.rotate(run)
     }
 }
 
 impl Reencryption {
+    #[tim_macros::boxed]
     async fn rotate(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let name = run.database();
         loop {
