@@ -20,6 +20,7 @@ use tim_crds::labels;
 use tim_plan::Action;
 
 /// Executes one action on the cluster observed as `seen`.
+#[tim_macros::boxed]
 pub(crate) async fn action(
     context: &Context,
     seen: &ObservedCluster,
@@ -74,7 +75,7 @@ pub(crate) async fn action(
         } => nodes::drain(context, seen, node, uid, *deadline, *leave_control_group).await,
         Action::Undrain { node, uid } => nodes::undrain(context, seen, node, uid).await,
         Action::DeleteNode { node, uid, reason } => nodes::delete(context, seen, node, uid, *reason).await,
-        Action::Backup(action) => Box::pin(backups::action(context, cluster, action)).await,
+        Action::Backup(action) => backups::action(context, cluster, action).await,
         Action::CreateRepartition(step) => repartitions::create(context, cluster, step).await,
         Action::CancelRepartition { name } => repartitions::cancel(context, cluster, name).await,
         Action::FinishRepartition { name } => repartitions::finish(context, cluster, name).await,

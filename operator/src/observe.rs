@@ -116,7 +116,7 @@ async fn read(context: &Context, cluster: &TimCluster) -> Result<(Arc<Snapshot>,
         return Ok((snapshot, true));
     }
     let slot = context.cache.reserve(cluster);
-    let snapshot = Arc::new(Box::pin(Snapshot::read(context, cluster)).await?);
+    let snapshot = Arc::new(Snapshot::read(context, cluster).await?);
     if let Some(packed) = packed::Packed::new(&snapshot) {
         slot.get_or_init(|| packed);
     }

@@ -10,6 +10,7 @@ use serde_json::json;
 use tim_crds::{TimBackup, TimCluster, labels};
 use tim_plan::backup::schedule::Action;
 
+#[tim_macros::boxed]
 pub(super) async fn action(context: &Context, cluster: &TimCluster, action: &Action) -> Result<(), Failure> {
     let api = namespaced::<TimBackup>(context, cluster);
     context.api_writes.add(1, &[]);

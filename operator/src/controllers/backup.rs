@@ -81,7 +81,7 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
     let cluster = clusters.get_opt(name).await;
     let cluster = cluster.map_err(Failure::api(format!("read TimCluster {name}")))?;
     let nodes = match &cluster {
-        Some(cluster) => Box::pin(nodes(&context, cluster)).await?,
+        Some(cluster) => nodes(&context, cluster).await?,
         None => Nodes::default(),
     };
     let observed = Observed {
@@ -92,7 +92,7 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
     };
     let mut exchange = None;
     if let Some(request) = planner::request(&observed) {
-        let response = Box::pin(call(&context, &nodes, &request)).await;
+        let response = call(&context, &nodes, &request).await;
         exchange = Some((request, response));
     }
     let plan = planner::plan(&observed, exchange);
@@ -100,7 +100,7 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
     write_status(&context, &api, &backup, &plan.status).await?;
     match &plan.then {
         Some(planner::Action::Abort(request)) => {
-            if let Err(reason) = Box::pin(call(&context, &nodes, request)).await {
+            if let Err(reason) = call(&context, &nodes, request).await {
                 tracing::info!(
                     namespace,
                     backup = backup.name_any(),
@@ -117,6 +117,7 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
 }
 
 /// Records the name in the bucket. The UID keeps it off a new object of the same name.
+#[tim_macros::boxed]
 async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Nodes, Failure> {
     let name = cluster.name_any();
     let api = Api::<Pod>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
@@ -137,6 +138,7 @@ async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Nodes, Failure
     Ok(Nodes { trust, ready })
 }
 
+#[tim_macros::boxed]
 async fn call(context: &Context, nodes: &Nodes, request: &Request) -> Response {
     let node = nodes.ready.iter().find(|(node, _)| node.name == request.node);
     let (Some(trust), Some((_, address))) = (&nodes.trust, node) else {

@@ -37,7 +37,7 @@ pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -
         cluster.namespace().unwrap_or_default(),
     ));
     span.set(attribute(&names::CLUSTER_NAME, cluster.name_any()));
-    let result = Box::pin(step(&cluster, &context)).await;
+    let result = step(&cluster, &context).await;
     let error_type = match &result {
         Ok((progress, _)) => progress.error_type,
         Err(failure) => Some(failure.error_type()),
@@ -65,6 +65,7 @@ pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -
     result.map(|(_, next)| next)
 }
 
+#[tim_macros::boxed]
 async fn step(cluster: &TimCluster, context: &Context) -> Result<(Progress, Action), Failure> {
     let uid = cluster.uid().unwrap_or_default();
     let key = ObjectRef::from_obj(cluster);
@@ -161,7 +162,7 @@ async fn carry_out_plan(
             continue;
         }
         progress.attempted += 1;
-        match Box::pin(carry_out::action(context, seen, action)).await {
+        match carry_out::action(context, seen, action).await {
             Ok(()) => {
                 retries.clear(action);
             }

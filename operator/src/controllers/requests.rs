@@ -42,12 +42,13 @@ fn parse(kind: NodeRequest, value: &str) -> Result<Call, &'static str> {
 pub(super) async fn forward(context: &Context, cluster: &TimCluster) -> Result<(), Failure> {
     for kind in [RECOVER_REQUEST, REBALANCE_REQUEST, SWITCHOVER_REQUEST] {
         if cluster.annotations().contains_key(kind.annotation) {
-            Box::pin(forward_one(context, cluster, kind)).await?;
+            forward_one(context, cluster, kind).await?;
         }
     }
     Ok(())
 }
 
+#[tim_macros::boxed]
 async fn forward_one(context: &Context, cluster: &TimCluster, kind: NodeRequest) -> Result<(), Failure> {
     let name = cluster.name_any();
     let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());

@@ -49,6 +49,7 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
+    #[tim_macros::boxed]
     pub(super) async fn read(context: &Context, cluster: &TimCluster) -> Result<Self, Failure> {
         let name = cluster.name_any();
         let namespace = cluster.namespace().unwrap_or_default();
