@@ -109,10 +109,10 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
         BenchLoad::Reconnect => reconnect::run(&bench, &server).await,
         BenchLoad::Logins => logins::run(&bench, &server).await,
         BenchLoad::Storm => storm::run(&bench, &server).await,
-        BenchLoad::Encrypted => Box::pin(encrypted::run(&bench, &server)).await,
-        BenchLoad::Mailboxes => Box::pin(mailboxes::run(&bench, &server)).await,
-        BenchLoad::Private => Box::pin(private::run(&bench, &server)).await,
-        BenchLoad::App => Box::pin(app::run(&bench, &server)).await,
+        BenchLoad::Encrypted => encrypted::run(&bench, &server).await,
+        BenchLoad::Mailboxes => mailboxes::run(&bench, &server).await,
+        BenchLoad::Private => private::run(&bench, &server).await,
+        BenchLoad::App => app::run(&bench, &server).await,
     };
     progress.abort();
     let figures = Figures {

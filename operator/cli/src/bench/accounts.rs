@@ -323,8 +323,8 @@ impl BenchAccounts {
 
     async fn start_client(&self, options: Options) -> Result<(Client, Events), ConnectError> {
         match self.messenger.clone() {
-            Some(messenger) => Box::pin(Client::connect_messenger(options, messenger)).await,
-            None => Box::pin(Client::connect(options)).await,
+            Some(messenger) => Client::connect_messenger(options, messenger).await,
+            None => Client::connect(options).await,
         }
     }
 

@@ -71,7 +71,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let ended = futures::future::try_join_all(tasks).await;
     let ended = ended.map_err(|error| Failure::unexpected(&error))?;
     let records: Vec<Record> = stream::iter(ended)
-        .map(|session| Box::pin(session.finish()))
+        .map(|session| session.finish())
         .buffered(setup::CONCURRENCY_MAX)
         .try_collect()
         .await?;

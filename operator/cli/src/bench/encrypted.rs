@@ -46,14 +46,14 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let ids = bench.accounts.ids(numbers.clone(), &servers, registered).await?;
     let mut login = bench.log_in(first).await?;
     let (sender, _) = set_up(&login).await?;
-    let setups = stream::iter(numbers.skip(1)).map(|number| Box::pin(set_up_member(bench, number, &ids[0])));
+    let setups = stream::iter(numbers.skip(1)).map(|number| set_up_member(bench, number, &ids[0]));
     let keys: Vec<RecoveryKey> = setups.buffered(SETUPS_AT_ONCE).try_collect().await?;
 
     let chat = Chat::Peer(ids[1].clone());
     sender.client().add_friend(&ids[1], "").await.map_err(failed)?;
     sender.enable(&chat).await.map_err(failed)?;
     let (started, before) = (Instant::now(), server.look());
-    let (mids, echo, (ciphertext_bytes, frame_bytes)) = Box::pin(send(bench, &sender, &chat)).await?;
+    let (mids, echo, (ciphertext_bytes, frame_bytes)) = send(bench, &sender, &chat).await?;
     let (seconds, server) = (started.elapsed().as_secs_f64(), server.since(&before));
 
     let scratch = Scratch(std::env::temp_dir().join(format!("tim-bench-{:x}", rand::random::<u128>())));
@@ -61,10 +61,10 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let client = bench.log_in(first + 1).await?.client;
     let open = || Encryption::new(client.clone(), DeviceStore::open(&file).map_err(failed)?).map_err(failed);
     let reader = open()?;
-    let added = Box::pin(reader.device().await.add_device(&keys[0], DEVICE_NAME)).await;
+    let added = reader.device().await.add_device(&keys[0], DEVICE_NAME).await;
     added.map_err(failed)?;
     let (pages, page_requests, mut lost) = read_pages(open, &Chat::Peer(ids[0].clone()), &mids).await?;
-    let (room, room_lost) = Box::pin(first_room_messages(&mut login, &sender, &reader, &ids[1..])).await?;
+    let (room, room_lost) = first_room_messages(&mut login, &sender, &reader, &ids[1..]).await?;
     lost += room_lost;
     Ok(Figures {
         seconds,
@@ -90,7 +90,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
 pub(super) async fn set_up(login: &LoggedIn) -> Outcome<(Encryption, RecoveryKey)> {
     let encryption = Encryption::new(login.client.clone(), DeviceStore::in_memory()).map_err(failed)?;
     let key = RecoveryKey::generate();
-    let created = Box::pin(encryption.device().await.create(&key, DEVICE_NAME)).await;
+    let created = encryption.device().await.create(&key, DEVICE_NAME).await;
     created.map_err(failed)?;
     Ok((encryption, key))
 }
@@ -138,7 +138,7 @@ async fn read_pages(
         let before = mids[..end].last().map(|mid| mid + 1);
         let device = open()?;
         let started = Instant::now();
-        let page = Box::pin(device.history_page(chat, before, PAGE_SIZE as u32)).await;
+        let page = device.history_page(chat, before, PAGE_SIZE as u32).await;
         times.record(started.elapsed());
         requests = requests.max(device.request_count());
         let mut items = page.map_err(failed)?.messages.into_iter();

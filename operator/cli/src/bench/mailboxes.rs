@@ -54,7 +54,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     }
     let setups = stream::iter(0..2 * n_pairs).map(|number| {
         let account = &accounts[number / 2 / PAIRS_PER_ACCOUNT];
-        Box::pin(User::set_up(account, bench.server(number)))
+        User::set_up(account, bench.server(number))
     });
     let users: Vec<User> = setups.buffered(SETUPS_AT_ONCE).try_collect().await?;
 
@@ -120,7 +120,7 @@ impl User {
         let write_key = Ed25519KeyPair::generate().map_err(failed)?;
         let id = digest(&SHA256, &[ID_LABEL, read_key.public_key().as_ref()].concat());
         let id = id.as_ref().to_vec();
-        let (token, period) = Box::pin(token(account, &id)).await?;
+        let (token, period) = token(account, &id).await?;
 
         let (progress, (checkpoint, checkpoints)) = (Arc::<Progress>::default(), mpsc::channel(1));
         let (pushed, mut entries, mut bytes, mut last) = (Arc::clone(&progress), 0, 0, None);

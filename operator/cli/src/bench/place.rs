@@ -40,12 +40,8 @@ impl Place {
             let key = first.map(|address| format!("{}:{}", address.host(), address.port()));
             (arguments.url.join(", "), key.unwrap_or_default(), server)
         } else if means_kubernetes(global, global.is_plugin) {
-            let (server, listener) = Box::pin(servers::on_kubernetes(
-                global,
-                arguments.cluster.as_deref(),
-                authorities,
-            ))
-            .await?;
+            let (server, listener) =
+                servers::on_kubernetes(global, arguments.cluster.as_deref(), authorities).await?;
             (
                 format!("{}, one node through the API server", listener.describe()),
                 listener.key(),

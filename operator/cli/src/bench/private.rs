@@ -17,8 +17,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let registered = || Live::raise(&bench.live.accounts);
     let servers = |number| bench.server(number);
     bench.accounts.ids(first..first + 2, &servers, registered).await?;
-    let (receiver, mut events) = Box::pin(set_up(bench, first)).await?;
-    let (sender, _) = Box::pin(set_up(bench, first + 1)).await?;
+    let (receiver, mut events) = set_up(bench, first).await?;
+    let (sender, _) = set_up(bench, first + 1).await?;
     let invitation = receiver.invite("").await.map_err(failed)?;
     let contact = sender.accept(&invitation.text, "").await.map_err(failed)?;
     receiver.poll(&invitation.contact).await.map_err(failed)?;
@@ -71,5 +71,5 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
 async fn set_up(bench: &Bench<'_>, number: usize) -> Outcome<(PrivateContacts, PrivateEvents)> {
     let (encryption, _) = encrypted::set_up(&bench.log_in(number).await?).await?;
     let started = encryption.private_contacts(PrivateOptions::default());
-    Box::pin(started).await.map_err(failed)
+    started.await.map_err(failed)
 }

@@ -55,7 +55,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let clients = sessions::log_in(bench, Some(ReconnectPolicy::default())).await?;
     let tally = Arc::new(Tally::default());
     let mut kept: Vec<Client> = Vec::with_capacity(clients.len());
-    let start = |login| Box::pin(start_watching(bench, login, &tally));
+    let start = |login| start_watching(bench, login, &tally);
     let mut starting = stream::iter(clients).map(start).buffer_unordered(LOADING_MAX);
     while let Some(client) = starting.next().await {
         kept.push(client?);
@@ -160,6 +160,7 @@ impl List {
         };
         let discard = async { while events.next().await.is_some() {} };
         tokio::select! {
+            // Otherwise every idle client's task would have room for it.
             outcome = Box::pin(sync) => outcome,
             () = discard => Err(RequestError::Closed),
         }

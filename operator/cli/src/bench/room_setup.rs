@@ -120,7 +120,7 @@ async fn make(bench: &Bench<'_>, number: usize) -> Outcome<String> {
         // The server requires consent, and has only invited the account.
         founder.client.close().await;
         let numbers = (first + 1..first + online).chain(beyond..beyond + absent);
-        let joins = stream::iter(numbers).map(|number| Box::pin(join(bench, number, &room)));
+        let joins = stream::iter(numbers).map(|number| join(bench, number, &room));
         joins.buffer_unordered(FILLERS_MAX).try_collect::<()>().await?;
     }
     Ok(room)

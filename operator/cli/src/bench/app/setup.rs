@@ -88,7 +88,7 @@ pub(super) async fn prepare(bench: &Bench<'_>, topology: Topology) -> Outcome<(V
         rejection: RefCell::default(),
     };
     let directory = tokio::select! {
-        directory = Box::pin(setup.run(&mut lists)) => directory?,
+        directory = setup.run(&mut lists) => directory?,
         () = setup.consume(&mut events) => {
             return Err(Failure::new(&command_line::SERVER_UNREACHABLE, "all sessions have ended"));
         }
