@@ -1,6 +1,7 @@
 //! Runs the real `tim` binary.
 
 mod accounts;
+mod admin_api;
 mod another_server;
 mod backup;
 mod bulk_import;
