@@ -6,7 +6,7 @@ pub mod database;
 pub mod fixture;
 mod port;
 mod progress;
-mod proxy;
+pub mod proxy;
 pub mod push;
 mod signal;
 

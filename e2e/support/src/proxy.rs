@@ -1,152 +1,212 @@
-//! A TCP proxy on loopback that stands for a virtual IP or a load balancer in front of a database.
+//! The TCP proxy of the tests. A [`Link`] carries connections and injects faults, and a [`Proxy`] gives it a port.
 
-use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, PoisonError};
+mod connection;
+mod link;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::net::ToSocketAddrs;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 
 use anyhow::Result;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::{Builder, Handle};
+use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
-/// Forwards connections to a port of 127.0.0.1. Dropping it closes them.
-#[derive(Debug)]
+pub use link::{Direction, Link, Mode};
+
+/// A port of 127.0.0.1 that the kernel picks.
+pub const ANY_PORT: (&str, u16) = ("127.0.0.1", 0);
+
+/// Forwards connections to ports of 127.0.0.1, and dereferences to their [`Link`]. Dropping it closes them.
 pub struct Proxy {
-    address: std::net::SocketAddr,
-    shared: Arc<Shared>,
-}
-
-#[derive(Debug, Default)]
-struct Shared {
-    target: AtomicU16,
-    /// Both sockets of every connection so far.
-    sockets: Mutex<Vec<TcpStream>>,
-    accepted: AtomicUsize,
-    closed_by_client: AtomicUsize,
-    /// Connections with a lower number lose their data.
-    silent_below: AtomicUsize,
-    stopped: AtomicBool,
-    /// See [`Proxy::block`].
-    blocked_text: Mutex<Option<String>>,
-    blocked: AtomicUsize,
-}
-
-impl Shared {
-    fn blocks(&self, data: &[u8]) -> bool {
-        let text = self.blocked_text.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_found = (text.as_deref()).is_some_and(|text| String::from_utf8_lossy(data).contains(text));
-        self.blocked.fetch_add(usize::from(is_found), SeqCst);
-        is_found
-    }
+    listener: Listener,
+    link: Link,
+    targets: Arc<Targets>,
+    own_runtime: Option<(Handle, std::thread::JoinHandle<()>)>,
 }
 
 impl Proxy {
-    /// Listens on 127.0.0.1.
+    /// Runs on a thread of its own and on real time, so it also forwards while the test blocks.
     pub fn start(target: u16) -> Result<Self> {
-        Self::listen("127.0.0.1", target)
+        Self::listen(("127.0.0.1", crate::free_port()?), target)
     }
 
-    /// Listens on a loopback address.
-    pub fn listen(host: &str, target: u16) -> Result<Self> {
-        let listener = TcpListener::bind((host, crate::free_port()?))?;
-        let proxy = Self {
-            address: listener.local_addr()?,
-            shared: Arc::default(),
-        };
-        proxy.switch_to(target);
-        let shared = Arc::clone(&proxy.shared);
-        std::thread::spawn(move || {
-            for client in listener.incoming().flatten() {
-                if shared.stopped.load(SeqCst) {
-                    return;
-                }
-                // If the target is down, the client sees its connection closed.
-                let _ = forward(&shared, client);
-            }
-        });
+    /// As [`Self::start`], on a given address.
+    pub fn listen(address: impl ToSocketAddrs, target: u16) -> Result<Self> {
+        let socket = std::net::TcpListener::bind(address)?;
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
+        let _context = handle.enter();
+        let (mut proxy, task) = Self::on_socket(socket, Link::default(), vec![target])?;
+        let thread = std::thread::spawn(move || drop(runtime.block_on(task)));
+        proxy.own_runtime = Some((handle.clone(), thread));
         Ok(proxy)
     }
 
-    /// The port it listens on.
+    /// Runs on the caller's runtime and its clock, which is virtual in a scenario.
+    pub fn spawn(address: impl ToSocketAddrs, link: Link, targets: Vec<u16>) -> Result<Self> {
+        Ok(Self::on_socket(std::net::TcpListener::bind(address)?, link, targets)?.0)
+    }
+
+    fn on_socket(
+        socket: std::net::TcpListener,
+        link: Link,
+        ports: Vec<u16>,
+    ) -> Result<(Self, JoinHandle<()>)> {
+        let targets = Targets::new(ports);
+        let (listener, task) = Listener::on_socket(socket, {
+            let (link, targets) = (link.clone(), Arc::clone(&targets));
+            move |client| link.forward(client, Arc::clone(&targets).connect())
+        })?;
+        let proxy = Self {
+            listener,
+            link,
+            targets,
+            own_runtime: None,
+        };
+        Ok((proxy, task))
+    }
+
     #[must_use]
     pub fn port(&self) -> u16 {
-        self.address.port()
+        self.listener.port
     }
 
     /// Sends new connections to another port.
     pub fn switch_to(&self, target: u16) {
-        self.shared.target.store(target, SeqCst);
+        *self.targets.0.lock().unwrap_or_else(PoisonError::into_inner) = vec![target];
     }
 
-    /// Drops all data of the open connections without closing them, as a lost host does.
-    pub fn silence(&self) {
-        self.shared.silent_below.store(self.accepted(), SeqCst);
-    }
-
-    /// Drops the first packet of a client that contains `text`, and all its later ones, which stalls the client at that
-    /// request. `None` blocks no further connections.
-    pub fn block(&self, text: Option<&str>) {
-        let mut blocked_text = (self.shared.blocked_text.lock()).unwrap_or_else(PoisonError::into_inner);
-        *blocked_text = text.map(str::to_owned);
-        self.shared.blocked.store(0, SeqCst);
-    }
-
-    /// Whether a connection has been blocked since the last call of [`Self::block`].
-    #[must_use]
-    pub fn has_blocked(&self) -> bool {
-        self.shared.blocked.load(SeqCst) > 0
-    }
-
-    /// Closes the open connections.
+    /// As [`Link::cut`]. A proxy with its own thread has closed the sockets when this returns.
     pub fn cut(&self) {
-        let mut sockets = self.shared.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-        for socket in sockets.drain(..) {
-            let _ = socket.shutdown(Shutdown::Both);
+        self.link.cut();
+        if let Some((runtime, _)) = &self.own_runtime {
+            let (sender, closed) = mpsc::channel();
+            let link = self.link.clone();
+            runtime.spawn(async move {
+                link.until(link::State::has_closed_cut_connections).await;
+                sender.send(())
+            });
+            let _ = closed.recv();
         }
     }
+}
 
-    /// Connections forwarded so far.
-    #[must_use]
-    pub fn accepted(&self) -> usize {
-        self.shared.accepted.load(SeqCst)
-    }
+impl std::ops::Deref for Proxy {
+    type Target = Link;
 
-    /// Connections that their clients still hold.
-    #[must_use]
-    pub fn open(&self) -> usize {
-        let closed = self.shared.closed_by_client.load(SeqCst);
-        self.accepted() - closed
+    fn deref(&self) -> &Link {
+        &self.link
     }
 }
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        self.shared.stopped.store(true, SeqCst);
-        let _ = TcpStream::connect(self.address);
-        self.cut();
+        if let Some((_, thread)) = self.own_runtime.take() {
+            self.listener.task.abort();
+            let _ = thread.join();
+        }
     }
 }
 
-fn forward(shared: &Arc<Shared>, client: TcpStream) -> Result<()> {
-    let server = TcpStream::connect(("127.0.0.1", shared.target.load(SeqCst)))?;
-    let number = shared.accepted.fetch_add(1, SeqCst);
-    for (from, to, is_client) in [(&client, &server, true), (&server, &client, false)] {
-        to.set_nodelay(true)?;
-        let (mut from, mut to, shared) = (from.try_clone()?, to.try_clone()?, Arc::clone(shared));
-        std::thread::spawn(move || {
-            let is_silent = || number < shared.silent_below.load(SeqCst);
-            let (mut buffer, mut is_blocked) = ([0; 16_384], false);
-            while let Ok(count @ 1..) = from.read(&mut buffer) {
-                is_blocked = is_blocked || is_client && shared.blocks(&buffer[..count]);
-                if !is_silent() && !is_blocked && to.write_all(&buffer[..count]).is_err() {
-                    break;
-                }
+/// Ports of 127.0.0.1 that take turns, as behind a load balancer.
+pub struct Targets(Mutex<Vec<u16>>);
+
+impl Targets {
+    #[must_use]
+    pub fn new(ports: Vec<u16>) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(ports)))
+    }
+
+    /// Connects to the next port that accepts.
+    pub async fn connect(self: Arc<Self>) -> io::Result<TcpStream> {
+        let ports = {
+            let mut ports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            ports.rotate_left(1);
+            ports.clone()
+        };
+        for port in ports {
+            if let Ok(server) = connect("127.0.0.1", port).await {
+                return Ok(server);
             }
-            shared.closed_by_client.fetch_add(usize::from(is_client), SeqCst);
-            if !is_silent() {
-                let _ = to.shutdown(Shutdown::Write);
+        }
+        Err(io::ErrorKind::ConnectionRefused.into())
+    }
+}
+
+/// Connects without Nagle's algorithm, whose delays follow real time.
+pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let server = TcpStream::connect((host, port)).await?;
+    server.set_nodelay(true)?;
+    Ok(server)
+}
+
+/// Forwards each connection to a stream from `open`, until the caller's runtime ends. Returns the port.
+pub fn tunnel<F, S>(
+    address: impl ToSocketAddrs,
+    link: Link,
+    open: impl Fn() -> F + Send + 'static,
+) -> Result<u16>
+where
+    F: Future<Output = io::Result<S>> + Send + 'static,
+    S: AsyncRead + AsyncWrite + Send + 'static,
+{
+    let listener = Listener::spawn(address, move |client| link.forward(client, open()))?;
+    Ok(std::mem::ManuallyDrop::new(listener).port)
+}
+
+/// Runs a task for each connection, on the caller's runtime. Dropping it ends them.
+pub struct Listener {
+    port: u16,
+    task: AbortHandle,
+}
+
+impl Listener {
+    pub fn spawn<F>(
+        address: impl ToSocketAddrs,
+        serve: impl Fn(TcpStream) -> F + Send + 'static,
+    ) -> Result<Self>
+    where
+        F: Future<Output = io::Result<()>> + Send + 'static,
+    {
+        Ok(Self::on_socket(std::net::TcpListener::bind(address)?, serve)?.0)
+    }
+
+    fn on_socket<F>(
+        socket: std::net::TcpListener,
+        serve: impl Fn(TcpStream) -> F + Send + 'static,
+    ) -> Result<(Self, JoinHandle<()>)>
+    where
+        F: Future<Output = io::Result<()>> + Send + 'static,
+    {
+        let port = socket.local_addr()?.port();
+        socket.set_nonblocking(true)?;
+        let socket = TcpListener::from_std(socket)?;
+        let accepting = tokio::spawn(async move {
+            let mut connections = JoinSet::new();
+            loop {
+                if let Ok((client, _)) = socket.accept().await {
+                    let _ = client.set_nodelay(true);
+                    connections.spawn(serve(client));
+                }
+                while connections.try_join_next().is_some() {}
             }
         });
+        let task = accepting.abort_handle();
+        Ok((Self { port, task }, accepting))
     }
-    let mut sockets = shared.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-    sockets.extend([client, server]);
-    Ok(())
+
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
 }

@@ -3,18 +3,17 @@
 //! Data centres are addressed by index: [`EAST`] is number 1, [`WEST`] number 2, and so on. `deployment[EAST]` is its [`TestCluster`].
 
 pub(super) mod backup;
-pub(super) mod proxy;
 
 #[allow(unused_imports, reason = "not every test binary uses it")]
 pub use backup::{Backup, copy_files};
 
 use super::database::{Kind, Server};
 use super::{TestCluster, authority, replace_file};
-use proxy::{Mode, Proxy};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
+use tim_test_support::proxy::{Link, Mode, Proxy};
 
 pub const EAST: usize = 0;
 pub const WEST: usize = 1;
@@ -86,7 +85,9 @@ impl Deployment {
         replace_file(&self.link_key_file(new), &authority::base64_key(9));
         for pair in (0..new).flat_map(|other| [(other, new), (new, other)]) {
             let ports = self[pair.1].nodes.iter().map(|node| node.border_port).collect();
-            self.links.insert(pair, Proxy::start(ports));
+            let address = ("127.0.0.1", tim_test_support::free_port().unwrap());
+            let proxy = Proxy::spawn(address, Link::default(), ports).unwrap();
+            self.links.insert(pair, proxy);
         }
         self.configure();
         new
@@ -231,17 +232,17 @@ impl Deployment {
 
     /// Closes the connections between two data centres, and new ones as they arrive.
     pub fn cut(&self, one: usize, other: usize) {
-        self.set_mode(one, other, Mode::Cut);
+        self.set_mode(one, other, Mode::Down);
     }
 
     /// As [`Self::cut`], but `callee` can still call `caller`.
     pub fn cut_calls(&self, caller: usize, callee: usize) {
-        self.links[&(caller, callee)].set(Mode::Cut);
+        self.links[&(caller, callee)].set(Mode::Down);
     }
 
     /// Stops forwarding between two data centres without closing anything.
     pub fn black_hole(&self, one: usize, other: usize) {
-        self.set_mode(one, other, Mode::BlackHole);
+        self.set_mode(one, other, Mode::Stalled);
     }
 
     /// Ends a cut, black hole or delay.

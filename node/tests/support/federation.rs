@@ -2,14 +2,13 @@
 //!
 //! Clusters are addressed by index, and `net[ALPHA]` is a [`TestCluster`]. The directory's connections do not pass the proxies.
 
-mod proxy;
+mod links;
 pub mod test_peer;
 pub mod users;
 
 use super::datacenters::backup::copy_files;
-use super::datacenters::proxy::Mode;
 use super::{TestCluster, authority, replace_file};
-use proxy::{Links, Proxy};
+use links::Links;
 use serde_json::Value;
 use std::io;
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tim_federation::{ClusterId, Ed25519, Ed25519Key, Network, Signer as _};
 use tim_node_network::{Identity, open_channel};
+use tim_test_support::proxy::{Listener, Mode};
 use tokio::net::TcpStream;
 use tonic::transport::Channel;
 
@@ -46,7 +46,7 @@ pub struct Settings {
 struct Site {
     cluster: TestCluster,
     settings: Settings,
-    proxy: Proxy,
+    proxy: Listener,
 }
 
 /// Copies of a cluster's SQLite files.
@@ -115,7 +115,7 @@ impl Federation {
         let ports = cluster.nodes.iter().map(|node| node.border_port).collect();
         let identity = Identity::new(NETWORK, &seed).unwrap();
         self.sites.push(Site {
-            proxy: Proxy::start(identity, ports, Arc::clone(&self.links)),
+            proxy: Arc::clone(&self.links).listen(identity, ports),
             settings: Settings {
                 bootstrap: vec![ALPHA],
                 allow: Vec::new(),
@@ -289,12 +289,12 @@ impl Federation {
 
     /// Closes the links between two clusters, and new ones as they arrive.
     pub fn cut(&self, one: usize, other: usize) {
-        self.set_mode(one, other, Mode::Cut);
+        self.set_mode(one, other, Mode::Down);
     }
 
     /// Stops forwarding between two clusters without closing anything.
     pub fn black_hole(&self, one: usize, other: usize) {
-        self.set_mode(one, other, Mode::BlackHole);
+        self.set_mode(one, other, Mode::Stalled);
     }
 
     /// Ends a cut, black hole or delay.
@@ -318,28 +318,20 @@ impl Federation {
     }
 
     fn set_mode(&self, one: usize, other: usize, mode: Mode) {
-        self.links
-            .between(self.id(one), self.id(other))
-            .mode
-            .send_replace(mode);
-        self.links
-            .between(self.id(other), self.id(one))
-            .mode
-            .send_replace(mode);
+        self.links.between(self.id(one), self.id(other)).link.set(mode);
+        self.links.between(self.id(other), self.id(one)).link.set(mode);
     }
 
     /// Flips a bit where `pattern` next occurs in a response of `to` to `from`.
     pub fn damage(&self, from: usize, to: usize, pattern: &[u8]) {
-        *self.links.between(self.id(from), self.id(to)).damaged.lock() = pattern.to_vec();
+        let route = self.links.between(self.id(from), self.id(to));
+        route.traffic.lock().damaged = pattern.to_vec();
     }
 
     /// Returns the decrypted HTTP/2 bytes of the links that `from` has opened to `to`: the requests, then the responses.
     pub fn traffic(&self, from: usize, to: usize) -> Vec<u8> {
-        self.links
-            .between(self.id(from), self.id(to))
-            .traffic
-            .lock()
-            .concat()
+        let route = self.links.between(self.id(from), self.id(to));
+        route.traffic.lock().recorded.concat()
     }
 
     /// Connects to a cluster's first running node as the cluster with this seed, bypassing the proxy.

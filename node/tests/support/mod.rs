@@ -53,7 +53,6 @@ pub mod virtual_time;
 mod wait;
 
 use authority::Authority;
-use datacenters::proxy::Mode;
 use in_process::{InProcess, Order};
 use network::{Interface, Network};
 use running::Running;
@@ -62,6 +61,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
+use tim_test_support::proxy::Mode;
 pub use tim_test_support::{database, free_port};
 use virtual_time::WallClock;
 pub use wait::Wait;
@@ -532,7 +532,7 @@ log_filter = "info,tim_node=debug"
 
     /// Silently stops all traffic between two nodes. Needs paused time.
     pub fn cut(&self, one: usize, other: usize) {
-        self.set_link(one, other, Mode::BlackHole);
+        self.set_link(one, other, Mode::Stalled);
     }
 
     /// Delays the connections between two nodes in each direction. Needs paused time.
@@ -547,7 +547,7 @@ log_filter = "info,tim_node=debug"
     fn set_link(&self, one: usize, other: usize, mode: Mode) {
         let network = self.network.as_ref().expect("cutting links needs paused time");
         let link = network.link(self.nodes[one].peer_port, self.nodes[other].peer_port);
-        link.send_replace(mode);
+        link.set(mode);
     }
 
     /// Lets time pass, with all timers firing in order. Needs paused time.

@@ -11,7 +11,7 @@
 
 use super::TestCluster;
 use std::process::Command;
-use tokio::net::{TcpListener, TcpStream};
+use tim_test_support::proxy::{Link, connect, tunnel};
 
 /// Set for the inner run of the test.
 const INSIDE: &str = "TIM_TEST_IN_SPLIT_NETWORK";
@@ -86,7 +86,8 @@ impl SplitNetwork {
             if index == 0 {
                 for (listener, port) in [("client", node.client_port), ("admin", node.admin_port)] {
                     overrides += &format!("{listener}.address = \"{NODE_0_CLIENT_HOST}:{port}\"\n");
-                    tokio::spawn(forward(TcpListener::bind(("127.0.0.1", port)).await.unwrap()));
+                    let open = move || connect(NODE_0_CLIENT_HOST, port);
+                    tunnel(("127.0.0.1", port), Link::default(), open).unwrap();
                 }
                 command = Command::new("nsenter");
                 command.arg(NODE_0_NAMESPACE).arg(super::node_binary());
@@ -116,16 +117,4 @@ fn set_peers_port(arguments: &[&str]) {
     let mut command = Command::new("ip");
     command.args(["link", "set", "peers-port"]).args(arguments);
     assert!(command.status().unwrap().success());
-}
-
-async fn forward(listener: TcpListener) {
-    let port = listener.local_addr().unwrap().port();
-    while let Ok((mut client, _)) = listener.accept().await {
-        tokio::spawn(async move {
-            let mut node = TcpStream::connect((NODE_0_CLIENT_HOST, port)).await?;
-            client.set_nodelay(true)?;
-            node.set_nodelay(true)?;
-            tokio::io::copy_bidirectional(&mut client, &mut node).await
-        });
-    }
 }

@@ -23,7 +23,6 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::{until, until_there};
 use tim_test_support::Proxy;
 use tim_test_support::database::Seaweed;
-use tokio::net::{TcpListener, TcpStream};
 
 use super::operator::kill_operator;
 
@@ -41,11 +40,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[ignore = "slow"]
 async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Result<()> {
     let seaweed = Seaweed::start()?;
-    let proxy = Proxy::start(seaweed.port())?;
+    let proxy = Proxy::listen((HOST, 0), seaweed.port())?;
     let s3 = json!({
         "bucket": Seaweed::BUCKET,
         "prefix": "eu/chat",
-        "endpoint": expose(proxy.port()).await?,
+        "endpoint": format!("http://{HOST}:{}", proxy.port()),
         "credentialsSecretRef": {"name": "bucket"},
     });
     let mut saved = None;
@@ -80,21 +79,6 @@ struct Saved {
     accounts: Vec<(String, Vec<TimMessage>)>,
     /// The number of the attachment's message, and its content.
     attachment: (i64, Vec<u8>),
-}
-
-/// Forwards a port of [`HOST`] to one of loopback, and returns its URL.
-async fn expose(port: u16) -> anyhow::Result<String> {
-    let listener = TcpListener::bind((HOST, 0)).await?;
-    let url = format!("http://{}", listener.local_addr()?);
-    tokio::spawn(async move {
-        while let Ok((mut pod, _)) = listener.accept().await {
-            tokio::spawn(async move {
-                let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
-                tokio::io::copy_bidirectional(&mut pod, &mut server).await
-            });
-        }
-    });
-    Ok(url)
 }
 
 async fn prepare(sandbox: &Sandbox) -> anyhow::Result<()> {

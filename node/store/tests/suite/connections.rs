@@ -102,7 +102,7 @@ async fn tls_modes_are_enforced_and_unix_sockets_work(engine: Engine) {
 
 async fn ipv6_address_connects(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let proxy = Proxy::listen("::1", fresh.port()).unwrap();
+    let proxy = Proxy::listen(("::1", 0), fresh.port()).unwrap();
     let dsn = fresh.dsn_through(proxy.port()).replace("127.0.0.1", "[::1]");
     limited(&dsn, Limits::default()).prepare().await.unwrap();
 }

@@ -9,17 +9,16 @@ use crate::support::nginx::{Nginx, http_proxy};
 use crate::support::person::Person;
 use crate::support::raw::DOMAIN;
 use crate::support::{PATIENCE, TestCluster, eventually, http};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tim_client::messenger::{Chat, MessengerOptions, TransferError};
 use tim_client::{Client, Credentials, Events, Options};
+use tim_test_support::proxy::{ANY_PORT, Link, Proxy};
 use tim_wire::complete::{TimAttachment, TimRequest, op};
 use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::structs::operation;
 use tim_wire::{Command, TimMessage};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 const PART: usize = 1 << 20;
 const TUS: (&str, &str) = ("Tus-Resumable", "1.0.0");
@@ -258,29 +257,6 @@ async fn parts_survive_a_crash_and_are_deleted_when_cancelled_lost_or_abandoned(
     eventually("only the sent file is left", is_swept).await;
 }
 
-/// Forwards connections to a node, and breaks each one after `limit` bytes in either direction. Returns its port.
-async fn unreliable_proxy(node_port: u16, limit: Arc<AtomicU64>) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            let limit = limit.load(Ordering::Relaxed);
-            tokio::spawn(async move {
-                let mut node = TcpStream::connect(("127.0.0.1", node_port)).await?;
-                node.set_nodelay(true)?;
-                client.set_nodelay(true)?;
-                let ((from_client, mut to_client), (from_node, mut to_node)) = (client.split(), node.split());
-                let (mut from_client, mut from_node) = (from_client.take(limit), from_node.take(limit));
-                tokio::select! {
-                    copied = tokio::io::copy(&mut from_client, &mut to_node) => copied,
-                    copied = tokio::io::copy(&mut from_node, &mut to_client) => copied,
-                }
-            });
-        }
-    });
-    port
-}
-
 async fn connect(ports: &[u16]) -> (Client, Events, Chat) {
     let urls = Vec::from_iter(ports.iter().map(|port| format!("ws://127.0.0.1:{port}/tim")));
     let credentials = Credentials::password("alice", "secret", DOMAIN);
@@ -308,9 +284,9 @@ async fn client_resumes_while_it_makes_progress_and_otherwise_gives_up() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     cluster.run_all().await;
     cluster.register(0, "alice").await;
-    let limit = Arc::new(AtomicU64::new(350_000));
-    let port = unreliable_proxy(cluster.port(0), Arc::clone(&limit)).await;
-    let (client, _events, chat) = connect(&[port]).await;
+    let proxy = Proxy::spawn(ANY_PORT, Link::mobile(), vec![cluster.port(0)]).unwrap();
+    proxy.limit(350_000);
+    let (client, _events, chat) = connect(&[proxy.port()]).await;
     // Two requests' worth, with more breaks in the first than the client has attempts. The download breaks as often.
     let size = 4 * PART + 400_000;
     for size in [size, 0] {
@@ -318,7 +294,7 @@ async fn client_resumes_while_it_makes_progress_and_otherwise_gives_up() {
     }
     assert_eq!(cluster.attachment_files().len(), 2);
 
-    limit.store(10, Ordering::Relaxed);
+    proxy.limit(10);
     let failed = Box::pin(client.upload(&chat, "file", "", 1, &b"x"[..])).await;
     assert!(matches!(failed, Err(TransferError::Interrupted(_))), "{failed:?}");
 }

@@ -12,9 +12,10 @@ use crate::support::thrift_client::{ThriftClient, Value};
 use crate::support::{PATIENCE, TestCluster, free_port, http};
 use std::net::{Ipv6Addr, SocketAddr};
 use tim_client::{Client, Credentials, Options, Server};
+use tim_test_support::proxy::{ANY_PORT, Link, tunnel};
 use tim_wire::{Command, Encoding};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpSocket, TcpStream};
 
 const TRUSTED: &str = "trusted_proxies = [\"127.0.0.1\"]\n";
 /// One failure per address. The keys before `[limits]` continue the section `[admin]`.
@@ -38,27 +39,19 @@ fn tcp_proxy(upstream: u16) -> (u16, String) {
 }
 
 /// A port whose connections reach `target` from 127.0.0.`host`, starting with `preamble`.
-async fn forwarder(host: u8, target: u16, preamble: Vec<u8>) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            let socket = TcpSocket::new_v4().unwrap();
-            socket.bind(SocketAddr::from(([127, 0, 0, host], 0))).unwrap();
-            let mut server = socket.connect(([127, 0, 0, 1], target).into()).await.unwrap();
-            server.write_all(&preamble).await.unwrap();
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
-        }
-    });
-    port
+fn forwarder(host: u8, target: u16, preamble: Vec<u8>) -> u16 {
+    let open = move |preamble: Vec<u8>| async move {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind(SocketAddr::from(([127, 0, 0, host], 0)))?;
+        let mut server = socket.connect(([127, 0, 0, 1], target).into()).await?;
+        server.write_all(&preamble).await.map(|()| server)
+    };
+    tunnel(ANY_PORT, Link::default(), move || open(preamble.clone())).unwrap()
 }
 
 /// The ports through which two clients with different addresses reach `target`.
-async fn two_clients(target: u16) -> [u16; 2] {
-    [
-        forwarder(2, target, Vec::new()).await,
-        forwarder(3, target, Vec::new()).await,
-    ]
+fn two_clients(target: u16) -> [u16; 2] {
+    [forwarder(2, target, Vec::new()), forwarder(3, target, Vec::new())]
 }
 
 async fn register(port: u16, name: &str) -> Option<i32> {
@@ -109,8 +102,8 @@ async fn limits_follow_the_header(setting: &str, header: &str) -> Administered {
     let (client, one) = http_proxy("/", it.cluster.port(0), header);
     let (admin, other) = http_proxy("/", it.cluster.nodes[0].admin_port, header);
     let _nginx = Nginx::start(&(one + &other), "").await;
-    client_limits_are_separate(two_clients(client).await).await;
-    admin_limits_are_separate(two_clients(admin).await).await;
+    client_limits_are_separate(two_clients(client)).await;
+    admin_limits_are_separate(two_clients(admin)).await;
     it
 }
 
@@ -119,7 +112,7 @@ async fn limits_follow_the_header(setting: &str, header: &str) -> Administered {
 async fn limits_follow_x_forwarded_for_from_trusted_proxies_only() {
     let it = limits_follow_the_header("", X_FORWARDED_FOR).await;
     let admin = it.cluster.nodes[0].admin_port;
-    let untrusted = forwarder(4, admin, Vec::new()).await;
+    let untrusted = forwarder(4, admin, Vec::new());
     for (address, code) in [("192.0.2.1", 401), ("192.0.2.2", 429)] {
         let forged = Some(("X-Forwarded-For", address));
         assert_eq!(wrong_admin_token(untrusted, forged).await, code);
@@ -178,19 +171,19 @@ async fn limits_follow_the_proxy_protocol_on_every_listener() {
     let blocks: String = proxies.iter().map(|(_, block)| block.as_str()).collect();
     let _nginx = Nginx::start("", &blocks).await;
     let [client, admin, server_api] = proxies.map(|(port, _)| port);
-    client_limits_are_separate(two_clients(client).await).await;
-    admin_limits_are_separate(two_clients(admin).await).await;
+    client_limits_are_separate(two_clients(client)).await;
+    admin_limits_are_separate(two_clients(admin)).await;
     // The server API shares the admin port's limit, which 127.0.0.2 has used up.
     for (host, is_accepted) in [(2, false), (4, true)] {
-        let port = forwarder(host, server_api, Vec::new()).await;
+        let port = forwarder(host, server_api, Vec::new());
         let ack = ThriftClient::connect(port).auth("console", "let me in");
         assert_eq!(ack.field(1), Some(&Value::Bool(is_accepted)), "{ack:?}");
     }
 
     // This nginx sends only version 1.
     client_limits_are_separate([
-        forwarder(1, node.client_port, version_2("2001:db8:1::1")).await,
-        forwarder(1, node.client_port, version_2("2001:db8:2::1")).await,
+        forwarder(1, node.client_port, version_2("2001:db8:1::1")),
+        forwarder(1, node.client_port, version_2("2001:db8:2::1")),
     ])
     .await;
 
@@ -204,7 +197,7 @@ async fn limits_follow_the_proxy_protocol_on_every_listener() {
     let malformed = [b"PROXY TCP4 nonsense ", request].concat();
     assert_eq!(exchange_slowly(node.admin_port, &malformed).await, "");
     assert!(it.cluster.log(0).contains("TIM-N136"));
-    let untrusted = forwarder(2, node.admin_port, version_1.to_vec()).await;
+    let untrusted = forwarder(2, node.admin_port, version_1.to_vec());
     let response = exchange_slowly(untrusted, b"").await;
     assert!(response.starts_with("HTTP/1.1 400"), "{response}");
 }

@@ -17,12 +17,11 @@ use tim_client::{CloseReason, Credentials, Event, Events, Options};
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_store::EntriesAfter;
+use tim_test_support::proxy::{ANY_PORT, Direction, Link, connect, tunnel};
 use tim_test_support::push::PushReceiver;
 use tim_wire::extension::message;
 use tim_wire::structs::{business, operation};
 use tim_wire::{Encoding, TimMessage};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 
 /// Part of all encrypted content.
 const MARKER: &str = "xyzzy-secret";
@@ -142,26 +141,13 @@ impl Device {
 }
 
 /// Forwards connections to a node, and records what it sends: every echo, delivery, response and download.
-async fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let node = TcpStream::connect(("127.0.0.1", target)).await.unwrap();
-            let ((mut from_client, mut to_client), (mut from_node, mut to_node)) =
-                (client.into_split(), node.into_split());
-            tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
-            let recording = Arc::clone(&recording);
-            tokio::spawn(async move {
-                let mut buffer = vec![0; 1 << 16];
-                while let Ok(length @ 1..) = from_node.read(&mut buffer).await {
-                    recording.lock().unwrap().extend_from_slice(&buffer[..length]);
-                    to_client.write_all(&buffer[..length]).await.ok();
-                }
-            });
+fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {
+    let link = Link::inspected(move |direction, bytes| {
+        if direction == Direction::Response {
+            recording.lock().unwrap().extend_from_slice(bytes);
         }
     });
-    port
+    tunnel(ANY_PORT, link, move || connect("127.0.0.1", target)).unwrap()
 }
 
 #[tim_macros::scenario]
@@ -181,7 +167,7 @@ async fn devices_exchange_content_that_the_server_never_sees() {
     cluster.friends("alice", "bob").await;
     let (frames, mut ports) = (Arc::default(), Vec::new());
     for node in &cluster.nodes {
-        ports.push(record(node.client_port, Arc::clone(&frames)).await);
+        ports.push(record(node.client_port, Arc::clone(&frames)));
     }
     let (alice_key, bob_key) = (RecoveryKey::generate(), RecoveryKey::generate());
     let mut alice = Device::set_up(cluster, &ports[..1], "alice-laptop", &alice_key).await;

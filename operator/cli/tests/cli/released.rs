@@ -113,7 +113,7 @@ fn serve_and_check(release: &Path, prepare: impl FnOnce(&Extracted)) {
     if fixture::level(release) >= 3 {
         runtime.block_on(Box::pin(level_3::check(url, facts)));
         level_3::check_bot(node["adminUrl"].as_str().unwrap(), facts);
-        level_3::check_private_contacts(&runtime, &extracted, url);
+        level_3::check_private_contacts(&extracted, url);
     }
     await_that("the outbox is delivered", || {
         let received = received.lock().unwrap();

@@ -80,7 +80,7 @@ pub(super) async fn media_pins_and_forwarding(world: &World) {
 async fn upload_progress(world: &World) {
     let alice = &world.devices[0];
     let (timeline, mut message) = (&alice.views[0].timeline, Outgoing::text("slow"));
-    let network = Network::start(&world.ports, Duration::from_millis(200)).await;
+    let network = Network::start(&world.ports, Duration::from_millis(200));
     let slow = Box::pin(Device::new(
         &alice.name,
         &world.directory.path().join("slow"),
@@ -115,7 +115,7 @@ pub(super) async fn jump_to_a_message(world: &World) {
     view.timeline.set_draft_reply_to(Some(first)).await.unwrap();
     assert_eq!(view.timeline.draft_reply_to().await, Ok(Some(first)));
 
-    let network = Network::start(&world.ports, Duration::ZERO).await;
+    let network = Network::start(&world.ports, Duration::ZERO);
     let tablet = Box::pin(Device::new(
         &bob.name,
         &world.directory.path().join("tablet"),

@@ -13,10 +13,7 @@ use super::network::{Mode, Network};
 
 /// The app knows only a relay to the first data centre, which `kill` ends.
 pub(crate) async fn failover(port: u16, kill: impl FnOnce()) {
-    let (directory, network) = (
-        TempDir::new().unwrap(),
-        Network::start(&[port], Duration::ZERO).await,
-    );
+    let (directory, network) = (TempDir::new().unwrap(), Network::start(&[port], Duration::ZERO));
     let alice = Box::pin(Device::new("alice", &directory.path().join("store"), network)).await;
     alice.messenger.close().await;
     let mut options = Options::default();

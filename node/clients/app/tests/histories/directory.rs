@@ -9,7 +9,7 @@ pub(crate) async fn colleagues_find_each_other(ports: &[u16]) {
     let directory = tempfile::tempdir().unwrap();
     let mut devices = Vec::new();
     for name in ["alice", "bob"] {
-        let network = Network::start(ports, Duration::ZERO).await;
+        let network = Network::start(ports, Duration::ZERO);
         let device = Box::pin(Device::new(name, &directory.path().join(name), network)).await;
         listed(&device.messenger, |entry| entry.title == "General").await;
         devices.push(device);

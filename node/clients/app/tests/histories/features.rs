@@ -1,6 +1,5 @@
 //! What a random history does not check.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tim_app::{
@@ -113,7 +112,7 @@ async fn files_receipts_and_streams(world: &World) {
 }
 
 async fn contacts_and_failures(world: &World) {
-    let network = Network::start(&world.ports, Duration::ZERO).await;
+    let network = Network::start(&world.ports, Duration::ZERO);
     let mut carol = Box::pin(Device::new(
         "carol",
         &world.directory.path().join("carol"),
@@ -235,7 +234,7 @@ async fn presence(world: &World) {
     tokio::time::timeout(Duration::from_millis(100), logout)
         .await
         .unwrap_err();
-    bob.network.set(Mode::Up);
+    bob.network.set(Mode::OPEN);
     bob.messenger.resume().await;
     assert_eq!(next_presence(&mut events, &bob.account).await, None);
     last(view, &ItemState::Sent, "queued").await;
@@ -290,7 +289,7 @@ async fn fetch_and_repair(bob: Device, alice: &Device) -> Device {
 /// `respond` sets the send hook's response to later messages.
 pub(crate) async fn moderation(ports: &[u16], respond: impl Fn(&'static [u8])) {
     let directory = tempfile::TempDir::new().unwrap();
-    let network = Network::start(ports, Duration::ZERO).await;
+    let network = Network::start(ports, Duration::ZERO);
     let mut alice = Box::pin(Device::new("alice", &directory.path().join("alice"), network)).await;
     let room = alice.messenger.create_room("garden".into(), true).await.unwrap();
     alice.show(vec![ConversationId::Room { room }]).await;
@@ -331,10 +330,7 @@ pub(crate) async fn reconnect_round_trips(ports: &[u16]) -> u32 {
     Box::pin(world.converge()).await;
     let bob = world.devices.remove(1);
     bob.messenger.close().await;
-    let (network, mut config) = (
-        Network::start(ports, Duration::from_millis(200)).await,
-        bob.config,
-    );
+    let (network, mut config) = (Network::start(ports, Duration::from_millis(200)), bob.config);
     config.server.clone_from(&network.server);
     let mut round_trips = 0;
     // The first logins may find changes of the list that the device has only predicted.
@@ -348,7 +344,7 @@ pub(crate) async fn reconnect_round_trips(ports: &[u16]) -> u32 {
         while !timeline.snapshot().await.unwrap().details.is_synced {
             timeline.next().await.unwrap();
         }
-        round_trips = network.round_trips.load(Ordering::Relaxed) - LOGIN;
+        round_trips = network.round_trips() - LOGIN;
         messenger.close().await;
     }
     round_trips

@@ -86,7 +86,7 @@ impl World {
             let mut ports = ports.to_vec();
             ports.rotate_left(index % 2);
             let (network, store) = (
-                Network::start(&ports, Duration::ZERO).await,
+                Network::start(&ports, Duration::ZERO),
                 directory.path().join(index.to_string()),
             );
             let device = Box::pin(Device::new(&format!("{name}-{suffix}"), &store, network)).await;
@@ -226,7 +226,7 @@ impl World {
                     self.devices.insert(index, device);
                 }
                 4..10 => {
-                    device.network.set(Mode::Up);
+                    device.network.set(Mode::OPEN);
                     device.messenger.resume().await;
                 }
                 _ => {}
@@ -283,7 +283,7 @@ impl World {
     /// Waits until every device shows the server's history and list.
     async fn converge(&self) {
         for device in &self.devices {
-            device.network.set(Mode::Up);
+            device.network.set(Mode::OPEN);
             device.messenger.resume().await;
         }
         eventually(async || self.compare().await).await;

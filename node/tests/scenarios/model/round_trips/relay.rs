@@ -12,7 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_test_support::database::{Kind, Server};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tim_test_support::proxy::{self, ANY_PORT, Direction};
 use tokio::sync::oneshot;
 
 /// One step ends a batcher's wait. Background work that starts with it runs beside the rest of the request, and adds nothing.
@@ -83,36 +83,16 @@ impl Relay {
     }
 
     /// Returns a port that leads to one of the node's, and notes when the node writes.
-    pub(super) async fn tap(&self, port: u16) -> u16 {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let own = listener.local_addr().unwrap().port();
+    pub(super) fn tap(&self, port: u16) -> u16 {
         let state = Arc::clone(&self.state);
-        tokio::spawn(async move {
-            while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(forward(client, port, Arc::clone(&state)));
+        let link = proxy::Link::inspected(move |direction, _| {
+            if direction == Direction::Response {
+                let mut state = state.lock();
+                state.answered = state.waits.len();
             }
         });
-        own
+        proxy::tunnel(ANY_PORT, link, move || proxy::connect("127.0.0.1", port)).unwrap()
     }
-}
-
-async fn forward(client: tokio::net::TcpStream, port: u16, state: Arc<Mutex<State>>) -> std::io::Result<()> {
-    let node = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
-    client.set_nodelay(true)?;
-    node.set_nodelay(true)?;
-    let (mut from_client, mut to_client) = client.into_split();
-    let (mut from_node, mut to_node) = node.into_split();
-    tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
-    let mut bytes = Vec::with_capacity(1 << 16);
-    while from_node.read_buf(&mut bytes).await? > 0 {
-        {
-            let mut state = state.lock();
-            state.answered = state.waits.len();
-        }
-        to_client.write_all(&bytes).await?;
-        bytes.clear();
-    }
-    Ok(())
 }
 
 /// The relay's part on the clock's thread.

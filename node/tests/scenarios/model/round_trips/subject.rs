@@ -89,8 +89,8 @@ impl<'a> Subject<'a> {
         cluster.membership = MEMBERSHIP;
         cluster.run_all().await;
         let mut app = App::new(&cluster, DOMAIN, &token, &push.endpoint("device"));
-        app.client_ports = vec![relay.tap(cluster.port(0)).await];
-        app.admin_port = relay.tap(app.admin_port).await;
+        app.client_ports = vec![relay.tap(cluster.port(0))];
+        app.admin_port = relay.tap(app.admin_port);
         relay.settle().await;
         let subject = Self {
             cluster,

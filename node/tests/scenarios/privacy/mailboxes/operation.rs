@@ -12,9 +12,9 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_proto::control::v1::DrainRequest;
+use tim_test_support::proxy::{ANY_PORT, Link, connect, tunnel};
 use tim_wire::extension::mailbox::{ENTRY_BYTES_MAX, TimMailbox};
 use tim_wire::extension::op;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
@@ -88,7 +88,7 @@ async fn owner_forwards_a_change_at_once_and_the_journal_repairs_a_lost_one() {
 }
 
 /// Returns a port whose connections reach the first node over TLS, because [`Raw`] speaks none.
-async fn tls_tunnel(cluster: &TestCluster) -> u16 {
+fn tls_tunnel(cluster: &TestCluster) -> u16 {
     let mut roots = rustls::RootCertStore::empty();
     let root = CertificateDer::from_pem_slice(cluster.authority.pem().as_bytes()).unwrap();
     roots.add(root).unwrap();
@@ -99,19 +99,11 @@ async fn tls_tunnel(cluster: &TestCluster) -> u16 {
         .with_root_certificates(roots)
         .with_no_client_auth();
     let (connector, target) = (TlsConnector::from(Arc::new(config)), cluster.port(0));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    tokio::spawn(async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            let server = TcpStream::connect(("127.0.0.1", target)).await.unwrap();
-            client.set_nodelay(true).unwrap();
-            server.set_nodelay(true).unwrap();
-            let name = ServerName::try_from("localhost").unwrap();
-            let mut server = connector.connect(name, server).await.unwrap();
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
-        }
-    });
-    port
+    let open = move |connector: TlsConnector| async move {
+        let name = ServerName::try_from("localhost").unwrap();
+        connector.connect(name, connect("127.0.0.1", target).await?).await
+    };
+    tunnel(ANY_PORT, Link::default(), move || open(connector.clone())).unwrap()
 }
 
 #[tim_macros::scenario]
@@ -119,7 +111,7 @@ async fn largest_entries_and_the_frame_limit_work_over_tls() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.client_tls = true;
     cluster.run_all().await;
-    cluster.nodes[0].client_port = tls_tunnel(&cluster).await;
+    cluster.nodes[0].client_port = tls_tunnel(&cluster);
     let mut reader = Visitor::connect(&cluster, 0).await;
     let mut writer = Visitor::connect(&cluster, 0).await;
     reader.create(&mut account(&cluster).await, 1, None).await;

@@ -3,14 +3,12 @@
 use super::{Device, stored};
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::raw::DOMAIN;
-use std::sync::Arc;
 use std::time::Duration;
 use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey, Status};
 use tim_client::messenger::MessengerOptions;
 use tim_client::private::{ContactState, PrivateOptions};
 use tim_client::{Credentials, Options};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinHandle;
+use tim_test_support::proxy::{ANY_PORT, Link, Proxy};
 use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -91,23 +89,6 @@ async fn stalled_cluster_of_a_contact_does_not_lock_the_device() {
     }
 }
 
-/// Returns a URL of the cluster `ALPHA`. After the task is aborted, it accepts no connection, but does not refuse one.
-async fn other_url(net: &Federation) -> (String, JoinHandle<()>, Arc<TcpListener>) {
-    let listener = Arc::new(TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let (accepting, port) = (Arc::clone(&listener), net[ALPHA].port(0));
-    let task = tokio::spawn(async move {
-        while let Ok((mut client, _)) = accepting.accept().await {
-            let mut node = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut node).await });
-        }
-    });
-    (
-        format!("ws://{}/tim", listener.local_addr().unwrap()),
-        task,
-        listener,
-    )
-}
-
 #[tim_macros::scenario]
 async fn deleting_an_account_deletes_the_mailboxes_that_respond() {
     let mut net = Federation::prepare(&[1]);
@@ -125,10 +106,13 @@ async fn deleting_an_account_deletes_the_mailboxes_that_respond() {
     alice.receive("still there").await;
 
     // Only the vault tells the first device of these two mailboxes.
-    let (url, proxy, _listener) = other_url(&net).await;
+    let proxy = Proxy::spawn(ANY_PORT, Link::default(), vec![net[ALPHA].port(0)]).unwrap();
+    let url = format!("ws://127.0.0.1:{}/tim", proxy.port());
     let tablet = Box::pin(device(&url, "alice", &key)).await;
     tablet.contacts.invite("").await.unwrap();
-    proxy.abort();
+    // New connections are neither refused nor answered.
+    let silent = std::net::TcpListener::bind(ANY_PORT).unwrap();
+    proxy.switch_to(silent.local_addr().unwrap().port());
     let phone = Box::pin(device(&net[ALPHA].client_url(0), "alice", &key)).await;
     let open = phone.contacts.invite("").await.unwrap();
 

@@ -105,7 +105,7 @@ impl Site {
         let mut tim = self.place.start(&line.split_whitespace().collect::<Vec<_>>());
         await_moment(request, || {
             assert!(!tim.errors().contains("try:"), "{request}: {}", tim.errors());
-            proxies.iter().any(Proxy::has_blocked)
+            proxies.iter().any(|proxy| proxy.has_blocked())
         });
         let children = Command::new("pgrep")
             .args(["-P", &tim.child.id().to_string()])

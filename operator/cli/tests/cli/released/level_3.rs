@@ -8,8 +8,7 @@ use std::io::Write as _;
 use tim_client::messenger::{Chat, ConversationList, MessengerOptions};
 use tim_client::wire::extension::{TimConversation, TimHistoryItem};
 use tim_client::{Client, ConnectError, Credentials, Events, Options};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::runtime::Runtime;
+use tim_test_support::Proxy;
 
 type Facts = HashMap<String, String>;
 
@@ -105,24 +104,18 @@ fn authority(url: &str) -> String {
 }
 
 /// Forwards the address that the private contacts have stored. Waits while another test has that port.
-fn forward(runtime: &Runtime, former_url: &str, url: &str) -> tokio::task::JoinHandle<()> {
-    let listener = OnceCell::new();
+fn forward(former_url: &str, url: &str) -> Proxy {
+    let port = authority(url).rsplit_once(':').unwrap().1.parse().unwrap();
+    let proxy = OnceCell::new();
     await_that(&format!("the port of {former_url} is free"), || {
-        let bound = runtime.block_on(TcpListener::bind(authority(former_url)));
-        bound.is_ok_and(|bound| listener.set(bound).is_ok())
+        Proxy::listen(authority(former_url), port).is_ok_and(|started| proxy.set(started).is_ok())
     });
-    let (listener, node) = (listener.into_inner().unwrap(), authority(url));
-    runtime.spawn(async move {
-        while let Ok((mut client, _)) = listener.accept().await {
-            let mut node = TcpStream::connect(&node).await.unwrap();
-            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut node).await });
-        }
-    })
+    proxy.into_inner().unwrap()
 }
 
 /// Without a recovery key, only the stored device files have the contacts and their history.
-pub(super) fn check_private_contacts(runtime: &Runtime, fixture: &Extracted, url: &str) {
-    let forwarder = forward(runtime, &fixture.facts["private_url"], url);
+pub(super) fn check_private_contacts(fixture: &Extracted, url: &str) {
+    let forwarder = forward(&fixture.facts["private_url"], url);
     let options = "--private --password-file password.txt --recovery-file missing.recovery";
     let mut oscar = fixture.start(&format!("chat {options} --as oscar Nina"));
     oscar.await_output("Nina: undelivered private");
@@ -134,7 +127,7 @@ pub(super) fn check_private_contacts(runtime: &Runtime, fixture: &Extracted, url
     for chat in [&mut nina, &mut oscar] {
         assert!(chat.finish().success(), "{}", chat.errors());
     }
-    forwarder.abort();
+    drop(forwarder);
 
     let output = nina.output();
     let lines = output.lines().skip(1).map(|line| line.split_once(' ').unwrap().1);

@@ -120,14 +120,14 @@ impl<'a> Runner<'a> {
             }
             ("interrupt", name) => {
                 let point = words[2].as_u64().context("no point")?;
-                let failure = self.device(name).await.network.fail_after(Some(point));
+                let failure = self.device(name).network.fail_after(Some(point));
                 let outcome = tokio::select! {
                     biased;
                     () = failure => None,
                     outcome = self.run(steps) => Some(outcome),
                 };
                 self.was_interrupted = outcome.transpose()?.is_none();
-                let device = self.device(name).await;
+                let device = self.device(name);
                 device.kill();
                 drop(device.network.fail_after(None));
             }
@@ -194,15 +194,15 @@ impl<'a> Runner<'a> {
             ("file", "holds") => ensure!(std::fs::read(path)? == content(), "it has other content"),
             _ => {
                 let layer = self.layer;
-                return self.device(actor).await.call(layer, verb, arguments).await;
+                return self.device(actor).call(layer, verb, arguments).await;
             }
         }
         Ok(Value::Null)
     }
 
-    async fn device(&mut self, name: &str) -> &mut Device {
+    fn device(&mut self, name: &str) -> &mut Device {
         if !self.devices.contains_key(name) {
-            let network = Network::start(&[self.node.cluster.port(0)], Duration::ZERO).await;
+            let network = Network::start(&[self.node.cluster.port(0)], Duration::ZERO);
             let device = Device {
                 network,
                 directory: TempDir::new().unwrap(),
@@ -217,19 +217,19 @@ impl<'a> Runner<'a> {
 impl Device {
     /// The connections end first, so that a destructor sends nothing.
     fn kill(&mut self) {
-        self.network.break_connections();
+        self.network.cut();
         self.app = None;
     }
 
     async fn call(&mut self, layer: &Layer, verb: &str, arguments: &Value) -> Result<Value> {
         match (verb, plain(&arguments[0]).as_str()) {
             ("kill", _) => self.kill(),
-            ("network", "up") => self.network.set(Mode::Up),
+            ("network", "up") => self.network.set(Mode::OPEN),
             ("network", "down") => self.network.set(Mode::Down),
             ("network", "deaf") => self.network.set(Mode::Deaf),
             ("network", "stalls") => self.network.set(Mode::Stalled),
-            ("network", "changes") => self.network.silence_connections(),
-            ("network", "breaks-every") => self.network.break_every(plain(&arguments[1]).parse()?),
+            ("network", "changes") => self.network.freeze(),
+            ("network", "breaks-every") => self.network.cut_every(plain(&arguments[1]).parse()?),
             ("stored-bytes", _) => return Ok(json!(size_of_files(self.directory.path()))),
             _ => {
                 let (server, directory) = (&self.network.server, self.directory.path());
