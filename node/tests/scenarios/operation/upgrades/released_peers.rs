@@ -12,6 +12,7 @@ use crate::support::federation::users::{
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::messenger::{request, with_peer};
 use crate::support::people::{OPEN, to_room};
+use crate::support::person::{Person, business_request, direct, nodes_query, room_change};
 use crate::support::raw::{Raw, auth, post};
 use crate::support::{TestCluster, http, loud_lines, replace_file};
 use std::time::Duration;
@@ -24,7 +25,7 @@ use tim_wire::complete::{TimRequest, event, hosting, op};
 use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
 use tim_wire::structs::{business, node_kind};
-use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimReq, TimRoomBean, WireStruct};
+use tim_wire::{Command, Encoding, TimMessage, TimReq, TimRoomBean};
 use tokio::time::Instant;
 
 const ALICE: Master = Master(1);
@@ -316,107 +317,65 @@ async fn federate_and_upgrade(release: Release) {
     net.nothing_owed().await;
 }
 
-/// A session in one data centre.
-struct Local {
-    id: String,
-    client: Raw,
+async fn open_session(cluster: &TestCluster, name: &str) -> Person {
+    let (id, mut raw) = enter(cluster, name).await;
+    raw.offline().await;
+    Person { id, raw }
 }
 
-impl Local {
-    async fn open(cluster: &TestCluster, name: &str) -> Self {
-        let (id, mut client) = enter(cluster, name).await;
-        client.offline().await;
-        Self { id, client }
-    }
+/// Returns the `mid` once both have received the message.
+async fn deliver(from: &mut Person, to: &mut Person, message: &TimMessage) -> i64 {
+    let mid = from.echo_of(message).await.mid.unwrap();
+    let is_it = |one: &TimMessage| (one.od_type, &one.data_string) == (message.od_type, &message.data_string);
+    assert_eq!(to.skip_to(is_it).await.mid, Some(mid));
+    mid
+}
 
-    /// Skips messages up to one of this type and text, and returns its `mid`.
-    async fn receive(&mut self, sent: &TimMessage) -> i64 {
-        loop {
-            let message = self.client.message().await;
-            if (message.od_type, &message.data_string) == (sent.od_type, &sent.data_string) {
-                return message.mid.unwrap();
-            }
+async fn ask_and_answer(one: &mut Person, other: &mut Person, text: &str) {
+    let question = direct(&other.id, NORMAL, None, &format!("{text} question"));
+    deliver(one, other, &question).await;
+    let answer = direct(&one.id, NORMAL, None, &format!("{text} answer"));
+    deliver(other, one, &answer).await;
+}
+
+async fn deliver_file(cluster: &TestCluster, from: &mut Person, to: &mut Person, content: &str) -> i64 {
+    let mut message = direct(&to.id, NORMAL, None, content);
+    attach(cluster, from, &mut message, content).await;
+    deliver(from, to, &message).await
+}
+
+/// Creates a room with a friend, appoints the friend and changes one field of the profile. Level 3 has new writes for both.
+async fn share_room(founder: &mut Person, friend: &mut Person, topic: &str) {
+    let creation = TimReq {
+        req_int: Some(OPEN),
+        ..business_request(business::NEW_ROOM, topic, None)
+    };
+    founder.send_struct(Command::Business, &creation).await;
+    let room = loop {
+        let ack = founder.ack(Command::Business).await;
+        if ack.t == Some(business::NEW_ROOM.into()) {
+            break ack.n.unwrap();
         }
-    }
-
-    /// Returns the `mid` once both have received the message.
-    async fn deliver(&mut self, other: &mut Self, message: &TimMessage) -> i64 {
-        self.client.send_struct(Command::Message, message).await;
-        let mid = self.receive(message).await;
-        assert_eq!(other.receive(message).await, mid);
-        mid
-    }
-
-    fn addressed(&self, text: &str) -> TimMessage {
-        TimMessage {
-            data_string: Some(text.to_owned()),
-            ..TimMessage::direct(&self.id, NORMAL)
-        }
-    }
-
-    async fn exchange(&mut self, other: &mut Self, text: &str) {
-        let question = other.addressed(&format!("{text} question"));
-        self.deliver(other, &question).await;
-        let answer = self.addressed(&format!("{text} answer"));
-        other.deliver(self, &answer).await;
-    }
-
-    async fn send_file(&mut self, cluster: &TestCluster, other: &mut Self, content: &str) -> i64 {
-        let mut message = other.addressed(content);
-        attach(cluster, &mut self.client, &mut message, content).await;
-        self.deliver(other, &message).await
-    }
-
-    async fn business(&mut self, rtype: i32, node: &str, other: Option<&str>) {
-        let request = TimReq {
-            rtype: Some(rtype),
-            node: Some(node.to_owned()),
-            node2: other.map(str::to_owned),
-            req_int: Some(OPEN),
-            ..TimReq::default()
-        };
-        self.client.send_struct(Command::Business, &request).await;
-    }
-
-    /// Creates a room with a friend, appoints the friend and changes one field of the profile. Level 3 has new writes for both.
-    async fn share_room(&mut self, friend: &mut Self, topic: &str) {
-        self.business(business::NEW_ROOM, topic, None).await;
-        let room = loop {
-            let ack = self.client.ack(Command::Business).await;
-            if ack.t == Some(business::NEW_ROOM.into()) {
-                break ack.n.unwrap();
-            }
-        };
-        self.business(business::PULL_ROOM, &room, Some(&friend.id)).await;
-        friend.client.notice(business::PULL_ROOM).await;
-        let changed = TimRoomBean {
-            label: Some("label".to_owned()),
-            managers: Some(vec![friend.id.clone()]),
-            ..TimRoomBean::default()
-        };
-        let change = TimNodes {
-            ntype: node_kind::MODIFY_ROOM,
-            roommap: Some([(room.clone(), changed)].into()),
-            ..TimNodes::default()
-        };
-        self.client.send_struct(Command::Nodes, &change).await;
-        assert!(self.client.ack(Command::Nodes).await.ok);
-        self.deliver(friend, &to_room(&room, NORMAL, topic)).await;
-        let query = TimNodes {
-            ntype: node_kind::ROOM_INFO,
-            nodelist: Some(vec![room.clone()]),
-            ..TimNodes::default()
-        };
-        eventually("the friend sees the whole room", async || {
-            friend.client.send_struct(Command::Nodes, &query).await;
-            let frame = friend.client.frame(Command::Nodes).await;
-            let found = TimNodes::decode_payload(&frame.payload, friend.client.encoding).unwrap();
-            let seen = found.roommap.unwrap().remove(&room).unwrap();
-            (seen.topic.as_deref(), seen.label.as_deref()) == (Some(topic), Some("label"))
-                && seen.managers.unwrap_or_default().contains(&friend.id)
-        })
+    };
+    let addition = business_request(business::PULL_ROOM, &room, Some(&friend.id));
+    founder.send_struct(Command::Business, &addition).await;
+    friend.notice(business::PULL_ROOM).await;
+    let changed = TimRoomBean {
+        label: Some("label".to_owned()),
+        managers: Some(vec![friend.id.clone()]),
+        ..TimRoomBean::default()
+    };
+    founder
+        .accepted(Command::Nodes, &room_change(&room, changed))
         .await;
-    }
+    deliver(founder, friend, &to_room(&room, NORMAL, topic)).await;
+    let query = nodes_query(node_kind::ROOM_INFO, &[&room]);
+    eventually("the friend sees the whole room", async || {
+        let seen = friend.query(&query).await.roommap.unwrap().remove(&room).unwrap();
+        (seen.topic.as_deref(), seen.label.as_deref()) == (Some(topic), Some("label"))
+            && seen.managers.unwrap_or_default().contains(&friend.id)
+    })
+    .await;
 }
 
 async fn until_login(cluster: &TestCluster, name: &str, password: &str) {
@@ -464,10 +423,10 @@ async fn released_deployment(release: Release) -> (Deployment, String) {
     (sites, token)
 }
 
-async fn open_both(sites: &Deployment) -> (Local, Local) {
+async fn open_both(sites: &Deployment) -> (Person, Person) {
     (
-        Local::open(&sites[EAST], "alice").await,
-        Local::open(&sites[WEST], "bob").await,
+        open_session(&sites[EAST], "alice").await,
+        open_session(&sites[WEST], "bob").await,
     )
 }
 
@@ -534,11 +493,11 @@ async fn full_released_registrar_decides_until_it_is_upgraded() {
 async fn replicate_and_upgrade(release: Release) {
     let (mut sites, token) = released_deployment(release).await;
     let (mut alice, mut bob) = open_both(&sites).await;
-    alice.client.add_friend(&bob.id).await;
-    bob.client.notice(business::ADD_ROSTER).await;
-    bob.client.add_friend(&alice.id).await;
-    alice.client.notice(business::FRIEND).await;
-    let early = alice.send_file(&sites[EAST], &mut bob, "released").await;
+    alice.add_friend(&bob.id).await;
+    bob.notice(business::ADD_ROSTER).await;
+    bob.add_friend(&alice.id).await;
+    alice.notice(business::FRIEND).await;
+    let early = deliver_file(&sites[EAST], &mut alice, &mut bob, "released").await;
 
     // With a resync, west becomes ready only after a whole sweep against the release.
     sites[WEST].terminate(0).await;
@@ -548,20 +507,20 @@ async fn replicate_and_upgrade(release: Release) {
     until_logged(&sites[WEST], "the sweep is clean").await;
     let raise_would_end = Instant::now() + Duration::from_millis(SETTLE_MS * 3 / 2);
     let (mut alice, mut bob) = open_both(&sites).await;
-    let mixed = bob.send_file(&sites[WEST], &mut alice, "current").await;
+    let mixed = deliver_file(&sites[WEST], &mut bob, &mut alice, "current").await;
     assert_eq!(
-        download(&sites[WEST], &mut bob.client, &alice.id, early).await,
+        download(&sites[WEST], &mut bob, &alice.id, early).await,
         "released"
     );
     assert_eq!(
-        download(&sites[EAST], &mut alice.client, &bob.id, mixed).await,
+        download(&sites[EAST], &mut alice, &bob.id, mixed).await,
         "current"
     );
-    Box::pin(alice.share_room(&mut bob, "east")).await;
-    Box::pin(bob.share_room(&mut alice, "west")).await;
+    Box::pin(share_room(&mut alice, &mut bob, "east")).await;
+    Box::pin(share_room(&mut bob, &mut alice, "west")).await;
     Box::pin(share_accounts(&sites, &token)).await;
     for round in 0.. {
-        alice.exchange(&mut bob, &format!("mixed {round}")).await;
+        ask_and_answer(&mut alice, &mut bob, &format!("mixed {round}")).await;
         if Instant::now() > raise_would_end {
             break;
         }
@@ -584,10 +543,10 @@ async fn replicate_and_upgrade(release: Release) {
         until_files(&sites[site], 2).await;
     }
     let (mut alice, mut bob) = open_both(&sites).await;
-    alice.exchange(&mut bob, "upgraded").await;
+    ask_and_answer(&mut alice, &mut bob, "upgraded").await;
     sites.kill(EAST);
     assert_eq!(
-        download(&sites[WEST], &mut bob.client, &alice.id, early).await,
+        download(&sites[WEST], &mut bob, &alice.id, early).await,
         "released"
     );
 }
