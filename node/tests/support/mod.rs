@@ -20,6 +20,7 @@ pub mod caches;
 pub mod collector;
 pub mod databases;
 pub mod datacenters;
+pub mod device;
 pub mod directory;
 pub mod federation;
 pub mod http;

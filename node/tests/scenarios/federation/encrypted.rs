@@ -4,30 +4,30 @@
 
 use crate::support::PATIENCE;
 use crate::support::databases::Databases;
+use crate::support::device::Device;
 use crate::support::federation::users::Owner;
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::raw::DOMAIN;
 use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey};
 use tim_client::messenger::{Chat, MessengerOptions};
 use tim_client::network::{AddressLogin, Join, JoinMode};
-use tim_client::{Client, Credentials, Event, Events, Options};
+use tim_client::{Client, Credentials, Options};
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_store::EntriesAfter;
-use tim_wire::TimMessage;
 use tim_wire::extension::message::ENCRYPTED_PLACEHOLDER;
 use tim_wire::structs::{business, operation};
 
 const MARKER: &str = "xyzzy-secret";
 
-struct Device {
+/// An address, and its only device.
+struct Member {
     address: String,
     invitation: String,
-    encryption: Encryption,
-    events: Events,
+    device: Device,
 }
 
-impl Device {
+impl Member {
     async fn join(net: &Federation, site: usize) -> Self {
         Owner::register(net, site, "alice").await.client.close().await;
         let credentials = Credentials::password("alice", "secret", DOMAIN);
@@ -51,53 +51,37 @@ impl Device {
         Self {
             address: key.address(),
             invitation: joined.invitation.unwrap(),
-            encryption,
-            events,
-        }
-    }
-
-    async fn message_where(&mut self, fits: impl Fn(&TimMessage) -> bool) -> TimMessage {
-        loop {
-            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
-            let event = event.unwrap().unwrap();
-            if let Some(message) = event.messages().iter().find(|message| fits(message)) {
-                return message.clone();
-            }
+            device: Device { encryption, events },
         }
     }
 
     async fn notice(&mut self, business_type: i32) {
-        self.message_where(|message| message.bn_type == Some(business_type))
+        self.device
+            .message_where(|message| message.bn_type == Some(business_type))
             .await;
     }
 
     async fn befriend(&mut self, other: &mut Self) {
-        let client = self.encryption.client();
+        let client = self.device.client();
         assert!(client.find_address(&other.invitation).await.unwrap().is_some());
         client.add_friend(&other.address, MARKER).await.unwrap();
         other.notice(business::ADD_ROSTER).await;
-        let client = other.encryption.client();
+        let client = other.device.client();
         client.add_friend(&self.address, MARKER).await.unwrap();
         self.notice(business::FRIEND).await;
     }
 
     async fn create_room(&mut self) -> String {
-        self.encryption.client().create_room("plans", true).await.unwrap();
-        loop {
-            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
-            if let Event::Ack(ack) = event.unwrap().unwrap()
-                && ack.t == Some(business::NEW_ROOM.into())
-            {
-                return ack.n.unwrap();
-            }
-        }
+        self.device.client().create_room("plans", true).await.unwrap();
+        self.device.acknowledged(business::NEW_ROOM).await
     }
 
     async fn tell(&self, recipient: &mut Self) {
         let chat = Chat::Peer(recipient.address.clone());
         let send = || {
             Box::pin(
-                self.encryption
+                self.device
+                    .encryption
                     .send_with_id(&chat, 7, Content::text(MARKER), None),
             )
         };
@@ -105,6 +89,7 @@ impl Device {
         assert_eq!(outcome.excluded, []);
         assert_eq!(send().await.unwrap().sent.mid, outcome.sent.mid, "a retry");
         let message = recipient
+            .device
             .message_where(|message| message.od_type == operation::NORMAL)
             .await;
         assert!(
@@ -119,8 +104,8 @@ impl Device {
 #[tim_macros::scenario]
 async fn content_is_unreadable_on_the_link_and_in_both_databases() {
     let net = Federation::start(&[1, 1]).await;
-    let mut one = Box::pin(Device::join(&net, ALPHA)).await;
-    let mut other = Box::pin(Device::join(&net, BETA)).await;
+    let mut one = Box::pin(Member::join(&net, ALPHA)).await;
+    let mut other = Box::pin(Member::join(&net, BETA)).await;
     Box::pin(one.befriend(&mut other)).await;
     one.tell(&mut other).await;
     other.tell(&mut one).await;
@@ -152,16 +137,16 @@ async fn content_is_unreadable_on_the_link_and_in_both_databases() {
 #[tim_macros::scenario]
 async fn member_whose_host_is_down_reads_a_sender_that_it_has_never_met() {
     let net = Federation::start(&[1, 1, 1]).await;
-    let mut alice = Box::pin(Device::join(&net, ALPHA)).await;
-    let mut bob = Box::pin(Device::join(&net, BETA)).await;
-    let mut dave = Box::pin(Device::join(&net, GAMMA)).await;
+    let mut alice = Box::pin(Member::join(&net, ALPHA)).await;
+    let mut bob = Box::pin(Member::join(&net, BETA)).await;
+    let mut dave = Box::pin(Member::join(&net, GAMMA)).await;
     let room = alice.create_room().await;
     let chat = Chat::Room(room.clone());
-    Box::pin(alice.encryption.enable(&chat)).await.unwrap();
+    Box::pin(alice.device.encryption.enable(&chat)).await.unwrap();
     for member in [&mut bob, &mut dave] {
         Box::pin(alice.befriend(member)).await;
         let accounts = [member.address.clone()];
-        Box::pin(alice.encryption.add_members(&room, &accounts))
+        Box::pin(alice.device.encryption.add_members(&room, &accounts))
             .await
             .unwrap();
         member.notice(business::PULL_ROOM).await;
@@ -169,12 +154,13 @@ async fn member_whose_host_is_down_reads_a_sender_that_it_has_never_met() {
     net.nothing_owed().await;
 
     net.isolate(GAMMA);
-    let contact = Box::pin(bob.encryption.device().await.contact(&dave.address)).await;
+    let contact = Box::pin(bob.device.encryption.device().await.contact(&dave.address)).await;
     assert_eq!(contact.unwrap_err().code(), "keysUnavailable");
-    let sent = Box::pin(bob.encryption.send(&chat, Content::text(MARKER))).await;
+    let sent = Box::pin(bob.device.encryption.send(&chat, Content::text(MARKER))).await;
     assert_eq!(sent.unwrap().excluded, []);
     net.reconnect(GAMMA);
     let message = dave
+        .device
         .message_where(|message| message.od_type == operation::NORMAL)
         .await;
     assert_eq!(message.data_string.as_deref(), Some(MARKER));

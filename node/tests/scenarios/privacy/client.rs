@@ -5,140 +5,28 @@
 use crate::support::administered::Administered;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, WEST};
-use crate::support::raw::DOMAIN;
+use crate::support::device::Device;
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, TestCluster, eventually};
+use crate::support::{TestCluster, eventually};
 use serde_json::Value;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tim_client::encryption::{Content, DeviceStore, Encryption, Error, Protection, RecoveryKey, Status};
-use tim_client::messenger::{Chat, MessengerOptions, TransferError, Update};
-use tim_client::{CloseReason, Credentials, Event, Events, Options};
+use tim_client::encryption::{Error, Protection, RecoveryKey, Status};
+use tim_client::messenger::{Chat, TransferError, Update};
+use tim_client::{CloseReason, Event};
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_store::EntriesAfter;
 use tim_test_support::proxy::{ANY_PORT, Direction, Link, connect, tunnel};
 use tim_test_support::push::PushReceiver;
 use tim_wire::extension::message;
-use tim_wire::structs::{business, operation};
-use tim_wire::{Encoding, TimMessage};
+use tim_wire::structs::business;
 
 /// Part of all encrypted content.
 const MARKER: &str = "xyzzy-secret";
 /// Sent before encryption is enabled, to show that the search for the marker works.
 const PLAIN: &str = "plugh-plain";
 pub(super) const SESSIONS: &str = "[sessions]\nper_account_max = 10\nlogin_interval_seconds = 0\n";
-
-pub(super) struct Device {
-    pub(super) encryption: Encryption,
-    pub(super) events: Events,
-}
-
-impl Device {
-    /// `device` is the account's name, a dash and any suffix. The suffix `json` selects that encoding.
-    pub(super) async fn connect(cluster: &TestCluster, ports: &[u16], device: &str) -> Self {
-        let urls: Vec<String> = ports
-            .iter()
-            .map(|port| format!("ws://127.0.0.1:{port}/tim"))
-            .collect();
-        let name = device.split('-').next().unwrap();
-        let credentials = Credentials::password(name, "secret", DOMAIN);
-        let mut options = Options::new(urls.join(",").parse().unwrap(), credentials);
-        options.limits.request_timeout = PATIENCE;
-        if device.ends_with("-json") {
-            options.encoding = Encoding::Json;
-        }
-        let store = DeviceStore::open(&cluster.directory.path().join(device)).unwrap();
-        assert!(!store.is_shared());
-        let connecting = Encryption::connect(options, MessengerOptions::default(), store);
-        let (encryption, events) = Box::pin(connecting).await.unwrap();
-        Self { encryption, events }
-    }
-
-    /// Creates the identity, or joins it.
-    pub(super) async fn set_up(
-        cluster: &TestCluster,
-        ports: &[u16],
-        device: &str,
-        key: &RecoveryKey,
-    ) -> Self {
-        let connected = Box::pin(Self::connect(cluster, ports, device)).await;
-        let created = Box::pin(connected.encryption.device().await.create(key, device)).await;
-        created.unwrap();
-        connected.encryption.client().request_offline().await.unwrap();
-        connected
-    }
-
-    fn id(&self) -> String {
-        self.encryption.client().node().to_owned()
-    }
-
-    pub(super) fn chat(&self) -> Chat {
-        Chat::Peer(self.id())
-    }
-
-    pub(super) async fn send(&self, chat: &Chat, text: &str) -> i64 {
-        let outcome = self.encryption.send(chat, Content::text(text)).await.unwrap();
-        assert_eq!(outcome.excluded, []);
-        outcome.sent.mid.unwrap()
-    }
-
-    pub(super) async fn event<T>(&mut self, mut select: impl FnMut(Event) -> Option<T>) -> T {
-        loop {
-            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
-            if let Some(selected) = select(event.unwrap().unwrap()) {
-                return selected;
-            }
-        }
-    }
-
-    /// Returns the next `count` messages, edits or reactions.
-    async fn receive(&mut self, count: usize) -> Vec<TimMessage> {
-        let mut messages = Vec::new();
-        self.event(|event| {
-            match event {
-                Event::Echo(message) => messages.push(message),
-                other => messages.extend_from_slice(other.messages()),
-            }
-            messages.retain(|message| message.od_type != operation::BUSINESS);
-            (messages.len() >= count).then_some(())
-        })
-        .await;
-        messages
-    }
-
-    pub(super) async fn expect(&mut self, text: &str) -> TimMessage {
-        let message = self.receive(1).await.remove(0);
-        assert!(
-            Protection::of(&message).is_decrypted(),
-            "{:?}",
-            Protection::of(&message)
-        );
-        assert_eq!(message.data_string.as_deref(), Some(text));
-        message
-    }
-
-    async fn acknowledged(&mut self, operation: i32) -> String {
-        let ack = self.event(|event| match event {
-            Event::Ack(ack) if ack.t == Some(operation.into()) => Some(ack),
-            _ => None,
-        });
-        let ack = ack.await;
-        assert!(ack.ok, "{ack:?}");
-        ack.n.unwrap()
-    }
-
-    pub(super) async fn fetch(&self, chat: &Chat, mid: i64) -> TimMessage {
-        let item = Box::pin(self.encryption.fetch_message(chat, mid)).await;
-        item.unwrap().unwrap().message
-    }
-
-    pub(super) async fn cannot_read(&self, chat: &Chat, mid: i64) {
-        let message = self.fetch(chat, mid).await;
-        assert!(matches!(Protection::of(&message), Protection::Unreadable { .. }));
-        assert_eq!(message.data_string, None);
-    }
-}
 
 /// Forwards connections to a node, and records what it sends: every echo, delivery, response and download.
 fn record(target: u16, recording: Arc<Mutex<Vec<u8>>>) -> u16 {

@@ -2,8 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use super::client::Device;
 use crate::support::TestCluster;
+use crate::support::device::Device;
 use crate::support::messenger::request;
 use crate::support::raw::{self, DOMAIN, Raw};
 use tim_client::encryption::RecoveryKey;

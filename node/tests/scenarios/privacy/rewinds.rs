@@ -2,17 +2,15 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use super::client::{Device, SESSIONS};
+use super::client::SESSIONS;
 use crate::support::TestCluster;
+use crate::support::device::Device;
 use crate::support::rewind::Snapshot;
 use tim_client::encryption::{RecoveryKey, Status};
 use tim_client::messenger::{Chat, Update};
 
 async fn until_told(device: &mut Device) {
-    let client = device.encryption.client().clone();
-    device
-        .event(|event| client.updates(&event).contains(&Update::Rewind).then_some(()))
-        .await;
+    device.update(|update| *update == Update::Rewind).await;
 }
 
 /// A new device has no session in memory, so it reads only what the server has the grants and the vault for.
