@@ -28,7 +28,7 @@ async fn chat_through(fresh: &Fresh, dsn: &str) {
     // Fails every message whose transaction lacks the settings.
     let settings = "ALTER TABLE tim_message ADD CHECK (current_setting('synchronous_commit') = 'on' \
         AND current_setting('statement_timeout') = '47s' AND current_setting('enable_seqscan') = 'off' \
-        AND current_setting('jit') = 'off') NOT VALID";
+        AND current_setting('jit') = 'off' AND current_setting('backend_flush_after') = '256kB') NOT VALID";
     fresh.sql(settings).await;
     let (store, second) = limited_node(dsn, PATIENT);
     let nodes = [first, second];

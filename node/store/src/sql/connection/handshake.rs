@@ -338,6 +338,9 @@ impl Connector {
     /// planner settings, PostgreSQL keeps the full scans that it planned while the tables were empty. On large tables
     /// it overestimates key ranges, and with `jit` would spend 100 ms or more compiling each execution. Without
     /// statistics it would read a whole key range with a bitmap scan, and sort it, for each page.
+    ///
+    /// Without `backend_flush_after`, the kernel collects the pages that a job evicts and writes them in bursts, behind which
+    /// every commit's flush waits.
     fn postgres_settings(&self, local: bool) -> String {
         let set = if local { "SET LOCAL" } else { "SET" };
         let mut text = String::new();
@@ -356,7 +359,9 @@ impl Connector {
              {set} lock_timeout = {lock}; {set} enable_seqscan = off; {set} enable_hashjoin = off; \
              {set} enable_mergejoin = off; {set} enable_bitmapscan = off; {set} jit = off; {set} bytea_output = hex; \
              SELECT set_config('synchronous_commit', 'on', {local}) \
-             WHERE current_setting('synchronous_commit') = 'off'",
+             WHERE current_setting('synchronous_commit') = 'off' \
+             UNION ALL SELECT set_config('backend_flush_after', '256kB', {local}) \
+             WHERE current_setting('backend_flush_after', true) = '0'",
             idle = IDLE_TRANSACTION_LIMIT.as_millis(),
             statement = self.limits.statement.as_millis(),
             lock = LOCK_LIMIT.as_millis(),
