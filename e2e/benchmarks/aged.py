@@ -79,6 +79,8 @@ def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual
         count, phases = min(PHASES_MAX, math.ceil(2 * expected_seconds / options.seconds)), []
         while not started or not started[0].done():
             phases += run_app(site.server, "--clients app", [step] * count)
+            # Between two runs the job has the database to itself, so there should be few of them.
+            count = min(PHASES_MAX, 2 * count)
     seconds, remark = started[0].result()
     during = [phase for phase, counts in zip(phases, is_running, strict=True) if counts]
     p99 = [phase.p99() for phase in during]

@@ -27,7 +27,8 @@ HALF = SLOTS // 2
 # The feature level of the first nodes that sample their databases.
 BALANCED_LEVEL = 5
 JOB_SECONDS_MAX = 6 * 3_600
-POLL_SECONDS = 0.1
+# Each poll costs the node a status or a scrape.
+POLL_SECONDS = 0.5
 MOVING_TABLES = """SELECT relname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
 WHERE relkind = 'r' AND attname = 'slot' AND attnum = 1 AND pg_relation_size(c.oid) > 0"""
 
@@ -238,8 +239,9 @@ def retention(site: AgedSite) -> Iterator[Work]:
     node = site.nodes[0]
 
     def work() -> str:
-        ranges = len(node.status()["partitions"]["ranges"])
-        wait("retention", lambda: sum(name.startswith("tim_retention_ended") for name in node.series()) >= ranges)
+        # A database without a range also reports a scan, at once.
+        scans = len(site.databases)
+        wait("retention", lambda: sum(name.startswith("tim_retention_ended") for name in node.series()) >= scans)
         removed = node.metrics().get("tim_retention_removed_total", 0)
         return f"{removed:,.0f} entries in {time.monotonic() - restarted:.1f} s, counted from the node's restart"
 
