@@ -8,12 +8,14 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from itertools import compress
 from pathlib import Path
 
 from . import aged_jobs as jobs
 from .aged_jobs import Work
 from .aged_site import AgedSite, aged_site, cached_history
 from .app_load import COLUMNS, Step, ramp, run_app, sustained_rate
+from .flushes import flushing
 from .growth import header, row
 from .servers import require_success
 from .support import spread, times
@@ -68,9 +70,10 @@ def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual
     """Repeats runs of the app until the job ends. The clients reconnect between two runs."""
     options, started = site.options, list[Future[tuple[float, str]]]()
     is_running: list[bool] = []
-    with ThreadPoolExecutor(1) as pool:
+    with ThreadPoolExecutor(1) as pool, flushing(site.directory) as flushes:
 
         def begin_phase() -> None:
+            flushes.begin_phase()
             is_running.append(not started or not started[0].done())
             if not started:
                 started.append(pool.submit(timed, work))
@@ -84,8 +87,9 @@ def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual
     seconds, remark = started[0].result()
     during = [phase for phase, counts in zip(phases, is_running, strict=True) if counts]
     p99 = [phase.p99() for phase in during]
+    flush_p99 = list(compress(flushes.p99(), is_running))
     failed = sum(phase.figures["refused"] + phase.requests("errors") for phase in during)
-    row(name, f"{seconds:.1f}", spread(p99), times(statistics.median(p99), usual_p99), failed, remark)
+    row(name, f"{seconds:.1f}", spread(p99), times(statistics.median(p99), usual_p99), spread(flush_p99), failed, remark)
     if failed:
         site.server.fail(f"requests failed beside the {name}")
 
@@ -98,7 +102,8 @@ def written_bytes(site: AgedSite) -> list[int]:
 
 def all_beside(site: AgedSite, seconds_alone: dict[str, float]) -> None:
     options = site.options
-    header(f"Beside {options.rate} messages/s", "Seconds", "Delivery p99, ms", "Ratio (target 2×)", "Errors", "Remarks")
+    columns = ("Seconds", "Delivery p99, ms", "Ratio (target 2×)", "Flush p99, ms", "Errors", "Remarks")
+    header(f"Beside {options.rate} messages/s", *columns)
     site.evict()
     sizes: list[list[int]] = []
     step = Step("No job", options.rate, f"{options.seconds}s", lambda: sizes.append(written_bytes(site)))
@@ -106,7 +111,7 @@ def all_beside(site: AgedSite, seconds_alone: dict[str, float]) -> None:
     phases = run_app(site.server, "--clients app", [step] * 4)[1:]
     usual, stored = [phase.p99() for phase in phases], sum(phase.figures["stored"] for phase in phases)
     disk, wal = ((after - before) / stored for before, after in zip(sizes[1], written_bytes(site), strict=True))
-    row("No job", "", spread(usual), "", "", f"{disk:,.0f} bytes of disk and {wal:,.0f} of WAL per message")
+    row("No job", "", spread(usual), "", "", "", f"{disk:,.0f} bytes of disk and {wal:,.0f} of WAL per message")
     for name in (name for name in JOBS if name in options.beside):
         with site.server.case(), JOBS[name].prepared(site) as work:
             beside(site, name, work, seconds_alone.get(name, options.seconds), statistics.median(usual))
