@@ -5,23 +5,20 @@ import argparse
 import json
 import math
 import re
-import socket
-import socketserver
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.cgroups import Cgroup
-from benchmarks.cluster import Cluster
-from benchmarks.databases import Postgres, Sqlite
+from benchmarks.deployment import Deployment, Shape
+from benchmarks.results import RUN_SECONDS, RUNS, Results, Rows, repeat
 from benchmarks.support import free_port, percentile
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -31,7 +28,6 @@ DASHBOARD = ROOT / "charts/tim-operator/files/monitoring/dashboard.json"
 MAY_BE_EMPTY = re.compile(r"tim_(attachment|webhook|push|border|federation|directory|input|limit_refused|message_re)")
 POLLS_MAX = 120
 LOAD = "app --sessions 32 --friends 7 --members 4 --rate 50"
-LOAD_SECONDS = 15
 
 
 def query(prometheus: str, expression: str) -> list[float]:
@@ -60,7 +56,7 @@ def check_dashboard(prometheus: str) -> None:
 @dataclass
 class Case:
     cause: str
-    database_delay_seconds: float = 0.006
+    database_delay_millis: float = 6
     connections_max: int = 16
     cpu_percent: int | None = None
 
@@ -68,33 +64,9 @@ class Case:
 CASES = [
     Case("None"),
     Case("Overloaded node", cpu_percent=20),
-    Case("Slow database", database_delay_seconds=0.05),
+    Case("Slow database", database_delay_millis=50),
     Case("Exhausted pool", connections_max=2),
 ]
-
-
-def relay(source: socket.socket, sink: socket.socket, delay_seconds: float) -> None:
-    with suppress(OSError):
-        sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        while data := source.recv(1 << 20):
-            time.sleep(delay_seconds)
-            sink.sendall(data)
-        sink.shutdown(socket.SHUT_WR)
-
-
-@contextmanager
-def delaying_proxy(port: int, delay_seconds: float) -> Iterator[int]:
-    class Handler(socketserver.BaseRequestHandler):
-        def handle(self) -> None:
-            with socket.create_connection(("127.0.0.1", port)) as database:
-                threading.Thread(target=relay, args=(database, self.request, 0), daemon=True).start()
-                relay(self.request, database, delay_seconds)
-
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
-        server.daemon_threads = True
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        yield server.server_address[1]
-        server.shutdown()
 
 
 @contextmanager
@@ -111,29 +83,28 @@ def scraping(directory: Path, admin_url: str) -> Iterator[str]:
             process.kill()
 
 
-def produce(tim: Path, case: Case, metrics: list[str], template: str) -> list[float]:
-    """Returns the clients' median send latency and the mean of each metric, in milliseconds."""
+def produce(tim: Path, case: Case, metrics: list[str], template: str) -> Results:
+    """Measures the clients' median send latency and the mean of each metric, in milliseconds."""
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         directory.chmod(0o711)
-        database = stack.enter_context(closing(Postgres(directory)))
-        port = stack.enter_context(delaying_proxy(database.port, case.database_delay_seconds))
-        database.dsn = database.dsn.replace(str(database.port), str(port))
         cgroup = stack.enter_context(closing(Cgroup()))
-        cluster = Cluster(tim, directory, database, Sqlite(directory))
-        manifest = directory / "bench.yaml"
-        storage = f"inline:\n      storage: {{connections_max: {case.connections_max}}}"
-        manifest.write_text(manifest.read_text().replace("inline:", storage))
-        stack.callback(cluster.down)
-        cluster.up()
-        prometheus = stack.enter_context(scraping(directory, cluster.node["adminUrl"]))
-        cgroup.add(cluster.node["pid"])
+        config = {"storage": {"connections_max": case.connections_max}}
+        shape = Shape(1, 1, database_delay_millis=case.database_delay_millis, config=config)
+        cluster = stack.enter_context(closing(Deployment(directory, tim, shape)))
+        cluster.start()
+        prometheus = stack.enter_context(scraping(directory, cluster.nodes[0].admin_url))
+        cgroup.add(cluster.nodes[0].pid)
         cgroup.limit(case.cpu_percent)
-        figures = cluster.bench(f"{LOAD} --duration {LOAD_SECONDS}s")
-        expressions = [template.replace("METRIC", name).replace("[1m]", f"[{LOAD_SECONDS}s]") for name in metrics]
-        means = [1000 * max(query(prometheus, expression)) for expression in expressions]
-        cgroup.limit(None)
-        return [percentile(figures["echo"], "p50"), *means]
+        stack.callback(cgroup.limit, None)
+        expression = template.replace("[1m]", f"[{RUN_SECONDS}s]")
+
+        def measure() -> Rows:
+            figures = cluster.bench(f"{LOAD} --duration {RUN_SECONDS}s")
+            means = {name: 1000 * max(query(prometheus, expression.replace("METRIC", name))) for name in metrics}
+            yield case.cause, {"Median send": percentile(figures["echo"], "p50"), **means}
+
+        return repeat(RUNS, measure)
 
 
 def check_guide(tim: Path) -> None:
@@ -144,8 +115,7 @@ def check_guide(tim: Path) -> None:
     wrong = []
     for case in CASES:
         measured = produce(tim, case, [metric for metric, _, _ in steps], template)
-        causes = (cause for (_, limit, cause), mean in zip(steps, measured[1:], strict=True) if mean > int(limit))
-        print(f"| {case.cause} | {' | '.join(f'{value:.1f}' for value in measured)} |", flush=True)
+        causes = (cause for metric, limit, cause in steps if measured.median(case.cause, metric) > int(limit))
         if (found := next(causes, "None")) != case.cause:
             wrong.append(f"{case.cause}: the guide leads to {found}")
     if wrong:

@@ -1,17 +1,16 @@
 """Runs `tim bench app` in phases, and turns each into a table row."""
 
 import math
-import statistics
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from .costs import Costs
 from .deployment import Node
 from .generator import Action, generating
-from .growth import row
+from .results import Values, row
 from .seed import Accounts
 from .servers import Server
-from .support import Figures, percentile
+from .support import Figures, percentile, spread
 
 CLIENTS = ("bare", "app", "predicting", "batching")
 RAMP_FACTOR = 1.1
@@ -58,33 +57,32 @@ class Phase:
     def requests(self, field: str) -> int:
         return sum(each[field] for each in self.figures["requests"])
 
+    def is_within(self, p99_millis: int) -> bool:
+        return self.p99() < p99_millis and not self.figures["refused"] and not self.requests("errors")
 
-# The value of a phase, and its format.
-COLUMNS: dict[str, tuple[Callable[[Phase], float], str]] = {
-    "Offered/s": (lambda phase: phase.step.rate, ",.0f"),
-    "Stored/s": (Phase.rate, ",.0f"),
-    "Delivery p99, ms": (Phase.p99, ",.1f"),
-    "Read p99, ms": (lambda phase: percentile(phase.request("read")["latency"]), ",.0f"),
-    "Sync p99, ms": (lambda phase: percentile(phase.request("sync")["latency"]), ",.0f"),
-    "Refused messages": (lambda phase: phase.figures["refused"], ",.0f"),
-    "Failed requests": (lambda phase: phase.requests("errors"), ",.0f"),
-    "Node memory, MiB": (lambda phase: phase.costs.resident_bytes / 2**20, ",.0f"),
-    "Per message: deliveries": (lambda phase: phase.per_message(phase.figures["delivered"]), ".1f"),
-    "Requests": (lambda phase: phase.per_message(phase.requests("count")), ".2f"),
-    "Events": (lambda phase: phase.per_message(phase.figures["events"]), ".1f"),
-    "Node CPU, ms": (lambda phase: phase.cpu_milliseconds("node"), ".2f"),
-    "Database CPU, ms": (lambda phase: phase.cpu_milliseconds("database") or math.nan, ".2f"),
-    "Generator CPU, ms": (lambda phase: phase.cpu_milliseconds("generator"), ".2f"),
-    "Statements": (Phase.statements, ".1f"),
-    "Transactions": (lambda phase: phase.statements("BEGIN"), ".2f"),
-    "Peer packets": (lambda phase: phase.per_message(sum(phase.costs.packets.values())), ".1f"),
+    def values(self) -> Values:
+        return {title: value(self) for title, value in COLUMNS.items()}
+
+
+COLUMNS: dict[str, Callable[[Phase], float]] = {
+    "Offered/s": lambda phase: phase.step.rate,
+    "Stored/s": Phase.rate,
+    "Delivery p99, ms": Phase.p99,
+    "Read p99, ms": lambda phase: percentile(phase.request("read")["latency"]),
+    "Sync p99, ms": lambda phase: percentile(phase.request("sync")["latency"]),
+    "Refused messages": lambda phase: phase.figures["refused"],
+    "Failed requests": lambda phase: phase.requests("errors"),
+    "Node memory, MiB": lambda phase: phase.costs.resident_bytes / 2**20,
+    "Per message: deliveries": lambda phase: phase.per_message(phase.figures["delivered"]),
+    "Requests": lambda phase: phase.per_message(phase.requests("count")),
+    "Events": lambda phase: phase.per_message(phase.figures["events"]),
+    "Node CPU, ms": lambda phase: phase.cpu_milliseconds("node"),
+    "Database CPU, ms": lambda phase: phase.cpu_milliseconds("database") or math.nan,
+    "Generator CPU, ms": lambda phase: phase.cpu_milliseconds("generator"),
+    "Statements": Phase.statements,
+    "Transactions": lambda phase: phase.statements("BEGIN"),
+    "Peer packets": lambda phase: phase.per_message(sum(phase.costs.packets.values())),
 }
-
-
-def cells(*phases: Phase) -> list[str]:
-    """Returns the medians. A cell is empty if no phase has a value for it."""
-    found = [([v for v in map(value, phases) if not math.isnan(v)], form) for value, form in COLUMNS.values()]
-    return [format(statistics.median(values), form) if values else "" for values, form in found]
 
 
 def run_app(
@@ -103,14 +101,15 @@ def run_app(
     return list(map(Phase, steps, phases, costs))
 
 
-def ramp(server: Server, clients: str, start: int) -> list[Phase]:
+def ramp(server: Server, clients: str, start: int, duration: str = "") -> list[Phase]:
     """Raises the rate within one run until the latency stays above its limit, and prints each step."""
     options, title = server.options, f"{clients}, rising"
-    steps = [Step(title, round(start * RAMP_FACTOR**n), options.duration) for n in range(RAMP_STEPS_MAX)]
-    warm_up = Step("Warm-up", max(1, start // 2), RAMP_WARM_UP)
-    phases = run_app(server, f"--clients {clients} --stop-above {options.p99_millis}ms", [warm_up, *steps])[1:]
+    duration = duration or f"{options.seconds}s"
+    steps = [Step(title, round(start * RAMP_FACTOR**n), duration) for n in range(RAMP_STEPS_MAX)]
+    arguments = f"--clients {clients} --stop-above {options.p99_millis}ms"
+    phases = run_app(server, arguments, [Step("Warm-up", max(1, start // 2), RAMP_WARM_UP), *steps])[1:]
     for phase in phases:
-        row(server.name, title, *cells(phase))
+        row(server.name, title, *("" if math.isnan(value) else spread([value]) for value in phase.values().values()))
     if phases[-1].p99() < options.p99_millis:
         row(server.name, "The last step was within the limit. Start at a higher rate.")
     return phases
@@ -118,5 +117,5 @@ def ramp(server: Server, clients: str, start: int) -> list[Phase]:
 
 def sustained_rate(phases: list[Phase], p99_millis: int) -> float:
     """Returns the highest rate within the latency limit and without errors, or 0."""
-    passed = (p for p in phases if p.p99() < p99_millis and not p.figures["refused"] and not p.requests("errors"))
+    passed = (phase for phase in phases if phase.is_within(p99_millis))
     return max((min(phase.rate(), phase.step.rate) for phase in passed), default=0)

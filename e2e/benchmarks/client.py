@@ -12,9 +12,11 @@ from contextlib import closing
 from .support import Figures
 
 ACK, PING, REGISTER, LOGIN, OFFLINE, OFFLINE_END, REQUEST, MESSAGE, EXTENSION = 12, 13, 14, 16, 17, 18, 41, 90, 98
+ADD_FRIEND, FRIENDS, NEW_ROOM = 4, 5, 8
 JSON_BIT = SYNC_BIT = 0x80
 FINAL, BINARY, CLOSE = 0x80, 2, 8
 TIMEOUT_SECONDS = 120
+TEXT = "A chat message of a typical length, which is about eighty characters or less."
 
 
 class Rejected(SystemExit):

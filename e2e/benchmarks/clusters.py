@@ -14,7 +14,7 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 from .deployment import Node
-from .growth import header, row
+from .results import Rows, repeat
 from .simulated_nodes import DATABASES, SimulatedNodes
 from .simulated_pods import Api, run_pods
 from .support import Figures, free_port, run
@@ -176,14 +176,13 @@ def clusters(options: argparse.Namespace, root: Path) -> None:
                 run_pods(api, nodes, *requests.new_workloads.pop(0))
             return bool(nodes.count == options.clusters * options.replicas)
 
+        def measure(case: str) -> Rows:
+            yield case, measure_operator(options, root, requests, has_all_pods)
+            require_ready(api)
+
         print(f"{options.clusters:,} clusters have {options.clusters * options.replicas:,} pods.")
-        created = measure_operator(options, root, requests, has_all_pods)
-        require_ready(api)
-        header("Operator", *created)
-        row("Creates the clusters", *(f"{cell:,.0f}" for cell in created.values()))
-        restarted = measure_operator(options, root, requests, has_all_pods)
-        row("Restarted", *(f"{cell:,.0f}" for cell in restarted.values()))
-        require_ready(api)
+        repeat(1, lambda: measure("Creates the clusters"))
+        repeat(options.runs, lambda: measure("Restarted"))
 
 
 def measure_operator(options: argparse.Namespace, root: Path, requests: Requests, has_all_pods: Callable[[], bool]) -> Figures:
@@ -200,7 +199,7 @@ def measure_operator(options: argparse.Namespace, root: Path, requests: Requests
     with process(log, options.operator, "--listen", address, env=environment) as operator:
         wait_until("the operator to settle", has_settled, operator, log)
         settling = {"Settles in, s": requests.last_activity - started, "Writes until then": requests.counts["write"]}
-        idle = idle_figures(Node(operator.pid, f"http://{address}"), requests, options.idle_seconds)
+        idle = idle_figures(Node(operator.pid, f"http://{address}"), requests, options.seconds)
         # It releases its lease.
         operator.terminate()
         operator.wait(WAIT_SECONDS_MAX)

@@ -1,4 +1,4 @@
-"""`tim up` clusters with several nodes and PostgreSQL servers, each of which can have a CPU limit."""
+"""Starts the clusters of all benchmarks with `tim up`, and their PostgreSQL servers, CPU limits and delays."""
 
 import json
 import os
@@ -18,12 +18,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from .cgroups import Cgroup
-from .cluster import NAME
 from .databases import Postgres
+from .delay import Delay
 from .statements import StatementCounter, counting_statements
 from .support import Figures, free_port, run
 from .usage import children
 
+NAME = "bench"
 NODE_PERCENT = 20
 DATABASE_PERCENT = 14
 SLOTS = 2**20
@@ -45,13 +46,16 @@ def in_parallel(function: Callable[[Item], Result], items: Iterable[Item]) -> li
 @dataclass(frozen=True)
 class Shape:
     nodes: int
+    # PostgreSQL servers with equal shares of the slots. With none, the node uses SQLite.
     databases: int
-    conversations: int = 0
     has_limits: bool = False
     empty_databases: int = 0
     counts_statements: bool = False
+    database_delay_millis: float = 0
     # Further sections of the nodes' configuration.
     config: Figures = field(default_factory=dict)
+    # The name of each cluster, and further fields of its spec.
+    clusters: dict[str, Figures] = field(default_factory=lambda: {NAME: {}})
 
 
 @dataclass(frozen=True)
@@ -74,6 +78,10 @@ class Node:
     def ports(self) -> dict[str, int]:
         addresses = self.status()["addresses"]
         return {name: int(addresses[name].rpartition(":")[2]) for name in ("client", "peer")}
+
+    @property
+    def client_url(self) -> str:
+        return f"ws://127.0.0.1:{self.ports['client']}/tim"
 
     def series(self) -> dict[str, float]:
         lines = (line.rpartition(" ") for line in self.get("metrics").splitlines() if line.startswith("tim_"))
@@ -102,23 +110,25 @@ def install(root: Path, tim: Path, node: Path) -> Path:
 def manifest(shape: Shape, databases: list[Postgres]) -> str:
     names = [f"d{number}" for number in range(len(databases))]
     layout = [{"from": SLOTS * n // shape.databases, "database": names[n]} for n in range(shape.databases)]
-    config = {
+    config: Figures = {
         "accounts": {"passwords": {"memory_kib": 64, "iterations": 1}},
         "limits": {"session_requests_per_second": 0, "account_requests_per_second": 0},
-        **shape.config,
     }
-    spec = {
-        "replicas": shape.nodes,
-        "databases": [{"name": name, "dsnSecretRef": {"name": name}} for name in names],
-        "partitioning": {"layout": layout},
-        "config": {"inline": config},
-    }
-    cluster = {"apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "metadata": {"name": NAME}, "spec": spec}
+    for section, keys in shape.config.items():
+        config[section] = config.get(section, {}) | keys
+    spec: Figures = {"replicas": shape.nodes, "config": {"inline": config}}
+    if databases:
+        spec["databases"] = [{"name": name, "dsnSecretRef": {"name": name}} for name in names]
+        spec["partitioning"] = {"layout": layout}
+    clusters = [
+        {"apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "metadata": {"name": name}, "spec": spec | more}
+        for name, more in shape.clusters.items()
+    ]
     secrets = [
         {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {"dsn": database.dsn}}
         for name, database in zip(names, databases, strict=True)
     ]
-    return "\n---\n".join(map(json.dumps, [cluster, *secrets]))
+    return "\n---\n".join(map(json.dumps, [*clusters, *secrets]))
 
 
 class Deployment:
@@ -133,7 +143,15 @@ class Deployment:
         self.processes = ExitStack()
 
     def tim(self, arguments: str) -> str:
-        return run(self.program, "--dir", self.directory, *arguments.split())
+        env = os.environ | {"XDG_DATA_HOME": str(self.directory)}
+        return run(self.program, "--dir", self.directory, *arguments.split(), env=env)
+
+    def bench(self, arguments: str) -> Figures:
+        """Exits if a message is lost, duplicated, reordered or refused."""
+        figures: Figures = json.loads(self.tim(f"bench {arguments} -o json"))["figures"]
+        if figures["checks"]["refused"]:
+            sys.exit(f"the cluster refused messages: {figures['checks']}")
+        return figures
 
     def start(self) -> None:
         in_parallel(self.start_database, range(self.shape.databases + self.shape.empty_databases))
@@ -147,8 +165,8 @@ class Deployment:
         self.settle()
 
     def stop_nodes(self) -> None:
-        if (self.directory / ".tim" / NAME).exists():
-            self.tim("down")
+        if any((self.directory / ".tim" / name).exists() for name in self.shape.clusters):
+            self.tim("down --all")
 
     def scale(self, replicas: int) -> None:
         self.tim(f"scale {NAME} --replicas {replicas} --wait --timeout 5m")
@@ -166,6 +184,9 @@ class Deployment:
         self.databases.append(database)
         if self.shape.counts_statements:
             self.counters.append(self.processes.enter_context(counting_statements(database)))
+        if self.shape.database_delay_millis:
+            relay = self.processes.enter_context(closing(Delay(database.port, self.shape.database_delay_millis)))
+            database.dsn = database.dsn.replace(f":{database.port}/", f":{relay.port}/")
         self.confine(database.pid, DATABASE_PERCENT)
 
     def confine(self, pid: int, percent: int) -> None:
@@ -177,11 +198,16 @@ class Deployment:
                 group.add(child)
 
     def settle(self) -> None:
-        """Finds new nodes, and waits until the cluster has no start-up work left."""
-        for found in json.loads(self.tim("status --wait-for healthy --timeout 5m -o json"))["nodes"]:
-            if (node := Node(found["pid"], found["adminUrl"])) not in self.nodes:
-                self.nodes.append(node)
+        """Finds the running nodes, and waits until they have no start-up work left."""
+        running = [
+            Node(found["pid"], found["adminUrl"])
+            for name in self.shape.clusters
+            for found in json.loads(self.tim(f"status {name} --wait-for healthy --timeout 5m -o json"))["nodes"]
+        ]
+        for node in running:
+            if node not in self.nodes:
                 self.confine(node.pid, NODE_PERCENT)
+        self.nodes[:] = running
         deadline = time.monotonic() + SETTLE_SECONDS_MAX
         while pending := [work for node in self.nodes for work in self.pending_work(node)]:
             if time.monotonic() > deadline:
@@ -189,7 +215,7 @@ class Deployment:
             time.sleep(0.25)
 
     def pending_work(self, node: Node) -> list[str]:
-        status, count = node.status(), len(self.nodes)
+        status, count = node.status(), len(self.nodes) // len(self.shape.clusters)
         control, level = status["control"], status["featureLevel"]
         done = {
             f"reports {status['causes']}": status["ready"] and not status["causes"],
@@ -225,7 +251,7 @@ def deployed(root: Path, plans: list[tuple[Path, Shape]]) -> Iterator[list[Deplo
     if (kind := run("stat", "--file-system", "--format=%T", root).strip()) in ("tmpfs", "ramfs"):
         sys.exit(f"{root.parent} is a {kind}, so commits would not be flushed. Set TMPDIR to a directory on a disk.")
     if not shutil.which("ss"):
-        sys.exit("ss, which counts connections and packets, is not in PATH. Install iproute2.")
+        sys.exit("ss, which counts packets, is not in PATH. Install iproute2.")
     if any(shape.has_limits for _, shape in plans):
         # Reports a missing permission before anything starts.
         Cgroup().close()

@@ -9,12 +9,12 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import IO
 
 from .costs import Costs, clocks, sample
-from .deployment import Deployment, Node
+from .deployment import Node
 from .seed import Accounts
 from .servers import Server
 from .support import Figures
@@ -50,8 +50,7 @@ class Generator:
         """Returns the costs of each phase, and starts its action with it. The CPU limits apply meanwhile."""
         server, nodes, pids = self.server, self.nodes, [self.process.pid]
         self.expect("measurement started")
-        limits = server.host.limited() if isinstance(server.host, Deployment) else nullcontext()
-        with ThreadPoolExecutor(1) as sampler, ThreadPoolExecutor(1) as actor, limits:
+        with ThreadPoolExecutor(1) as sampler, ThreadPoolExecutor(1) as actor, server.host.limited():
             samples = [sampler.submit(sample, server, nodes, clocks(server, nodes, pids))]
             started = []
             for action in actions:
@@ -82,7 +81,7 @@ def generating(server: Server, nodes: list[Node], accounts: Accounts, arguments:
     path = server.host.directory / f"{accounts.prefix}.json"
     path.write_text(accounts.document())
     command = [str(server.options.tim), "bench", *arguments.split(), f"--accounts={path}", "--output=json"]
-    command += [f"--url=ws://127.0.0.1:{node.ports['client']}/tim" for node in nodes]
+    command += [f"--url={node.client_url}" for node in nodes]
     env = os.environ | {"XDG_DATA_HOME": str(server.host.directory)}
     with (
         tempfile.TemporaryFile("w+") as output,

@@ -1,20 +1,16 @@
 """Measures how many pages of history a node serves per second."""
 
 import argparse
-import statistics
 import time
-from collections import defaultdict
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from .client import Session
+from .client import NEW_ROOM, TEXT, Session
 from .costs import clocks, gains
 from .deployment import in_parallel
-from .growth import header, row
-from .messenger import NEW_ROOM, TEXT
+from .results import Rows
 from .seed import PASSWORD, Accounts
-from .servers import BASELINE, CURRENT, Server, single_nodes
-from .support import spread, times
+from .servers import Server, local_clusters, repeat_on, single_node
 
 READERS = Accounts("reader", 24)
 PAGE_MESSAGES = 20
@@ -37,9 +33,7 @@ def readers(stack: ExitStack, server: Server) -> list[Reader]:
     return in_parallel(create, range(READERS.count))
 
 
-def measure(server: Server, all_readers: list[Reader]) -> tuple[float, ...]:
-    """Returns pages per second, and the node's and the database's CPU milliseconds per page."""
-
+def measure(server: Server, all_readers: list[Reader]) -> Rows:
     def read(reader: Reader) -> int:
         (session, room, newest), count = reader, 0
         while time.monotonic() < before["wall"] + server.options.seconds:
@@ -52,17 +46,11 @@ def measure(server: Server, all_readers: list[Reader]) -> tuple[float, ...]:
     before = clocks(server, server.nodes, [])
     pages = sum(in_parallel(read, all_readers))
     seconds = gains(clocks(server, server.nodes, []), before)
-    return pages / seconds["wall"], 1e3 * seconds["node"] / pages, 1e3 * seconds["database"] / pages
+    costs = {f"CPU per page: {process}, ms": 1e3 * seconds[process] / pages for process in ("node", "database")}
+    yield f"{READERS.count} readers", {"Pages/s": pages / seconds["wall"], **costs}
 
 
 def history(options: argparse.Namespace, root: Path) -> None:
-    results: dict[str, list[tuple[float, ...]]] = defaultdict(list)
-    with single_nodes(options, root) as servers, ExitStack() as stack:
-        for server, all_readers in [(server, readers(stack, server)) for server in servers] * options.runs:
-            results[server.name].append(measure(server, all_readers))
-    header("Build", "Pages/s", "Per page: node CPU, ms", "Database CPU, ms")
-    for name, runs in results.items():
-        rates, *costs = zip(*runs, strict=True)
-        row(name, spread(list(rates)), *(f"{statistics.median(each):.2f}" for each in costs))
-    if BASELINE in results:
-        row("Ratio", times(*(statistics.median(run[0] for run in results[name]) for name in (CURRENT, BASELINE))))
+    with local_clusters(options, root, single_node(options)) as servers, ExitStack() as stack:
+        all_readers = {server.name: readers(stack, server) for server in servers}
+        repeat_on(servers, lambda server: measure(server, all_readers[server.name]))

@@ -1,23 +1,20 @@
 """Measures other accounts' delivery latency while clients sync their lists at once, or search."""
 
-import argparse
 import math
 import secrets
+import sys
 import threading
-from collections import defaultdict
-from collections.abc import Mapping
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
 
 from .app_load import Step, run_app
-from .client import PING, Rejected, Session, frame, register
-from .growth import header, row
-from .messenger import OTHERS_LOAD, fill_rooms, whole_scan
-from .node import Site
-from .servers import Server
-from .support import spread
+from .client import NEW_ROOM, PING, TEXT, Rejected, Session, frame, register
+from .results import Rows, Values
+from .servers import Server, repeat_on
+from .support import Figures, percentile
 
+OTHERS_LOAD = "direct --pairs 8 --rate 1000"
 QUERIES = ("nothing", "first-sync", "token-sync", "search")
 # The syncing clients' own messages per second, which change most of their lists before the burst.
 BURST_RATE = 100
@@ -25,38 +22,54 @@ SEARCHERS = 2
 SEARCH_ROOMS = 32
 SEARCH_MESSAGES = 20_000
 SEARCH_BACKOFF_SECONDS = 0.1
+SEND_WINDOW = 200
+RARE_TEXT = "明天一起吃饭"
 
 
-@dataclass(frozen=True)
-class Result:
-    others_p99: float
-    clients: int = 0
-    # The clients with a successful response, and the fewest responses of any client.
-    answered: int = 0
-    fewest: int = 0
-    failed: int = 0
-    slowest: float = 0
+def others_latency(server: Server) -> Values:
+    delivery = server.host.bench(f"{OTHERS_LOAD} --duration {server.options.seconds}s")["delivery"]
+    return {f"Others' delivery {which}, ms": percentile(delivery, which) for which in ("p99", "max")}
 
 
-def others_p99(server: Server) -> float:
-    """Returns infinity if a message was refused."""
-    assert isinstance(server.host, Site)
-    figures = server.host.load(server.nodes[0].pid, OTHERS_LOAD)
-    return math.inf if figures["checks"]["refused"] else float(figures["delivery"]["p99Milliseconds"])
+def query_values(answered: int, failed: int, slowest: float) -> Values:
+    return {"Clients answered": answered, "Failed queries": failed, "Slowest query, ms": slowest}
 
 
-def sync_burst(server: Server, kind: str) -> Result:
-    p99: list[float] = []
-    step = Step(kind, BURST_RATE, server.options.duration, lambda: p99.append(others_p99(server)))
+def sync_burst(server: Server, kind: str) -> Values:
+    others: dict[str, float] = {}
+    step = Step(kind, BURST_RATE, f"{server.options.seconds}s", lambda: others.update(others_latency(server)))
     (run,) = run_app(server, f"--clients bare --sync-burst {kind}", [step])
-    syncs, clients = run.request("sync"), server.options.sessions
-    answered, slowest = syncs["count"] - syncs["errors"], (syncs["latency"] or {}).get("maxMilliseconds", 0)
-    return Result(p99[0], clients, answered, answered // clients, syncs["errors"], slowest)
+    syncs = run.request("sync")
+    slowest = percentile(syncs["latency"], "max")
+    return {**others, **query_values(syncs["count"] - syncs["errors"], syncs["errors"], slowest)}
+
+
+def fill_rooms(session: Session, rooms: int, messages: int) -> None:
+    """Writes to the rooms in turn, so that a search has to merge them."""
+    ids = [session.request(rtype=NEW_ROOM, node="topic", reqInt=1)["n"] for _ in range(rooms)]
+    window = min(SEND_WINDOW, math.ceil(messages / rooms))
+    session.send({"msType": 3, "roomTid": {"node": ids[0]}, "dataString": RARE_TEXT})
+    for turn, sent in enumerate(range(1, messages, window)):
+        message = {"msType": 3, "roomTid": {"node": ids[turn % rooms]}, "dataString": TEXT}
+        session.send(message, min(window, messages - sent))
+
+
+def whole_scan(session: Session) -> list[float]:
+    """Finds the oldest message, and returns the milliseconds of each request."""
+    page: Figures = {"token": "", "more": True}
+    times, found = [], []
+    while page["more"]:
+        started = time.perf_counter()
+        page = session.call("search", text=RARE_TEXT[2:], token=page["token"])
+        times.append(1000 * (time.perf_counter() - started))
+        found += [item["message"]["dataString"] for item in page.get("messages", [])]
+    if found != [RARE_TEXT]:
+        sys.exit(f"unexpected search results: {found[:10]}")
+    return times
 
 
 def searcher(server: Server) -> Session:
-    assert isinstance(server.host, Site)
-    port, name = server.host.ports["client"], f"searcher-{secrets.token_hex(4)}"
+    port, name = server.nodes[0].ports["client"], f"searcher-{secrets.token_hex(4)}"
     register(port, name)
     session = Session(port, name)
     session.catch_up()
@@ -64,7 +77,7 @@ def searcher(server: Server) -> Session:
     return session
 
 
-def searches(server: Server, sessions: list[Session]) -> Result:
+def searches(server: Server, sessions: list[Session]) -> Values:
     is_over = threading.Event()
 
     def scan(session: Session) -> tuple[list[float], int]:
@@ -81,40 +94,29 @@ def searches(server: Server, sessions: list[Session]) -> Result:
     with ThreadPoolExecutor(len(sessions)) as pool:
         scans = pool.map(scan, sessions)
         try:
-            p99 = others_p99(server)
+            others = others_latency(server)
         finally:
             is_over.set()
         times, failed = zip(*scans, strict=True)
     slowest = max(max(each, default=0) for each in times)
-    return Result(p99, len(sessions), sum(map(bool, times)), min(map(len, times)), sum(failed), slowest)
+    return {**others, **query_values(sum(map(bool, times)), sum(failed), slowest)}
 
 
-def report_interference(options: argparse.Namespace, cases: Mapping[tuple[str, ...], Server]) -> None:
-    """Reports the worst run's counts."""
-    results: dict[tuple[str, ...], list[Result]] = defaultdict(list)
+def report_interference(servers: list[Server], queries: str) -> None:
+    searchers: dict[str, list[Session]] = {}
+
+    def measure(server: Server) -> Rows:
+        if queries == "nothing":
+            yield queries, others_latency(server)
+        elif queries == "search":
+            yield queries, searches(server, searchers[server.name])
+        else:
+            yield queries, sync_burst(server, queries.removesuffix("-sync"))
+
     with ExitStack() as stack:
-        searchers = {
-            build: [stack.enter_context(closing(searcher(server))) for _ in range(SEARCHERS)]
-            for (build, queries), server in cases.items()
-            if queries == "search"
-        }
-        for server in {build: server for (build, _), server in cases.items()}.values():
-            assert isinstance(server.host, Site)
-            server.await_caches()
+        for server in servers:
             # Registers the other accounts, so that their load starts before a burst.
-            server.host.load(server.nodes[0].pid, f"{OTHERS_LOAD} --duration 1ms")
-        for _ in range(options.runs):
-            for (build, queries), server in cases.items():
-                if queries == "nothing":
-                    result = Result(others_p99(server))
-                elif queries == "search":
-                    result = searches(server, searchers[build])
-                else:
-                    result = sync_burst(server, queries.removesuffix("-sync"))
-                results[build, queries].append(result)
-    titles = ("Clients answered", "Fewest responses of a client", "Failed requests", "Slowest request, ms")
-    header("Build", "Beside", "Others' delivery p99, ms", *titles)
-    for case, runs in results.items():
-        answered = f"{min(run.answered for run in runs):,} of {runs[0].clients:,}"
-        counts = (answered, min(run.fewest for run in runs), max(run.failed for run in runs))
-        row(*case, spread([run.others_p99 for run in runs]), *counts, spread([run.slowest for run in runs]))
+            server.host.bench(f"{OTHERS_LOAD} --duration 1ms")
+            if queries == "search":
+                searchers[server.name] = [stack.enter_context(closing(searcher(server))) for _ in range(SEARCHERS)]
+        repeat_on(servers, measure)

@@ -6,13 +6,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from .client import Session
-from .counts import PEER_ITEMS, breakdown
-from .deployment import Shape, in_parallel
+from .deployment import Shape
 from .generator import generating
-from .growth import header, row
+from .results import Rows
 from .seed import PASSWORD, Accounts
-from .servers import Server, local_clusters
+from .servers import Server, local_clusters, repeat_on
 from .support import percentile
+
+PEER_ITEMS = "tim_peer_items_total"
 
 
 def create_room(server: Server, members: Accounts) -> Accounts:
@@ -25,27 +26,28 @@ def create_room(server: Server, members: Accounts) -> Accounts:
     return replace(members, room_ids=(room,))
 
 
-def measure(options: argparse.Namespace, server: Server, members: Accounts) -> None:
-    server.await_caches()
-    arguments = f"rooms --members {options.online} --rate {options.rate} --duration {options.duration}"
-    with generating(server, server.nodes, members, arguments) as generator:
-        phases, figures = generator.follow([None]), generator.figures()
-    costs, messages = phases[0], max(1, figures["operations"])
-    latencies = [percentile(figures["lastDelivery"], which) for which in ("p50", "max")]
-    totals = [1e3 * costs.seconds[process] for process in ("node", "database", "generator")]
-    totals += [sum(costs.calls.values()), sum(costs.packets.values())]
-    numbers = [members.count, figures["operations"], *latencies, *(total / messages for total in totals)]
-    row(server.name, *(f"{number:,.0f}" for number in numbers), breakdown(costs, PEER_ITEMS, messages))
-    server.await_quiet()
+def measure(server: Server, rooms: list[Accounts]) -> Rows:
+    options = server.options
+    arguments = f"rooms --members {options.online} --rate {options.rate} --duration {options.seconds}s"
+    for members in rooms:
+        with generating(server, server.nodes, members, arguments) as generator:
+            phases, figures = generator.follow([None]), generator.figures()
+        server.await_quiet()
+        costs, messages = phases[0], max(1, figures["operations"])
+        totals = {
+            "Per message: node CPU, ms": 1e3 * costs.seconds["node"],
+            "Database CPU, ms": 1e3 * costs.seconds["database"],
+            "Generator CPU, ms": 1e3 * costs.seconds["generator"],
+            "Statements": sum(costs.calls.values()),
+            "Peer packets": sum(costs.packets.values()),
+            **{f"Peer items: {kind}": count for kind, count in sorted(costs.by_label(PEER_ITEMS).items())},
+        }
+        last = {f"Last delivery: {which}, ms": percentile(figures["lastDelivery"], which) for which in ("p50", "max")}
+        yield f"{members.count:,} members", last | {title: total / messages for title, total in totals.items()}
 
 
 def large_room(options: argparse.Namespace, root: Path) -> None:
     sizes = [Accounts("small", options.online), Accounts("large", options.online + options.offline)]
     with local_clusters(options, root, Shape(3, 1)) as servers:
-        rooms = in_parallel(lambda server: [create_room(server, members) for members in sizes], servers)
-        costs = ("Per message: node CPU, ms", "Database CPU, ms", "Generator CPU, ms", "Statements", "Peer packets")
-        header("Build", "Members", "Messages", "Last delivery: p50, ms", "Slowest, ms", *costs, "Peer items")
-        for server, both in zip(servers, rooms, strict=True):
-            for members in both:
-                with server.case():
-                    measure(options, server, members)
+        rooms = {server.name: [create_room(server, members) for members in sizes] for server in servers}
+        repeat_on(servers, lambda server: measure(server, rooms[server.name]))

@@ -68,7 +68,7 @@ def import_records(node: Node, token: str, records: Iterable[Figures]) -> None:
             with OPENER.open(request, timeout=300) as response:
                 result = json.load(response)
         except OSError as error:
-            sys.exit(f"the import, which needs a node of 0.4.0 or newer, failed: {error}")
+            sys.exit(f"the import failed: {error}")
         if "refused" in result["outcomes"]:
             sys.exit(f"the import refused records: {result['notes'][:3]}")
 

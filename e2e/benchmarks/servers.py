@@ -1,31 +1,23 @@
-"""Starts a node or a cluster of each build, and reports the cases that fail."""
+"""Starts a cluster of each build, measures them in turn, and reports the cases that fail."""
 
 import argparse
 import os
 import sys
 import time
-from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from .cluster import NAME
 from .databases import Postgres
-from .deployment import Deployment, Node, Shape, deployed, install
-from .growth import row
-from .messenger import serving
-from .node import Site, site_in
+from .deployment import NAME, Deployment, Node, Shape, deployed, install
+from .results import Rows, repeat, row
 from .seed import Accounts, import_records
-from .statements import StatementCounter, counting_statements
-from .support import Figures, sleep_until
+from .statements import StatementCounter
+from .support import Figures
 from .usage import cpu_seconds
 
 CURRENT, BASELINE = "Current", "Baseline"
-# Below this feature level, a node uses no caches for a while after its start.
-JOURNAL_LEVEL = 4
-STARTUP_SECONDS = 45
-# An overloaded node of 0.4.0 resends a message whose confirmation it has yet to read, which fails the run.
-BASELINE_CONFIRM_MILLIS = 60_000
 TOKEN_FILE = f".tim/{NAME}/keys/administrator.token"
 # A node is quiet if it uses less than this share of a core during one poll interval.
 QUIET_SHARE = 0.1
@@ -40,12 +32,11 @@ class Server:
     options: argparse.Namespace
     build: str
     name: str
-    host: Site | Deployment
+    host: Deployment
     token_file: Path
     nodes: list[Node]
     databases: list[Postgres]
     counters: list[StatementCounter]
-    started: float = field(default_factory=time.monotonic)
     # The accounts whose conversations the nodes have loaded.
     probed: set[Accounts] = field(default_factory=set)
     failures: list[str] = field(default_factory=list)
@@ -61,10 +52,6 @@ class Server:
 
     def seed_users(self) -> None:
         self.seed(*self.users().of_app())
-
-    def await_caches(self) -> None:
-        if self.nodes[0].status()["featureLevel"]["active"] < JOURNAL_LEVEL:
-            sleep_until(self.started + STARTUP_SECONDS)
 
     def await_quiet(self) -> None:
         """Waits for the offline notices that follow a run."""
@@ -89,44 +76,43 @@ class Server:
             self.fail(error.code)
 
 
-def builds(options: argparse.Namespace) -> dict[str, Path]:
-    """Returns the current build first, so that it is measured while the baseline waits for its caches."""
-    return {build: node for build, node in ((CURRENT, options.node), (BASELINE, options.baseline)) if node}
-
-
 def require_success(servers: list[Server]) -> None:
     if count := sum(len(server.failures) for server in servers if server.build == CURRENT):
         sys.exit(f"{count} case(s) of the current build failed; see the rows above.")
 
 
-@contextmanager
-def single_nodes(options: argparse.Namespace, root: Path) -> Iterator[list[Server]]:
-    servers = []
-    with ExitStack() as stack:
-        for build, program in builds(options).items():
-            config = f'search.requests_per_minute = 0\nadmin.first_token_file = "{root / TOKEN_FILE}"\n'
-            if build == BASELINE:
-                config += f"sessions.confirm_timeout_millis = {BASELINE_CONFIRM_MILLIS}\n"
-            directory = root / f"{build.lower()}-{options.database}"
-            site = stack.enter_context(site_in(options, directory, options.database, config))
-            databases = [site.database] if isinstance(site.database, Postgres) else []
-            counters = [stack.enter_context(counting_statements(each)) for each in databases]
-            node = Node(stack.enter_context(serving(site, program)), f"http://127.0.0.1:{site.ports['admin']}")
-            servers.append(Server(options, build, build, site, root / TOKEN_FILE, [node], databases, counters))
-        yield servers
-    require_success(servers)
+def repeat_on(servers: list[Server], measure: Callable[[Server], Rows]) -> None:
+    """The servers take turns, so that a slow phase of the machine affects them alike."""
+
+    def measure_each() -> Rows:
+        for server in servers:
+            with server.case():
+                for case, values in measure(server):
+                    yield f"{server.name}: {case}", values
+
+    repeat(servers[0].options.runs, measure_each)
+
+
+def single_node(options: argparse.Namespace) -> Shape:
+    """Follows `--database` and `--database-delay`."""
+    if options.database == "postgres":
+        return Shape(1, 1, database_delay_millis=options.database_delay or 0)
+    if options.database_delay:
+        sys.exit("--database-delay applies only to a server. Add --database postgres.")
+    return Shape(1, 0)
 
 
 @contextmanager
-def local_clusters(options: argparse.Namespace, root: Path, *shapes: Shape) -> Iterator[list[Server]]:
+def local_clusters(
+    options: argparse.Namespace, root: Path, *shapes: Shape, counts_statements: bool = True
+) -> Iterator[list[Server]]:
     """Starts each build in each shape, all at once."""
     names, plans = [], []
-    for build, node in builds(options).items():
-        program = install(root, options.tim, node)
-        config = {"sessions": {"confirm_timeout_millis": BASELINE_CONFIRM_MILLIS}} if build == BASELINE else {}
-        for shape in shapes:
-            names.append((build, f"{build}, {shape.nodes} node(s)"))
-            plans.append((program, replace(shape, counts_statements=True, config=shape.config | config)))
+    for build, node in ((CURRENT, options.node), (BASELINE, options.baseline)):
+        if node:
+            program = install(root, options.tim, node)
+            names += [(build, f"{build}, {shape.nodes} node(s)") for shape in shapes]
+            plans += [(program, replace(shape, counts_statements=counts_statements)) for shape in shapes]
     with deployed(root, plans) as clusters:
         servers = [
             Server(options, build, name, each, each.directory / TOKEN_FILE, each.nodes, each.databases, each.counters)

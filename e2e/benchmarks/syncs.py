@@ -1,42 +1,65 @@
-"""Measures what unchanged list syncs and idle SDK sessions cost a node and PostgreSQL."""
+"""Measures what the pings and list syncs of idle SDK sessions cost a node and PostgreSQL."""
 
 import argparse
 import random
-import resource
 import sys
 import time
 from collections import deque
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-from .client import PING, Session, frame, register
-from .databases import Postgres
-from .growth import header, row
-from .idle import SESSIONS_CONFIG, catch_up, connect_everyone
-from .messenger import NEW_ROOM, in_parallel, serving, synced_token
-from .node import Site, fresh_site
-from .statements import StatementCounter, counting_statements
-from .support import sleep_until, spread
-from .usage import cpu_seconds
+from .client import ADD_FRIEND, PING, REQUEST, Session, frame, register
+from .costs import clocks, gains
+from .deployment import Shape, in_parallel
+from .results import Rows, repeat
+from .servers import Server, local_clusters
+from .support import Figures, sleep_until, until
 
 # The intervals and the page size of the TypeScript SDK.
 PING_SECONDS = 15
 SYNC_SECONDS = 60
 PAGE = 100
-UNCHANGED_SYNCS = 40
 # Responses are read this many syncs later, so that a slow one does not delay the schedule.
 PENDING_MAX = 32
-# For the node's listeners, files and database connections.
-SPARE_FILES = 100
+# Each logs in one session at a time.
+LOGIN_THREADS = 16
 SESSIONS_PER_ACCOUNT_MAX = 1_000
+CONFIG = {
+    "accounts": {"allow_non_friend_messages": True},
+    "sessions": {
+        "per_account_max": SESSIONS_PER_ACCOUNT_MAX,
+        "per_device_class_max": SESSIONS_PER_ACCOUNT_MAX,
+        "login_interval_seconds": 0,
+        "offline_notices": False,
+    },
+}
 
 
-def create_list(site: Site, size: int) -> None:
-    register(site.ports["client"], f"list-{size}")
-    with closing(Session(site.ports["client"], f"list-{size}")) as session:
-        session.catch_up()
-        for _ in range(size):
-            session.request(rtype=NEW_ROOM, node="topic", reqInt=1)
+def connect_everyone(server: Server, count: int) -> None:
+    """Gives each account a conversation with every other one."""
+    port = server.nodes[0].ports["client"]
+    accounts = [register(port, f"idle-{number}") for number in range(count)]
+    for number in range(1, count):
+        with closing(Session(port, f"idle-{number}")) as session:
+            for peer in accounts[:number]:
+                session.write(frame(REQUEST, {"rtype": ADD_FRIEND, "node": peer, "reqStr": ""}))
+            session.catch_up()
+    until("all conversations", lambda: server.databases[0].count("tim_conversation") == count * (count - 1) // 2)
+    # Confirms the friend requests, so that no measurement includes them.
+    for number in range(count):
+        with closing(Session(port, f"idle-{number}")) as session:
+            session.catch_up()
+
+
+def synced_token(session: Session, count: int) -> str:
+    """Pages through the whole list, which must have that many conversations."""
+    page: Figures = {"token": "", "more": True}
+    while page["more"]:
+        page = session.call("conversations", limit=PAGE, token=page["token"])
+        count -= len(page.get("conversations", []))
+    if count != 0:
+        sys.exit(f"the list lacks {count} conversations")
+    return str(page["token"])
 
 
 def unchanged_token(session: Session) -> str:
@@ -44,19 +67,6 @@ def unchanged_token(session: Session) -> str:
     if page.get("conversations") or page["more"]:
         sys.exit(f"an unchanged list has returned {str(page)[:2000]}")
     return str(page["token"])
-
-
-def unchanged_syncs(site: Site, counter: StatementCounter, size: int) -> None:
-    """The counts include the node's background statements."""
-    with closing(Session(site.ports["client"], f"list-{size}")) as session:
-        session.catch_up()
-        token, counts = synced_token(session, size), []
-        for _ in range(UNCHANGED_SYNCS):
-            counter.reset()
-            session.start_call("conversations", limit=PAGE, token=token)
-            token = unchanged_token(session)
-            counts.append(counter.calls())
-    row(f"{size:,}", f"{counts.count(0)} of {len(counts)}", f"{sum(counts) / len(counts):.2f}", max(counts))
 
 
 def keep_idle(sessions: list[tuple[int, Session]], tokens: list[str], seconds: int) -> int:
@@ -92,45 +102,44 @@ def keep_idle(sessions: list[tuple[int, Session]], tokens: list[str], seconds: i
     return sum(period == SYNC_SECONDS for _, _, period in schedule)
 
 
-def idle_sessions(site: Site, counter: StatementCounter, pids: tuple[int, int]) -> None:
-    options, accounts = site.options, site.options.conversations + 1
+def idle_sessions(server: Server, stack: ExitStack) -> None:
+    options, (node,), (counter,) = server.options, server.nodes, server.counters
+    accounts = options.conversations + 1
+    most = min(int(node.metrics()["tim_session_limit"]), SESSIONS_PER_ACCOUNT_MAX * accounts)
+    if options.sessions > most:
+        sys.exit(f"Set --sessions to at most {most}, or raise the hard limit of open files and --conversations.")
     sessions: list[tuple[int, Session]] = []
-    with ExitStack() as stack:
 
-        def open_session(number: int) -> str:
-            session = stack.enter_context(closing(Session(site.ports["client"], f"idle-{number % accounts}")))
+    def log_in(first: int) -> None:
+        for number in range(first, options.sessions, LOGIN_THREADS):
+            session = stack.enter_context(closing(Session(node.ports["client"], f"idle-{number % accounts}")))
             session.catch_up()
             sessions.append((number % accounts, session))
-            return ""
 
-        in_parallel(open_session, options.sessions)
-        tokens = [synced_token(each, options.conversations) for _, each in sorted(dict(sessions).items())]
-        runs = []
-        for _ in range(options.runs):
-            counter.reset()
-            started, before = time.monotonic(), [cpu_seconds(pid) for pid in pids]
-            count = keep_idle(sessions, tokens, options.seconds)
-            seconds = time.monotonic() - started
-            shares = [100 * (cpu_seconds(pid) - start) / seconds for pid, start in zip(pids, before, strict=True)]
-            runs.append([count / seconds, sum(shares), *shares, counter.calls() / max(1, count)])
-    header("Idle sessions", "Syncs/s", "CPU, % of a core", "Of that node", "Of that database", "Statements per sync")
-    row(f"{options.sessions:,}", *(spread(list(values)) for values in zip(*runs, strict=True)))
+    connect_everyone(server, accounts)
+    server.databases[0].sql("CHECKPOINT")
+    in_parallel(log_in, range(LOGIN_THREADS))
+    tokens = [synced_token(each, options.conversations) for _, each in sorted(dict(sessions).items())]
+
+    def measure() -> Rows:
+        counter.reset()
+        before = clocks(server, [node], [])
+        count = keep_idle(sessions, tokens, options.seconds)
+        seconds = gains(clocks(server, [node], []), before)
+        values = {
+            "Syncs/s": count / seconds["wall"],
+            "CPU, % of a core": 100 * (seconds["node"] + seconds["database"]) / seconds["wall"],
+            "Of that node": 100 * seconds["node"] / seconds["wall"],
+            "Statements per sync": counter.calls() / max(1, count),
+        }
+        yield f"{server.name}: {options.sessions:,} idle sessions", values
+
+    repeat(options.runs, measure)
 
 
 def syncs(options: argparse.Namespace, root: Path) -> None:
-    accounts, files_max = options.conversations + 1, resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    most = min(files_max - SPARE_FILES, SESSIONS_PER_ACCOUNT_MAX * accounts)
-    if options.sessions > most:
-        sys.exit(f"Set --sessions to at most {most}, or raise the limit of {files_max} open files and --conversations.")
-    with fresh_site(options, root, "postgres", SESSIONS_CONFIG) as site:
-        assert isinstance(site.database, Postgres)
-        with counting_statements(site.database) as counter, serving(site, options.node) as node:
-            connect_everyone(site, accounts)
-            catch_up(site, accounts)
-            for size in set(options.lists):
-                create_list(site, size)
-            site.database.sql("CHECKPOINT")
-            header("Conversations", "Unchanged syncs without a statement", "Statements per sync", "Most statements")
-            for size in options.lists:
-                unchanged_syncs(site, counter, size)
-            idle_sessions(site, counter, (node, site.database.pid))
+    """Measures one build after the other, because their sessions share this process's open files."""
+    with local_clusters(options, root, Shape(1, 1, config=CONFIG)) as servers:
+        for server in servers:
+            with server.case(), ExitStack() as stack:
+                idle_sessions(server, stack)

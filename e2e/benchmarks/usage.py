@@ -39,17 +39,6 @@ def resident_bytes(pid: int) -> int:
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
-def machine_cpu_seconds() -> float:
-    """Returns a counter of the time that all cores together were not idle."""
-    total, *lines = Path("/proc/stat").read_text().splitlines()
-    idle, iowait = map(int, total.split()[4:6])
-    return time.monotonic() * sum(line.startswith("cpu") for line in lines) - (idle + iowait) / TICKS_PER_SECOND
-
-
-def connections(port: int) -> int:
-    return len(run("ss", "-tnH", "state", "established", f"sport = :{port}").splitlines())
-
-
 def packets_sent(ports: list[int]) -> dict[str, int]:
     """Returns the number of TCP segments with data that each end of each connection to these ports has sent."""
     condition = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
