@@ -16,7 +16,7 @@ from .aged_jobs import Work
 from .aged_site import AgedSite, aged_site, cached_history
 from .app_load import COLUMNS, Step, ramp, run_app, sustained_rate
 from .flushes import flushing
-from .growth import header, row
+from .results import header, row
 from .servers import require_success
 from .support import spread, times
 

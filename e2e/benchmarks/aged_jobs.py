@@ -16,9 +16,8 @@ from pathlib import Path
 
 from .aged_data import YEAR_SECONDS, call
 from .aged_site import AgedSite
-from .cluster import NAME
 from .databases import Postgres
-from .deployment import SLOTS, Shape, manifest
+from .deployment import NAME, SLOTS, Shape, manifest
 from .support import Figures, run, times
 
 Work = Callable[[], str]

@@ -10,7 +10,7 @@ from pathlib import Path
 from . import aged_jobs as jobs
 from .aged_site import AgedSite, aged_site, cached_history
 from .app_load import Phase, Step, run_app
-from .growth import header, row
+from .results import header, row
 from .servers import require_success
 from .support import percentile, times
 
