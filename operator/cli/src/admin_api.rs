@@ -7,7 +7,7 @@ use crate::target::{ForwardedListener, LocalTarget, Target, find_cluster, means_
 use crate::terminal::{Terminal, sanitize};
 use hyper::body::Bytes;
 use hyper::{Method, Request, StatusCode, Uri};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde::Deserialize;
@@ -66,6 +66,13 @@ pub(crate) fn with_query(path: &str, parameters: &[(&str, Option<&str>)]) -> Str
         "{path}?{}",
         Vec::from_iter(parameters.iter().filter_map(pair)).join("&")
     )
+}
+
+/// Returns whether a URL parser would resolve the path to another route.
+fn has_dot_segment(path: &str) -> bool {
+    let path = path.split_once('?').map_or(path, |(path, _)| path);
+    path.split(['/', '\\'])
+        .any(|segment| matches!(&*percent_decode_str(segment).decode_utf8_lossy(), "." | ".."))
 }
 
 /// The node's error response.
@@ -286,6 +293,10 @@ impl Endpoint {
     }
 
     async fn send(&self, call: &Call<'_>) -> Result<Bytes, Failed> {
+        if has_dot_segment(call.path) {
+            let reason = "`.` and `..` are not valid IDs; use the ID that the list shows";
+            return Err(fails(reason.to_owned(), false));
+        }
         let request = Request::builder()
             .method(call.method.clone())
             .uri(format!("{}{}", self.base, call.path))
@@ -407,4 +418,19 @@ fn trusting(file: &Path) -> Outcome<rustls::ClientConfig> {
     }
     let config = rustls::ClientConfig::builder().with_root_certificates(roots);
     Ok(config.with_no_client_auth())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dot_segments_are_found_also_when_encoded() {
+        for path in ["/reports/../resolution", "/bots/%2E%2e", "/bots/.?limit=1"] {
+            assert!(has_dot_segment(path), "{path}");
+        }
+        for path in ["/bots/a..b", "/bots/%2E%2E%2Fa", "/accounts?prefix=/.."] {
+            assert!(!has_dot_segment(path), "{path}");
+        }
+    }
 }
