@@ -171,7 +171,7 @@ impl Endpoint {
             );
         }
         Ok(Self {
-            client: client(trust)?,
+            client: client(url, trust)?,
             base,
             authorization: format!("Bearer {token}"),
         })
@@ -388,17 +388,21 @@ async fn local_place(global: &Global, arguments: &AdminOptions) -> Outcome<Place
 }
 
 /// Returns a client that connects directly, whatever the proxy variables say.
-fn client(trust: Trust) -> Outcome<Client> {
-    let tls = match trust {
-        Trust::System => trusting_this_system().map_err(|error| Failure::unexpected(&error))?,
-        Trust::Authorities(file) => Arc::new(trusting(&file)?),
-        Trust::Found(config) => config,
+fn client(url: &str, trust: Trust) -> Outcome<Client> {
+    let roots = match trust {
+        // Plain HTTP must work on a system without CAs.
+        Trust::System if url.starts_with("http://") => Roots::system(),
+        Trust::System => {
+            Roots::from_config(trusting_this_system().map_err(|error| Failure::unexpected(&error))?)
+        }
+        Trust::Authorities(file) => Roots::from_config(Arc::new(trusting(&file)?)),
+        Trust::Found(config) => Roots::from_config(config),
     };
     // The call's own timeout covers connecting, and must expire first.
     let connect_timeout = CALL_LIMIT * 2;
     let options = Options {
         idle_connections_max: IDLE_CONNECTIONS_MAX,
-        ..Options::new(Proxies::default(), Roots::from_config(tls), connect_timeout)
+        ..Options::new(Proxies::default(), roots, connect_timeout)
     };
     Client::new(options).map_err(|error| Failure::unexpected(&error))
 }
