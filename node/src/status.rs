@@ -405,8 +405,8 @@ fn databases(node: &Layers) -> Vec<Database> {
             let place = tim_node_runtime::health::Component::Database(name.as_str().to_owned());
             let words = place.to_string();
             let cause = shown.iter().find(|cause| cause.place == words).cloned();
-            let trouble = reports.iter().find(|(where_, ..)| *where_ == place);
-            let answers = trouble.is_none_or(|(_, effect, _)| *effect == Effect::Told);
+            let problem = reports.iter().find(|(where_, ..)| *where_ == place);
+            let answers = problem.is_none_or(|(_, effect, _)| *effect == Effect::Told);
             let opened = node.databases.store().database(&name).ok();
             let figures = node.databases.figures(&name);
             Database {

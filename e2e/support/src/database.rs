@@ -40,7 +40,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Shell wrapper that runs the server until the pipe closes, then stops it and, unless it will be restarted, removes
 /// its directory.
-const KEEPER: &str = r#"
+const SUPERVISOR: &str = r#"
 directory=$1; signal=$2; pidfile=$3; shift 3
 "$@" >> "$directory/log" 2>&1 &
 cat > /dev/null
@@ -63,25 +63,25 @@ pub struct Server {
     kind: Kind,
     directory: PathBuf,
     port: u16,
-    keeper: Option<Keeper>,
+    supervisor: Option<Supervisor>,
     databases: AtomicU32,
     /// Added to the server's command line.
     options: Vec<String>,
 }
 
 #[derive(Debug)]
-struct Keeper {
+struct Supervisor {
     process: Child,
     /// Closing it ends the server.
     pipe: Option<ChildStdin>,
 }
 
-impl Keeper {
+impl Supervisor {
     fn start(directory: &Path, signal: &str, pid_file: &str, program: Vec<String>) -> Result<Self> {
         let mut process = Command::new("sh")
             .arg("-c")
-            .arg(KEEPER)
-            .arg("keeper")
+            .arg(SUPERVISOR)
+            .arg("supervisor")
             .arg(directory)
             .args([signal, pid_file])
             .args(program)
@@ -194,7 +194,7 @@ impl Server {
             kind,
             directory,
             port: crate::free_port()?,
-            keeper: None,
+            supervisor: None,
             databases: AtomicU32::new(0),
             options: Vec::new(),
         })
@@ -329,19 +329,19 @@ impl Server {
     /// Starts `program`, which `signal` ends, and waits until it accepts connections.
     fn launch(&mut self, signal: &str, program: Vec<String>) -> Result<()> {
         let directory = &self.directory;
-        self.keeper = Some(Keeper::start(directory, signal, self.pid_file(), program)?);
+        self.supervisor = Some(Supervisor::start(directory, signal, self.pid_file(), program)?);
         await_start(directory, || self.sql("SELECT 1").map(drop))
     }
 
     /// Stops the server if it is running, and waits for its exit. The data is kept.
     fn end(&mut self) -> Result<()> {
-        if let Some(mut keeper) = self.keeper.take() {
+        if let Some(mut supervisor) = self.supervisor.take() {
             // A frozen server cannot exit. Ignore errors, because it may already be dead.
             let _ = self.signal("CONT");
             let keep = self.directory.join("keep");
             fs::File::create(&keep)?.flush()?;
-            drop(keeper.pipe.take());
-            keeper.process.wait().context("wait for the server's end")?;
+            drop(supervisor.pipe.take());
+            supervisor.process.wait().context("wait for the server's end")?;
             fs::remove_file(keep)?;
         }
         Ok(())
@@ -350,10 +350,10 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        if let Some(mut keeper) = self.keeper.take() {
+        if let Some(mut supervisor) = self.supervisor.take() {
             let _ = self.signal("CONT");
-            drop(keeper.pipe.take());
-            let _ = keeper.process.wait();
+            drop(supervisor.pipe.take());
+            let _ = supervisor.process.wait();
         }
         let _ = fs::remove_dir_all(&self.directory);
     }

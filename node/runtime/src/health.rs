@@ -224,7 +224,7 @@ impl HealthRegistry {
             .problems
             .lock()
             .get(place)
-            .map(|trouble| trouble.report.clone());
+            .map(|problem| problem.report.clone());
         if let Some(report) = &report {
             log(place, report, level(report).min(Level::WARN));
         }
@@ -238,8 +238,8 @@ impl HealthRegistry {
 
     /// Removes the component's problem, and logs that it is resolved.
     pub fn clear(&self, place: &Component) {
-        if let Some(trouble) = self.problems.lock().remove(place) {
-            tracing::info!(code = trouble.report.cause().code, place = %place, "resolved: {}", trouble.report.cause().what);
+        if let Some(problem) = self.problems.lock().remove(place) {
+            tracing::info!(code = problem.report.cause().code, place = %place, "resolved: {}", problem.report.cause().what);
         }
     }
 
@@ -256,7 +256,7 @@ impl HealthRegistry {
         self.problems
             .lock()
             .iter()
-            .map(|(place, trouble)| (place.clone(), trouble.effect, trouble.report.clone()))
+            .map(|(place, problem)| (place.clone(), problem.effect, problem.report.clone()))
             .collect()
     }
 
@@ -275,7 +275,7 @@ impl HealthRegistry {
         let problems = self.problems.lock();
         problems
             .values()
-            .filter(|trouble| trouble.effect == effect)
+            .filter(|problem| problem.effect == effect)
             .count()
     }
 }

@@ -222,10 +222,10 @@ fn open(runtime: &Runtime, target: &DatabaseName) -> Result<Database, Refusal> {
         return Err(Refusal::NotYet(Report::new(&causes::TARGET_INVALID, detail)));
     }
     let closed = || {
-        let trouble = runtime.databases.error_at(target);
-        let observed = trouble.map_or_else(
+        let problem = runtime.databases.error_at(target);
+        let observed = problem.map_or_else(
             || format!("database {target} is being opened"),
-            |trouble| trouble.observed().to_owned(),
+            |problem| problem.observed().to_owned(),
         );
         Refusal::NotYet(Report::new(&causes::TARGET_UNREACHABLE, observed))
     };

@@ -13,6 +13,7 @@
 //! - After a reversible cutover the source's `moved` fence retains its rows, and the target opens with changes being
 //!   recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the rollback window.
 
+mod change_capture;
 mod changes;
 mod checkpoint;
 mod clean;
@@ -22,7 +23,6 @@ mod count;
 mod cutover;
 mod delete;
 mod join;
-mod marks;
 mod open;
 mod prepare;
 mod recovery;

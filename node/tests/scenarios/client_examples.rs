@@ -23,7 +23,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
 /// The timeout for one line of an example's output. It includes compiling the Go example.
-const LINE_PATIENCE: Duration = Duration::from_secs(240);
+const LINE_TIMEOUT: Duration = Duration::from_secs(240);
 /// How many messages each example sends.
 const MESSAGES: usize = 300;
 /// The node is killed after this many messages.
@@ -54,7 +54,7 @@ impl Example {
     /// Returns the next line that starts with `beginning`, or `None` once the example has exited.
     async fn line(&mut self, beginning: &str) -> Option<String> {
         loop {
-            let line = tokio::time::timeout(LINE_PATIENCE, self.lines.next_line()).await;
+            let line = tokio::time::timeout(LINE_TIMEOUT, self.lines.next_line()).await;
             let line = line.unwrap_or_else(|_| panic!("no line that begins with {beginning:?}"));
             match line.unwrap() {
                 Some(line) if line.starts_with(beginning) => return Some(line),

@@ -96,9 +96,9 @@ mod conversations {
     mod damaged_messages;
     mod one_node;
     mod retention;
+    mod room_faults;
     mod rooms;
     mod rooms_elsewhere;
-    mod rooms_in_trouble;
     mod second_device;
     mod shared_cursors;
     mod streams;

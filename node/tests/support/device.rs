@@ -1,7 +1,7 @@
 //! The test device: a real `tim-client` with end-to-end encryption.
 
 use super::raw::DOMAIN;
-use super::{PATIENCE, TestCluster};
+use super::{TestCluster, WAIT_TIMEOUT};
 use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey};
 use tim_client::messenger::{Chat, MessengerOptions, Update};
 use tim_client::{Client, Credentials, Event, Events, Options};
@@ -23,7 +23,7 @@ impl Device {
         let name = device.split('-').next().unwrap();
         let credentials = Credentials::password(name, "secret", DOMAIN);
         let mut options = Options::new(urls.join(",").parse().unwrap(), credentials);
-        options.limits.request_timeout = PATIENCE;
+        options.limits.request_timeout = WAIT_TIMEOUT;
         if device.ends_with("-json") {
             options.encoding = Encoding::Json;
         }
@@ -63,7 +63,7 @@ impl Device {
 
     pub async fn event<T>(&mut self, mut select: impl FnMut(Event) -> Option<T>) -> T {
         loop {
-            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
+            let event = tokio::time::timeout(WAIT_TIMEOUT, self.events.next()).await;
             if let Some(selected) = select(event.unwrap().unwrap()) {
                 return selected;
             }

@@ -58,7 +58,7 @@ async fn connect(server: Server, name: &str) -> (Client, Events) {
         in_flight_max: 16,
         // The largest frame limit that any test configures.
         sent_frame_bytes_max: 32 << 20,
-        send_timeout: super::PATIENCE,
+        send_timeout: super::WAIT_TIMEOUT,
         ..Limits::default()
     };
     Client::connect(options).await.unwrap()
@@ -124,7 +124,7 @@ impl Pair {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(super::PATIENCE, reached)
+        tokio::time::timeout(super::WAIT_TIMEOUT, reached)
             .await
             .expect("messages go on");
     }
@@ -159,11 +159,11 @@ impl Pair {
 
     async fn finish(self) -> Texts {
         self.stop.store(true, Ordering::Relaxed);
-        let sent = tokio::time::timeout(super::PATIENCE, self.sent)
+        let sent = tokio::time::timeout(super::WAIT_TIMEOUT, self.sent)
             .await
             .expect("every message has an outcome")
             .unwrap();
-        let received = tokio::time::timeout(super::PATIENCE, self.received)
+        let received = tokio::time::timeout(super::WAIT_TIMEOUT, self.received)
             .await
             .expect("every message arrives")
             .unwrap();

@@ -68,7 +68,7 @@ use virtual_time::WallClock;
 pub use wait::Wait;
 
 /// The timeout of every wait. It is generous, so that a busy machine fails no test.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const CLUSTER: &str = "chat";
 
@@ -148,7 +148,7 @@ pub fn loud_lines(log: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Polls every 50 ms until a condition holds, and panics with `what` after [`PATIENCE`].
+/// Polls every 50 ms until a condition holds, and panics with `what` after [`WAIT_TIMEOUT`].
 pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let mut wait = Wait::start();
     while !holds().await {

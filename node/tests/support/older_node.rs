@@ -1,7 +1,7 @@
 //! A mock of an older node. It takes part in gossip and authenticates, but implements none of the calls that it
 //! receives.
 
-use super::{CLUSTER, PATIENCE, TestCluster};
+use super::{CLUSTER, TestCluster, WAIT_TIMEOUT};
 use arc_swap::ArcSwap;
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use std::net::SocketAddr;
@@ -95,7 +95,7 @@ impl OlderNode {
                 come.await;
             }
         };
-        let in_time = tokio::time::timeout(PATIENCE, wait).await;
+        let in_time = tokio::time::timeout(WAIT_TIMEOUT, wait).await;
         assert!(in_time.is_ok(), "{path} was called {} times", self.heard(path));
     }
 }

@@ -1,6 +1,6 @@
 //! A frame-level client that sends exactly what the test specifies.
 
-use super::{PATIENCE, http};
+use super::{WAIT_TIMEOUT, http};
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
 use std::time::Duration;
@@ -113,7 +113,7 @@ impl Raw {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, stalled)
+        tokio::time::timeout(WAIT_TIMEOUT, stalled)
             .await
             .expect("a stall in time");
     }
@@ -154,7 +154,7 @@ impl Raw {
         let ping = Message::Ping(Bytes::from_static(payload));
         self.socket.send(ping).await.unwrap();
         loop {
-            let message = tokio::time::timeout(PATIENCE, self.socket.next()).await;
+            let message = tokio::time::timeout(WAIT_TIMEOUT, self.socket.next()).await;
             match message.expect("a pong in time").unwrap().unwrap() {
                 Message::Pong(payload) => return payload,
                 Message::Binary(frame) => self.waiting.push(ServerFrame::parse(frame).unwrap()),
@@ -183,7 +183,7 @@ impl Raw {
     /// converted to an ack.
     pub async fn login_answer(&mut self) -> TimAck {
         loop {
-            let message = tokio::time::timeout(PATIENCE, self.socket.next())
+            let message = tokio::time::timeout(WAIT_TIMEOUT, self.socket.next())
                 .await
                 .expect("the end of the login in time");
             match message.unwrap().unwrap() {
@@ -217,7 +217,7 @@ impl Raw {
 
     async fn receive(&mut self) -> Option<ServerFrame> {
         loop {
-            let message = tokio::time::timeout(PATIENCE, self.socket.next()).await;
+            let message = tokio::time::timeout(WAIT_TIMEOUT, self.socket.next()).await;
             let message =
                 message.unwrap_or_else(|_| panic!("no frame in time; unread: {:?}", self.waiting))?;
             match message.ok()? {
@@ -253,7 +253,7 @@ impl Raw {
             return Some(ended);
         }
         loop {
-            let message = tokio::time::timeout(PATIENCE, self.socket.next())
+            let message = tokio::time::timeout(WAIT_TIMEOUT, self.socket.next())
                 .await
                 .expect("the end in time")?;
             if let Message::Close(frame) = message.ok()? {
@@ -428,7 +428,7 @@ impl Raw {
         };
         let _ = self.socket.close(Some(frame)).await;
         let answered = async { while let Some(Ok(_)) = self.socket.next().await {} };
-        tokio::time::timeout(PATIENCE, answered)
+        tokio::time::timeout(WAIT_TIMEOUT, answered)
             .await
             .expect("the end in time");
     }

@@ -1,6 +1,6 @@
 //! A running node, as a process or in the test's own.
 
-use super::PATIENCE;
+use super::WAIT_TIMEOUT;
 use super::in_process::{InProcess, Order};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, waitpid};
@@ -55,7 +55,7 @@ impl Running {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, ended)
+        tokio::time::timeout(WAIT_TIMEOUT, ended)
             .await
             .expect("the node ends");
     }

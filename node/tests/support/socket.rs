@@ -1,6 +1,6 @@
 //! A byte-level WebSocket connection, for malformed and partial frames.
 
-use super::PATIENCE;
+use super::WAIT_TIMEOUT;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -67,7 +67,7 @@ impl Socket {
             self.stream.read_exact(&mut payload).await.unwrap();
             (first, payload)
         };
-        tokio::time::timeout(PATIENCE, frame)
+        tokio::time::timeout(WAIT_TIMEOUT, frame)
             .await
             .expect("a frame in time")
     }
@@ -75,7 +75,7 @@ impl Socket {
     /// Reads until the connection ends.
     pub async fn rest(&mut self) -> Vec<u8> {
         let mut all = Vec::new();
-        tokio::time::timeout(PATIENCE, async {
+        tokio::time::timeout(WAIT_TIMEOUT, async {
             let mut part = [0; 4_096];
             // A reset ends it as well.
             while let Ok(length @ 1..) = self.stream.read(&mut part).await {

@@ -1,6 +1,6 @@
 //! SQL on a node's SQLite file, without the store's code.
 
-use super::PATIENCE;
+use super::WAIT_TIMEOUT;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{ConnectOptions as _, Connection as _, Row as _, TypeInfo as _, ValueRef as _};
 use std::path::Path;
@@ -32,7 +32,9 @@ impl Cell {
 
 /// Runs one statement and returns its rows. It blocks the thread, so no virtual time passes.
 pub fn query(file: &Path, sql: &str) -> Vec<Vec<Cell>> {
-    let options = SqliteConnectOptions::new().filename(file).busy_timeout(PATIENCE);
+    let options = SqliteConnectOptions::new()
+        .filename(file)
+        .busy_timeout(WAIT_TIMEOUT);
     let rows = futures::executor::block_on(Box::pin(async {
         let mut connection = options.connect().await.unwrap();
         let rows = sqlx::query(sqlx::AssertSqlSafe(sql))
@@ -61,7 +63,9 @@ pub struct WriteLock(SqliteConnection);
 
 impl WriteLock {
     pub async fn take(file: &Path) -> Self {
-        let options = SqliteConnectOptions::new().filename(file).busy_timeout(PATIENCE);
+        let options = SqliteConnectOptions::new()
+            .filename(file)
+            .busy_timeout(WAIT_TIMEOUT);
         let mut lock = Self(Box::pin(options.connect()).await.unwrap());
         lock.run("BEGIN IMMEDIATE").await;
         lock

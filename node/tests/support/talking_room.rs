@@ -2,7 +2,7 @@
 //! and in the same order.
 
 use super::load::{LAST, Pause, Texts, assert_delivered, client, receive_until, send_until_stopped};
-use super::{PATIENCE, TestCluster};
+use super::{TestCluster, WAIT_TIMEOUT};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -67,7 +67,7 @@ impl TalkingRoom {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         });
-        tokio::time::timeout(PATIENCE, futures::future::join_all(all))
+        tokio::time::timeout(WAIT_TIMEOUT, futures::future::join_all(all))
             .await
             .expect("messages go on");
     }
@@ -137,7 +137,10 @@ fn words_of(name: &str) -> String {
 }
 
 async fn in_time(texts: JoinHandle<Texts>, what: &str) -> Texts {
-    tokio::time::timeout(PATIENCE, texts).await.expect(what).unwrap()
+    tokio::time::timeout(WAIT_TIMEOUT, texts)
+        .await
+        .expect(what)
+        .unwrap()
 }
 
 /// Registers the accounts, and creates an open room of all of them. The first is its founder.

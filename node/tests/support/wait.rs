@@ -1,6 +1,6 @@
 //! The limit of every polling loop.
 
-use super::{PATIENCE, virtual_time};
+use super::{WAIT_TIMEOUT, virtual_time};
 use std::hash::Hash;
 use std::time::Duration;
 use tim_test_support::Progress;
@@ -9,8 +9,8 @@ use tokio::time::Instant;
 /// Most waits are shorter, and never compute their state.
 const OBSERVATION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Ends after [`PATIENCE`] without progress. Virtual time does not depend on the machine's load, so there it ends after
-/// [`PATIENCE`] in total.
+/// Ends after [`WAIT_TIMEOUT`] without progress. Virtual time does not depend on the machine's load, so there it ends after
+/// [`WAIT_TIMEOUT`] in total.
 pub struct Wait {
     progress: Progress,
     started: Instant,
@@ -21,7 +21,7 @@ impl Wait {
     pub fn start() -> Self {
         let now = Instant::now();
         Self {
-            progress: Progress::start_at(now.into_std(), PATIENCE),
+            progress: Progress::start_at(now.into_std(), WAIT_TIMEOUT),
             started: now,
             observed: now,
         }
@@ -30,7 +30,7 @@ impl Wait {
     /// Whether to poll again. A state that this wait has not seen is progress.
     pub fn progresses<State: Hash>(&mut self, state: impl FnOnce() -> State) -> bool {
         let now = Instant::now();
-        if now - self.started >= PATIENCE && virtual_time::is_paused() {
+        if now - self.started >= WAIT_TIMEOUT && virtual_time::is_paused() {
             return false;
         }
         if now - self.observed < OBSERVATION_INTERVAL {

@@ -32,7 +32,7 @@ mod sending;
 mod server_load;
 mod sessions;
 mod storm;
-mod strangers;
+mod unauthenticated;
 
 pub use report::BenchDocument;
 
@@ -51,10 +51,10 @@ use report::{Figures, Setting};
 use server_load::ServerLoad;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use strangers::UnauthenticatedConnections;
 use tim_catalogue::command_line;
 use tim_client::{Address, Options, Server};
 use tim_local::directory::ClusterDirectory;
+use unauthenticated::UnauthenticatedConnections;
 
 /// Interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);

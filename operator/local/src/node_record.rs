@@ -64,8 +64,8 @@ pub struct NodeRecord {
     #[serde(default)]
     pub port_notes: Vec<String>,
     /// Error code and message of a start failure, so that `tim status` can show it without a supervisor.
-    #[serde(default)]
-    pub trouble: Option<(String, String)>,
+    #[serde(default, rename = "trouble")]
+    pub start_failure: Option<(String, String)>,
     /// The last known process instance.
     pub life: Option<ProcessInstance>,
 }

@@ -43,7 +43,7 @@ pub struct Managed {
     kill_at: Option<Instant>,
     /// Why the supervisor is ending the process.
     stop_cause: Option<String>,
-    trouble: Option<Report>,
+    start_failure: Option<Report>,
 }
 
 impl Managed {
@@ -58,8 +58,8 @@ impl Managed {
     }
 
     /// Returns why the node is not running, if it is crash-looping or cannot be started.
-    pub fn trouble(&self) -> Option<&Report> {
-        self.trouble.as_ref()
+    pub fn start_failure(&self) -> Option<&Report> {
+        self.start_failure.as_ref()
     }
 
     /// Returns whether the node is crash-looping.
@@ -298,7 +298,7 @@ impl Runner {
             client_tls: false,
             admin_tls: false,
             port_notes: ports::notes(&assignment.moved),
-            trouble: None,
+            start_failure: None,
             life: None,
         };
         record.save(&self.directory.node(&name))?;
@@ -313,7 +313,7 @@ impl Runner {
         };
         if let Some(node) = self.nodes.get_mut(&ordinal) {
             node.restarts.ended(Instant::now());
-            set_trouble(&self.directory, node, Some(report));
+            set_start_failure(&self.directory, node, Some(report));
         }
     }
 
@@ -341,7 +341,7 @@ impl Runner {
             }
             if asked {
                 node.restarts.reset();
-                set_trouble(&self.directory, node, None);
+                set_start_failure(&self.directory, node, None);
                 events.push(Event::Stopped {
                     node: node.name.clone(),
                     again: node.ordinal < replicas,
@@ -353,9 +353,9 @@ impl Runner {
                 let log = self.directory.node_log(&node.name);
                 let observed = format!("{} exits repeatedly ({ending}); see {}", node.name, log.display());
                 let report = Report::new(&command_line::NODE_DOES_NOT_START, observed);
-                set_trouble(&self.directory, node, Some(report));
+                set_start_failure(&self.directory, node, Some(report));
             } else {
-                set_trouble(&self.directory, node, None);
+                set_start_failure(&self.directory, node, None);
             }
             events.push(Event::Ended {
                 node: node.name.clone(),
@@ -370,8 +370,8 @@ impl Runner {
         let ordinal = names::ordinal(&self.cluster, name);
         if let Some(node) = ordinal.and_then(|ordinal| self.nodes.get_mut(&ordinal)) {
             node.has_served = true;
-            if node.trouble.is_some() {
-                set_trouble(&self.directory, node, None);
+            if node.start_failure.is_some() {
+                set_start_failure(&self.directory, node, None);
             }
         }
     }
@@ -412,16 +412,16 @@ fn managed(name: String, ordinal: u32, record: NodeRecord) -> Managed {
         restarts: Restarts::default(),
         kill_at: None,
         stop_cause: None,
-        trouble: None,
+        start_failure: None,
     }
 }
 
 /// Sets or clears a node's start failure, and persists it for `tim status`.
-fn set_trouble(directory: &ClusterDirectory, node: &mut Managed, trouble: Option<Report>) {
-    node.record.trouble = trouble
+fn set_start_failure(directory: &ClusterDirectory, node: &mut Managed, start_failure: Option<Report>) {
+    node.record.start_failure = start_failure
         .as_ref()
         .map(|report| (report.cause().code.to_owned(), report.observed().to_owned()));
-    node.trouble = trouble;
+    node.start_failure = start_failure;
     // A failed write is repeated at the next start. Readers detect an exited process without the record.
     if let Err(error) = node.record.save(&directory.node(&node.name)) {
         tracing::warn!(node = node.name, %error, "failed to write the node record");

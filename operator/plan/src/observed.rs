@@ -317,7 +317,7 @@ pub struct Node {
     pub ready: bool,
     pub created: Timestamp,
     /// Why it fails to start, if known.
-    pub trouble: Option<StartFailure>,
+    pub start_failure: Option<StartFailure>,
     /// Its status from the control API, or `None` if it does not respond.
     pub report: Option<NodeReport>,
     /// Since when it has not responded. The driver tracks this across observations.

@@ -61,7 +61,7 @@ pub(crate) fn node(
         created: pod
             .creation_timestamp()
             .map_or(Timestamp::UNIX_EPOCH, |time| time.0),
-        trouble: trouble(pod),
+        start_failure: start_failure(pod),
         report,
         silent_since,
         name,
@@ -221,9 +221,9 @@ fn reloader_marks<'a>(
         .collect()
 }
 
-fn trouble(pod: &Pod) -> Option<StartFailure> {
+fn start_failure(pod: &Pod) -> Option<StartFailure> {
     let mut all = init_containers(pod).iter().chain(containers(pod));
-    all.find_map(container_trouble).or_else(|| {
+    all.find_map(container_start_failure).or_else(|| {
         unschedulable(pod).map(|message| StartFailure {
             cause: &kubernetes::UNSCHEDULABLE,
             observed: format!("cannot be scheduled: {message}"),
@@ -231,7 +231,7 @@ fn trouble(pod: &Pod) -> Option<StartFailure> {
     })
 }
 
-fn container_trouble(container: &ContainerStatus) -> Option<StartFailure> {
+fn container_start_failure(container: &ContainerStatus) -> Option<StartFailure> {
     let name = &container.name;
     let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
     let reason = waiting_reason(container).unwrap_or_default();
@@ -345,9 +345,9 @@ mod tests {
             (node.ordinal, node.phase, node.ready),
             (1, NodePhase::Pending, false)
         );
-        let trouble = node.trouble.unwrap();
-        assert_eq!(trouble.cause.code, "TIM-K105");
-        assert!(trouble.observed.contains("nowhere/tim:1"));
+        let start_failure = node.start_failure.unwrap();
+        assert_eq!(start_failure.cause.code, "TIM-K105");
+        assert!(start_failure.observed.contains("nowhere/tim:1"));
     }
 
     fn cause(list: &str, mut container: serde_json::Value) -> Option<String> {
@@ -358,8 +358,8 @@ mod tests {
         ] {
             container[key] = value;
         }
-        let trouble = trouble(&pod(json!({list: [container]})))?;
-        Some(format!("{} {}", trouble.cause.code, trouble.observed))
+        let start_failure = start_failure(&pod(json!({list: [container]})))?;
+        Some(format!("{} {}", start_failure.cause.code, start_failure.observed))
     }
 
     #[test]

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 
 use super::{
-    Keeper, Kind, Server, as_postgres, await_start, binary, give_to_postgres, new_directory, postgres_binary,
-    run, text,
+    Kind, Server, Supervisor, as_postgres, await_start, binary, give_to_postgres, new_directory,
+    postgres_binary, run, text,
 };
 use crate::free_port;
 
@@ -23,11 +23,11 @@ pub struct Patroni {
 #[derive(Debug)]
 struct Etcd {
     port: u16,
-    keeper: Keeper,
+    supervisor: Supervisor,
 }
 
 /// Starts a program that writes no PID file of its own.
-fn start(directory: &Path, program: Vec<String>) -> Result<Keeper> {
+fn start(directory: &Path, program: Vec<String>) -> Result<Supervisor> {
     give_to_postgres(directory)?;
     let wrapper = [
         "sh",
@@ -36,7 +36,7 @@ fn start(directory: &Path, program: Vec<String>) -> Result<Keeper> {
         &text(directory),
     ]
     .map(str::to_owned);
-    Keeper::start(
+    Supervisor::start(
         directory,
         "TERM",
         "pid",
@@ -57,18 +57,18 @@ impl Etcd {
             format!("--initial-cluster=default=http://127.0.0.1:{peer_port}"),
         ];
         let directory = new_directory()?;
-        let keeper = start(&directory, program)?;
+        let supervisor = start(&directory, program)?;
         await_start(&directory, || {
             Ok(TcpStream::connect(("127.0.0.1", port)).map(drop)?)
         })?;
-        Ok(Self { port, keeper })
+        Ok(Self { port, supervisor })
     }
 }
 
 impl Drop for Etcd {
     fn drop(&mut self) {
-        drop(self.keeper.pipe.take());
-        let _ = self.keeper.process.wait();
+        drop(self.supervisor.pipe.take());
+        let _ = self.supervisor.process.wait();
     }
 }
 
@@ -107,7 +107,7 @@ postgresql:
     ];
     let server = Server {
         kind: Kind::Postgres,
-        keeper: Some(start(&directory, program)?),
+        supervisor: Some(start(&directory, program)?),
         directory,
         port,
         databases: 0.into(),

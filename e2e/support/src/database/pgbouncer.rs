@@ -6,14 +6,14 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 
-use super::{Keeper, as_postgres, await_start, binary, give_to_postgres, new_directory, text};
+use super::{Supervisor, as_postgres, await_start, binary, give_to_postgres, new_directory, text};
 
 /// A running PgBouncer; ends when dropped.
 #[derive(Debug)]
 pub struct PgBouncer {
     directory: PathBuf,
     port: u16,
-    keeper: Keeper,
+    supervisor: Supervisor,
 }
 
 impl PgBouncer {
@@ -33,11 +33,11 @@ impl PgBouncer {
         give_to_postgres(&directory)?;
         let program = as_postgres(vec![text(binary("pgbouncer", "pgbouncer")?), text(configuration)]);
         // The signal for an immediate shutdown differs between versions.
-        let keeper = Keeper::start(&directory, "KILL", "pid", program)?;
+        let supervisor = Supervisor::start(&directory, "KILL", "pid", program)?;
         let pooler = Self {
             directory,
             port,
-            keeper,
+            supervisor,
         };
         await_start(&pooler.directory, || {
             ensure!(pooler.directory.join("pid").exists(), "no process id yet");
@@ -55,7 +55,7 @@ impl PgBouncer {
 
 impl Drop for PgBouncer {
     fn drop(&mut self) {
-        drop(self.keeper.pipe.take());
-        let _ = self.keeper.process.wait();
+        drop(self.supervisor.pipe.take());
+        let _ = self.supervisor.process.wait();
     }
 }

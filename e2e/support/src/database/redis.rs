@@ -4,14 +4,14 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use super::{Keeper, await_start, binary, new_directory, text};
+use super::{Supervisor, await_start, binary, new_directory, text};
 
 /// A running server; ends when dropped.
 #[derive(Debug)]
 pub struct Redis {
     port: u16,
     options: Vec<String>,
-    keeper: Option<Keeper>,
+    supervisor: Option<Supervisor>,
 }
 
 impl Redis {
@@ -23,7 +23,7 @@ impl Redis {
         let mut server = Self {
             port: crate::free_port()?,
             options: options.iter().map(|option| (*option).to_owned()).collect(),
-            keeper: None,
+            supervisor: None,
         };
         server.restart()?;
         Ok(server)
@@ -50,7 +50,7 @@ impl Redis {
             program.extend([option.to_owned(), value.to_owned()]);
         }
         program.extend(self.options.iter().cloned());
-        self.keeper = Some(Keeper::start(&directory, "KILL", "pid", program)?);
+        self.supervisor = Some(Supervisor::start(&directory, "KILL", "pid", program)?);
         await_start(&directory, || {
             ensure!(directory.join("pid").exists(), "no process id yet");
             self.command(&["PING"]).map(drop)
@@ -59,9 +59,9 @@ impl Redis {
 
     /// Ends the server with SIGKILL.
     pub fn kill(&mut self) {
-        if let Some(mut keeper) = self.keeper.take() {
-            drop(keeper.pipe.take());
-            let _ = keeper.process.wait();
+        if let Some(mut supervisor) = self.supervisor.take() {
+            drop(supervisor.pipe.take());
+            let _ = supervisor.process.wait();
         }
     }
 

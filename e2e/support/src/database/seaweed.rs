@@ -5,13 +5,13 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use super::{Keeper, await_start, binary, new_directory, text};
+use super::{Supervisor, await_start, binary, new_directory, text};
 
 /// A running server with one empty bucket; ends when dropped.
 #[derive(Debug)]
 pub struct Seaweed {
     port: u16,
-    keeper: Keeper,
+    supervisor: Supervisor,
     /// Unix sockets that the server creates outside its directory.
     sockets: Vec<String>,
 }
@@ -54,10 +54,10 @@ impl Seaweed {
             ]);
             sockets.push(format!("/tmp/seaweedfs-{service}-grpc-{grpc}.sock"));
         }
-        let keeper = Keeper::start(&directory, "KILL", "pid", program)?;
+        let supervisor = Supervisor::start(&directory, "KILL", "pid", program)?;
         let server = Self {
             port,
-            keeper,
+            supervisor,
             sockets,
         };
         await_start(&directory, || server.request("PUT", "").map(drop))?;
@@ -143,8 +143,8 @@ impl Seaweed {
 
 impl Drop for Seaweed {
     fn drop(&mut self) {
-        drop(self.keeper.pipe.take());
-        let _ = self.keeper.process.wait();
+        drop(self.supervisor.pipe.take());
+        let _ = self.supervisor.process.wait();
         for socket in &self.sockets {
             let _ = fs::remove_file(socket);
         }

@@ -49,7 +49,7 @@ pub fn known(config: &tim_config::Admin) -> Credentials {
     match first_token(&config.first_token_file) {
         Ok(found) => known.tokens.extend(found),
         Err(report) => {
-            known.trouble.get_or_insert(report);
+            known.problem.get_or_insert(report);
         }
     }
     known
@@ -125,7 +125,7 @@ impl Access {
     }
 
     fn tell(&self, health: &HealthRegistry) {
-        match &self.known.load().trouble {
+        match &self.known.load().problem {
             Some(report) => health.raise(Component::Administrators, Effect::Told, report.clone()),
             None => health.clear(&Component::Administrators),
         }

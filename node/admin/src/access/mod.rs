@@ -62,7 +62,7 @@ pub struct Credentials {
     pub tokens: Vec<Token>,
     users: Vec<User>,
     /// Why a credentials file is unusable.
-    pub trouble: Option<Report>,
+    pub problem: Option<Report>,
 }
 
 /// The configured credential that a connection authenticated with. Long-lived connections check it with [`Access::is_current`].
@@ -157,7 +157,7 @@ fn digest(hexadecimal: &str) -> Option<[u8; 32]> {
 }
 
 impl Credentials {
-    pub fn of(lists: [&Administrators; 2], trouble: Option<Report>) -> Self {
+    pub fn of(lists: [&Administrators; 2], problem: Option<Report>) -> Self {
         let tokens = lists.iter().flat_map(|list| &list.tokens).filter_map(|token| {
             Some(Token {
                 name: token.name.clone(),
@@ -173,7 +173,7 @@ impl Credentials {
                 .flat_map(|list| list.users.clone())
                 .map(User::from)
                 .collect(),
-            trouble,
+            problem,
         }
     }
 
@@ -186,7 +186,7 @@ impl Credentials {
                 token.name
             );
             let report = Report::new(&configuration::INVALID_VALUE, observed);
-            self.trouble
+            self.problem
                 .get_or_insert(report.with_remedy("set tenants.enabled = true, or remove the token"));
             self.tokens.retain(|token| token.tenant.is_none());
         }
@@ -207,7 +207,7 @@ impl Credentials {
     }
 
     fn unconfigured(&self) -> Problem {
-        let why = match &self.trouble {
+        let why = match &self.problem {
             None => "no token is configured".to_owned(),
             Some(report) => format!("no usable token: {}", report.observed()),
         };

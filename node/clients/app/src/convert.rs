@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use tim_client::encryption::Protection as Mark;
+use tim_client::encryption::Protection as ClientProtection;
 use tim_client::messenger::{Chat, HistoryPage, Update};
 use tim_client::wire::TimMessage;
 use tim_client::wire::complete::{TimConversation, TimHistoryItem, contact, message as keys};
@@ -57,11 +57,11 @@ pub(crate) fn item(message: &TimMessage) -> Item {
         mentions: mentions.map(str::to_owned).collect(),
         attachment,
         call: crate::calls::call_record(message),
-        protection: match Mark::of(message) {
-            Mark::Plain => Protection::Plain,
-            Mark::Verified => Protection::Verified,
-            Mark::Retired => Protection::Retired,
-            Mark::Unreadable { reason } => Protection::Unreadable {
+        protection: match ClientProtection::of(message) {
+            ClientProtection::Plain => Protection::Plain,
+            ClientProtection::Verified => Protection::Verified,
+            ClientProtection::Retired => Protection::Retired,
+            ClientProtection::Unreadable { reason } => Protection::Unreadable {
                 reason: reason.to_owned(),
             },
             _ => Protection::Unverified,

@@ -28,7 +28,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// The timeout of every wait. Only a failing test reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Files;
 
@@ -297,7 +297,7 @@ impl Cluster {
 
     fn block<T>(&self, index: usize, work: impl Future<Output = T>) -> T {
         let runtime = &self.nodes[index].running.as_ref().unwrap().0;
-        runtime.block_on(async { tokio::time::timeout(PATIENCE, work).await.expect("in time") })
+        runtime.block_on(async { tokio::time::timeout(WAIT_TIMEOUT, work).await.expect("in time") })
     }
 
     /// Waits until the node's status satisfies `wished`.

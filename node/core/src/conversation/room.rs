@@ -329,7 +329,7 @@ pub struct RoomMember {
 impl RoomMember {
     /// Returns the row of an account that has never had a relation to the room.
     #[must_use]
-    pub fn stranger(account: AccountId) -> Self {
+    pub fn non_member(account: AccountId) -> Self {
         Self {
             account,
             standing: Standing::default(),

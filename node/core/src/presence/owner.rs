@@ -34,7 +34,7 @@ pub struct Owner {
     /// Accounts in the external store that exceeded a device limit since the last sweep.
     over_limit: BTreeSet<AccountId>,
     /// Whether there may be entries whose node is not in the view. Otherwise a sweep need not scan all entries.
-    strangers: bool,
+    has_unknown_nodes: bool,
     /// Nodes that have listed all their sessions under the current view, with none missing here.
     heard: BTreeSet<NodeName>,
     /// With an external store: nodes whose whole list is present, but was sent under another view than this node's.
@@ -62,7 +62,7 @@ impl Owner {
             renewals: Renewals::new(config.expiry_ms()),
             crowded: BTreeSet::new(),
             over_limit: BTreeSet::new(),
-            strangers: false,
+            has_unknown_nodes: false,
             heard: BTreeSet::new(),
             heard_early: BTreeMap::new(),
             missed: BTreeSet::new(),
@@ -218,7 +218,7 @@ impl Owner {
             let shard = self.shards.get_mut(&place.shard());
             dropped.extend(shard.and_then(|shard| shard.expire(place, session)));
         }
-        if std::mem::take(&mut self.strangers) {
+        if std::mem::take(&mut self.has_unknown_nodes) {
             for shard in self.shards.values_mut() {
                 for registration in shard.drop_unless(|entry| self.view.may_have_sessions(&entry.node)) {
                     self.renewals.remove(registration.entry.session);
@@ -243,7 +243,7 @@ impl Owner {
         match self.view.get(&entry.node) {
             // Share the view's allocation of the name, instead of keeping one copy per entry.
             Some(node) => entry.node = node.name.clone(),
-            None => self.strangers = true,
+            None => self.has_unknown_nodes = true,
         }
         self.departures.came(&registration.account, entry);
         let session = entry.session;

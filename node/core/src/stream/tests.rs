@@ -547,7 +547,7 @@ fn new_subscriber_gets_the_next_push_through_relay_or_backup() {
 }
 
 #[derive(Debug, Clone)]
-enum Trouble {
+enum Fault {
     Lose(usize, usize),
     Freeze(usize),
     Thaw,
@@ -555,15 +555,15 @@ enum Trouble {
     Quiet,
 }
 
-fn troubles() -> impl Strategy<Value = Vec<(Trouble, u64)>> {
-    let trouble = prop_oneof![
-        (0..4_usize, 0..4_usize).prop_map(|(from, to)| Trouble::Lose(from, to)),
-        (0..4_usize).prop_map(Trouble::Freeze),
-        Just(Trouble::Thaw),
-        (0..16_u8).prop_map(Trouble::View),
-        Just(Trouble::Quiet),
+fn faults() -> impl Strategy<Value = Vec<(Fault, u64)>> {
+    let fault = prop_oneof![
+        (0..4_usize, 0..4_usize).prop_map(|(from, to)| Fault::Lose(from, to)),
+        (0..4_usize).prop_map(Fault::Freeze),
+        Just(Fault::Thaw),
+        (0..16_u8).prop_map(Fault::View),
+        Just(Fault::Quiet),
     ];
-    prop::collection::vec((trouble, 1..400_u64), 0..20)
+    prop::collection::vec((fault, 1..400_u64), 0..20)
 }
 
 proptest! {
@@ -572,7 +572,7 @@ proptest! {
     /// Two publishers and subscribers on every node, with loss, stalls and view changes. Each subscriber sees
     /// increasing numbers from each publisher, and all frames arrive again once the faults end.
     #[test]
-    fn order_and_uniqueness_survive_faults(troubles in troubles()) {
+    fn order_and_uniqueness_survive_faults(faults in faults()) {
         let mut network = Network::new(&NAMES);
         let room = VirtualRoomId::new("room").unwrap();
         network.create("a", 1, "alice", &room);
@@ -590,21 +590,21 @@ proptest! {
             }
             number
         };
-        for (trouble, milliseconds) in troubles {
-            match trouble {
-                Trouble::Lose(from, to) => {
+        for (fault, milliseconds) in faults {
+            match fault {
+                Fault::Lose(from, to) => {
                     let (from, to) = (node(NAMES[from]), node(NAMES[to]));
                     if network.wires.remove(&(from.clone(), to.clone())).is_some() {
                         network.event(&from, Event::Unreached(to));
                     }
                 }
-                Trouble::Freeze(which) => network.frozen = vec![node(NAMES[which])],
-                Trouble::Thaw => network.frozen.clear(),
-                Trouble::View(mask) => {
+                Fault::Freeze(which) => network.frozen = vec![node(NAMES[which])],
+                Fault::Thaw => network.frozen.clear(),
+                Fault::View(mask) => {
                     let names: Vec<&str> = (0..4).filter(|place| mask & (1 << place) != 0).map(|place| NAMES[place]).collect();
                     network.views(&names);
                 }
-                Trouble::Quiet => {}
+                Fault::Quiet => {}
             }
             for _ in 0..milliseconds / 5 {
                 push(&mut network);

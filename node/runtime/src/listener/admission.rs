@@ -66,7 +66,7 @@ pub struct Admission {
     /// Connections beyond that limit, which are being rejected.
     turned_away: Counted,
     /// Unauthenticated connections, both WebSocket and HTTP.
-    strangers: Arc<Unauthenticated>,
+    unauthenticated: Arc<Unauthenticated>,
     last_refusal: Mutex<Option<(Constraint, Instant)>>,
     log: LogLimit,
 }
@@ -138,7 +138,7 @@ impl EvictionSignal {
 /// The permit of one unauthenticated connection.
 #[derive(Debug)]
 pub struct UnauthenticatedPermit {
-    strangers: Arc<Unauthenticated>,
+    unauthenticated: Arc<Unauthenticated>,
     position: (Instant, u64),
     call: Arc<EvictionSignal>,
     is_busy: bool,
@@ -169,7 +169,7 @@ impl Unauthenticated {
         }
         Some(Admitted {
             place: UnauthenticatedPermit {
-                strangers: Arc::clone(self),
+                unauthenticated: Arc::clone(self),
                 position,
                 call,
                 is_busy: false,
@@ -182,8 +182,9 @@ impl Unauthenticated {
 impl UnauthenticatedPermit {
     /// Exempts the connection from eviction while its login is processed. It keeps its position in the eviction order.
     pub fn set_busy(&mut self, busy: bool) {
-        let mut line = self.strangers.line.lock();
-        if busy && line.busy < self.strangers.busy_max && line.waiting.remove(&self.position).is_some() {
+        let mut line = self.unauthenticated.line.lock();
+        if busy && line.busy < self.unauthenticated.busy_max && line.waiting.remove(&self.position).is_some()
+        {
             line.busy += 1;
             self.is_busy = true;
         } else if !busy && self.is_busy {
@@ -201,7 +202,7 @@ impl UnauthenticatedPermit {
 
 impl Drop for UnauthenticatedPermit {
     fn drop(&mut self) {
-        let mut line = self.strangers.line.lock();
+        let mut line = self.unauthenticated.line.lock();
         if self.is_busy {
             line.busy -= 1;
         } else {
@@ -221,7 +222,7 @@ impl Admission {
             )),
             connections: Counted::default(),
             turned_away: Counted::default(),
-            strangers: Arc::new(Unauthenticated {
+            unauthenticated: Arc::new(Unauthenticated {
                 busy_max: budget.busy as usize,
                 line: Mutex::default(),
             }),
@@ -283,11 +284,11 @@ impl Admission {
 
     /// Returns a permit for an unauthenticated connection, evicting the oldest at the limit. Returns `None` if every
     /// permit belongs to a login in progress.
-    pub fn stranger(&self) -> Option<Admitted> {
-        self.strangers.admit(self.unauthenticated_max())
+    pub fn admit(&self) -> Option<Admitted> {
+        self.unauthenticated.admit(self.unauthenticated_max())
     }
 
-    /// Waits, at most for [`GRACE`], while [`Self::stranger`] would fail, or evict a connection that has only just arrived.
+    /// Waits, at most for [`GRACE`], while [`Self::admit`] would fail, or evict a connection that has only just arrived.
     pub(super) async fn grace(&self) {
         let begun = Instant::now();
         while self.is_crowded() && begun.elapsed() < GRACE {
@@ -298,7 +299,7 @@ impl Admission {
     fn is_crowded(&self) -> bool {
         let most = self.unauthenticated_max();
         let is_tight = self.budget.is_lowered || most < self.budget.unauthenticated as usize;
-        let line = self.strangers.line.lock();
+        let line = self.unauthenticated.line.lock();
         let oldest = line.waiting.keys().next();
         is_tight
             && line.waiting.len() + line.busy >= most
@@ -359,14 +360,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn lack_of_sockets_evicts_after_the_grace_period() {
         let admission = admission();
-        let first = admission.stranger().unwrap().place;
+        let first = admission.admit().unwrap().place;
         assert!(admission.grace().now_or_never().is_some());
         let sockets: Vec<_> = std::iter::from_fn(|| admission.socket().now_or_never()).collect();
         assert_eq!(sockets.len(), 6);
         let begun = Instant::now();
         admission.grace().await;
         assert!(begun.elapsed() >= GRACE);
-        assert!(admission.stranger().unwrap().another_yields && has_to_go(&first));
+        assert!(admission.admit().unwrap().another_yields && has_to_go(&first));
     }
 
     #[tokio::test(start_paused = true)]
@@ -381,8 +382,8 @@ mod tests {
             unauthenticated: 1,
             usage,
         }));
-        let _held = (admission.connection().unwrap(), admission.stranger().unwrap());
-        assert!(admission.connection().is_err() && admission.stranger().unwrap().another_yields);
+        let _held = (admission.connection().unwrap(), admission.admit().unwrap());
+        assert!(admission.connection().is_err() && admission.admit().unwrap().another_yields);
         assert_eq!(admission.recent_refusal(), Some(Constraint::Memory));
         tokio::time::advance(REFUSAL_SHOWN).await;
         assert_eq!(admission.recent_refusal(), None);
@@ -391,49 +392,49 @@ mod tests {
     #[test]
     fn busy_connections_beyond_their_share_are_evicted() {
         let admission = Admission::new(PortBudget { busy: 1, ..BUDGET });
-        let [mut one, mut two] = [(); 2].map(|()| admission.stranger().unwrap().place);
+        let [mut one, mut two] = [(); 2].map(|()| admission.admit().unwrap().place);
         one.set_busy(true);
         two.set_busy(true);
-        assert!(admission.stranger().is_some());
+        assert!(admission.admit().is_some());
         assert!(!has_to_go(&one) && has_to_go(&two));
     }
 
     #[test]
     fn oldest_unauthenticated_connection_is_evicted() {
         let admission = admission();
-        let one = admission.stranger().unwrap();
-        let two = admission.stranger().unwrap();
+        let one = admission.admit().unwrap();
+        let two = admission.admit().unwrap();
         assert!(!one.another_yields && !two.another_yields);
-        let three = admission.stranger().unwrap();
+        let three = admission.admit().unwrap();
         assert!(three.another_yields);
         assert!(has_to_go(&one.place) && !has_to_go(&two.place) && !has_to_go(&three.place));
         // It is evicted already, so dropping it frees no permit.
         drop(one);
-        assert!(admission.stranger().unwrap().another_yields);
+        assert!(admission.admit().unwrap().another_yields);
         assert!(has_to_go(&two.place));
         drop((two, three));
-        assert!(!admission.stranger().unwrap().another_yields);
+        assert!(!admission.admit().unwrap().another_yields);
     }
 
     #[test]
     fn login_in_progress_is_not_evicted_and_keeps_its_position() {
         let admission = admission();
-        let mut one = admission.stranger().unwrap().place;
-        let mut two = admission.stranger().unwrap().place;
+        let mut one = admission.admit().unwrap().place;
+        let mut two = admission.admit().unwrap().place;
         one.set_busy(true);
-        let mut three = admission.stranger().unwrap().place;
+        let mut three = admission.admit().unwrap().place;
         assert!(!has_to_go(&one) && has_to_go(&two));
         // It is evicted already.
         two.set_busy(true);
         three.set_busy(true);
-        assert!(admission.stranger().is_none(), "all are being answered");
+        assert!(admission.admit().is_none(), "all are being answered");
         one.set_busy(false);
         three.set_busy(false);
-        let four = admission.stranger().unwrap();
+        let four = admission.admit().unwrap();
         assert!(has_to_go(&one) && !has_to_go(&three));
         two.set_busy(false);
         drop((one, two, three, four));
-        assert_eq!(admission.strangers.line.lock().busy, 0);
-        assert!(admission.strangers.line.lock().waiting.is_empty());
+        assert_eq!(admission.unauthenticated.line.lock().busy, 0);
+        assert!(admission.unauthenticated.line.lock().waiting.is_empty());
     }
 }

@@ -130,7 +130,7 @@ impl ListenerOptions {
     /// Returns a permit for a new socket, or `None` at the limit if no connection can be evicted.
     async fn place(&self) -> Option<UnauthenticatedPermit> {
         self.admission.grace().await;
-        let admitted = self.admission.stranger();
+        let admitted = self.admission.admit();
         match (
             self.name,
             admitted.as_ref().map(|admitted| admitted.another_yields),

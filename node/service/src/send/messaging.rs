@@ -155,10 +155,10 @@ impl SendPath {
 
     /// Fails fast while the conversation's database is down.
     pub(super) fn if_available(&self, draft: Draft) -> Result<Draft, Error> {
-        let trouble = self
+        let problem = self
             .runtime
             .databases
             .write_error_of(&draft.submission.conversation);
-        trouble.map_or(Ok(draft), |report| Err(report.into()))
+        problem.map_or(Ok(draft), |report| Err(report.into()))
     }
 }

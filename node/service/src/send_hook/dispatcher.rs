@@ -120,7 +120,7 @@ impl Endpoint {
         let call = async { protocol::verdicts(&self.post(&batch.body).await?, batch.replies.len()) };
         let verdicts = tokio::time::timeout(self.timeout, call).await;
         let late = |_| Err(format!("no response within {} ms", self.timeout.as_millis()));
-        let trouble = match verdicts.unwrap_or_else(late) {
+        let problem = match verdicts.unwrap_or_else(late) {
             Ok(verdicts) => {
                 for (reply, verdict) in batch.replies.into_iter().zip(verdicts) {
                     // The message's own deadline may have passed.
@@ -137,7 +137,7 @@ impl Endpoint {
         };
         self.runtime
             .health
-            .observe(self.component.clone(), Effect::Told, trouble);
+            .observe(self.component.clone(), Effect::Told, problem);
     }
 
     async fn post(&self, body: &Bytes) -> Result<Bytes, String> {

@@ -23,7 +23,7 @@ impl Database {
         self.transact(Access::Write, async |transaction| {
             transaction.admit_one(&id.0, epoch, Access::Write).await?;
             if let Some((state, false)) = transaction.lock_conversation(id).await? {
-                let mut member = RoomMember::stranger(account.clone());
+                let mut member = RoomMember::non_member(account.clone());
                 member.windows.open(state.head);
                 let (slot, key) = (placement::slot(&id.0), self.keys().conversation(id));
                 let row = self.member_row(slot, &key, &member, state.version.next().0 as i64)?;

@@ -202,7 +202,7 @@ impl Transaction {
         self.written
             .report(&[])
             .add_delivery(*id, state.head, was_member.then_some(account));
-        let nothing = row.map(|_| RoomMember::stranger(account.clone()));
+        let nothing = row.map(|_| RoomMember::non_member(account.clone()));
         let heir = members
             .iter()
             .find(|member| hands_over && member.account == left.founder);

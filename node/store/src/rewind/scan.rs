@@ -178,7 +178,7 @@ impl Transaction {
         };
         let related = members
             .into_iter()
-            .filter(|one| *one != RoomMember::stranger(one.account.clone()));
+            .filter(|one| *one != RoomMember::non_member(one.account.clone()));
         let found = related.map(|member| ChangedConversation {
             account: member.account,
             listed: Some(listed.clone()),

@@ -163,7 +163,7 @@ pub struct Checker {
     members: BTreeSet<Member>,
     /// When each device class completed its first login. It must receive every later entry.
     listed: BTreeMap<Member, u64>,
-    trouble: FaultPeriods,
+    fault_periods: FaultPeriods,
     told: OfflineReports,
     violations: Vec<Violation>,
     stored: u64,
@@ -198,8 +198,8 @@ impl Checker {
     }
 
     /// Records a period of faults, during which latency limits do not apply.
-    pub(crate) fn trouble(&mut self, from: u64, until: u64) {
-        self.trouble.add(from, until);
+    pub(crate) fn record_fault(&mut self, from: u64, until: u64) {
+        self.fault_periods.add(from, until);
     }
 
     pub(crate) fn said(&mut self, member: Member, conversation: ConversationId, said: &ClientSubmission) {
@@ -457,7 +457,7 @@ impl Checker {
             );
         }
         let settled = now.saturating_sub(probe.view_changed_at) > 12 * SECOND
-            && self.trouble.is_quiet(now.saturating_sub(12 * SECOND), now);
+            && self.fault_periods.is_quiet(now.saturating_sub(12 * SECOND), now);
         if settled {
             self.check_device_limits(now, limits);
             let lost = probe.sessions.iter().find(|(session, found)| {
@@ -471,7 +471,7 @@ impl Checker {
                 self.violate("I5", now, format!("session {session} is not found"));
             }
         }
-        if settled && self.trouble.is_quiet(now.saturating_sub(25 * SECOND), now) {
+        if settled && self.fault_periods.is_quiet(now.saturating_sub(25 * SECOND), now) {
             let ghost = probe.registered.iter().find(|session| {
                 let history = self.by_id.get(session).map(|place| &self.sessions[*place]);
                 history

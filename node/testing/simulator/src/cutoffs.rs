@@ -85,7 +85,7 @@ impl World {
         self.cuts
             .periods
             .insert((node, database), (self.now, self.now + length));
-        self.checker.trouble(self.now, self.now + length + AFTERMATH);
+        self.checker.record_fault(self.now, self.now + length + AFTERMATH);
     }
 
     pub(crate) fn cut_event(&mut self, event: CutEvent) {
@@ -129,7 +129,7 @@ impl World {
         reports.set_own(&self.names[node], monitor.standings(), &own.view);
         if reports.cutoffs(&own.view) != *own.view.cutoffs() {
             // As after any view change, deliveries wait while the presence shards move.
-            self.checker.trouble(self.now, self.now + AFTERMATH);
+            self.checker.record_fault(self.now, self.now + AFTERMATH);
             self.views.changed_at = self.now;
             let view = self.view_of(node);
             self.view_changed(node, view);

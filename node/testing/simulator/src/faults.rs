@@ -66,7 +66,7 @@ impl World {
             self.between(35, 60)
         } * SECOND;
         if storm {
-            self.checker.trouble(self.now, self.now + length + AFTERMATH);
+            self.checker.record_fault(self.now, self.now + length + AFTERMATH);
             self.later(SECOND, Event::Fault(Fault::Strike));
         } else if self.options.has_cutoffs() {
             length += DRILL_PERIOD;
@@ -93,7 +93,7 @@ impl World {
             }
             40..55 => self.partition(node),
             55..65 => self.isolate(node),
-            65..85 => self.trouble_database(),
+            65..85 => self.inject_database_fault(),
             _ => (0..RACES_AT_ONCE).for_each(|_| self.race_for_friendship()),
         }
         let after = self.between(500 * MILLISECOND, 8 * SECOND);
@@ -124,7 +124,7 @@ impl World {
         }
         self.reachability_changed();
         let away = self.between(300 * MILLISECOND, 12 * SECOND);
-        self.checker.trouble(self.now, self.now + away + AFTERMATH);
+        self.checker.record_fault(self.now, self.now + away + AFTERMATH);
         self.later(away, Event::Fault(Fault::Restart { node }));
     }
 
@@ -146,7 +146,7 @@ impl World {
         self.nodes[node].stopped_at = self.now;
         let boot = self.nodes[node].boot;
         self.reachability_changed();
-        self.checker.trouble(self.now, self.now + away + AFTERMATH);
+        self.checker.record_fault(self.now, self.now + away + AFTERMATH);
         self.later(away, Event::Fault(Fault::Wake { node, boot }));
         // Some clients time out and disconnect.
         let clients: Vec<_> = self.nodes[node]
@@ -215,7 +215,7 @@ impl World {
         self.break_streams(one, other, 3 * SECOND);
         self.reachability_changed();
         let away = self.between(500 * MILLISECOND, 15 * SECOND);
-        self.checker.trouble(self.now, self.now + away + AFTERMATH);
+        self.checker.record_fault(self.now, self.now + away + AFTERMATH);
         self.later(away, Event::Fault(Fault::Heal { one, other }));
     }
 
@@ -229,7 +229,7 @@ impl World {
         self.later(length, Event::Fault(Fault::SlowLink));
     }
 
-    fn trouble_database(&mut self) {
+    fn inject_database_fault(&mut self) {
         let database: DatabaseIndex = self.random.random_range(0..self.databases.len());
         if self.databases[database].down || self.databases[database].slowness > 1 {
             return;
@@ -240,7 +240,7 @@ impl World {
             self.databases[database].slowness = self.between(10, 150);
         }
         let length = self.between(SECOND, 12 * SECOND);
-        self.checker.trouble(self.now, self.now + length + AFTERMATH);
+        self.checker.record_fault(self.now, self.now + length + AFTERMATH);
         self.later(length, Event::Fault(Fault::DatabaseWell { database }));
     }
 
@@ -250,7 +250,7 @@ impl World {
         let Some((place, race)) = self.find_race() else {
             return;
         };
-        self.strangers.remove(place);
+        self.non_friends.remove(place);
         let Race {
             accounts: (one, other),
             clients: (first, second),
@@ -294,7 +294,7 @@ impl World {
             first != second && first != race.home && second != race.home
         };
         let mut races = self
-            .strangers
+            .non_friends
             .iter()
             .enumerate()
             .filter_map(|(place, pair)| of(*pair).map(|race| (place, race)));

@@ -112,7 +112,7 @@ impl World {
         if lost_share.is_some_and(|share| self.chance(share)) {
             // The journal repairs it within the latency that is allowed without faults.
             if !self.nodes[to].is_journaled {
-                self.checker.trouble(self.now, self.now + MILLISECOND);
+                self.checker.record_fault(self.now, self.now + MILLISECOND);
             }
             return;
         }

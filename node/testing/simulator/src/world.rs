@@ -107,7 +107,7 @@ pub(crate) struct World {
     pub(crate) faults: u64,
     pub(crate) last_tag: u64,
     /// Pairs of non-friends that are available for friendship races.
-    pub(crate) strangers: Vec<(usize, usize)>,
+    pub(crate) non_friends: Vec<(usize, usize)>,
 }
 
 impl World {
@@ -158,7 +158,7 @@ impl World {
             calm: false,
             faults: 0,
             last_tag: 0,
-            strangers: Vec::new(),
+            non_friends: Vec::new(),
             options,
             random,
             names,
@@ -193,7 +193,7 @@ impl World {
                         self.databases[database].enlist(account, conversation);
                     }
                 } else {
-                    self.strangers.push((one, other));
+                    self.non_friends.push((one, other));
                 }
             }
         }
@@ -209,7 +209,7 @@ impl World {
             let conversation = placement::room_conversation(&id);
             let mut standings = Vec::new();
             for (place, account) in self.accounts.clone().into_iter().enumerate() {
-                let mut row = RoomMember::stranger(account);
+                let mut row = RoomMember::non_member(account);
                 if place == number || self.random.random_bool(0.6) {
                     row.standing = Standing::MEMBER;
                     row.windows.open(Seq(0));

@@ -223,7 +223,7 @@ async fn session_without_pings_is_closed_despite_other_frames() {
         {
             break;
         }
-        assert!(begun.elapsed() < support::PATIENCE, "it is still there");
+        assert!(begun.elapsed() < support::WAIT_TIMEOUT, "it is still there");
     }
     assert!(begun.elapsed() > Duration::from_secs(9), "{:?}", begun.elapsed());
     pinging.ping().await;

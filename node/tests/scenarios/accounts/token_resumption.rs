@@ -6,7 +6,7 @@ use crate::support::administered::Administered;
 use crate::support::databases::Databases;
 use crate::support::person::by_token;
 use crate::support::raw::{self, Raw, while_there};
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, WAIT_TIMEOUT};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::{Command, Encoding, LoginToken, Tid, TimAuth, TimReq, Token, WireStruct};
@@ -40,7 +40,7 @@ async fn lose_connection(it: &Administered, account: &str, client: Raw) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, noticed).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, noticed).await.unwrap();
 }
 
 #[tim_macros::scenario]

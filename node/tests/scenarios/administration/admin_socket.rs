@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::raw::{self, Raw};
 use crate::support::thrift_client::{ThriftClient, texts};
-use crate::support::{PATIENCE, Wait};
+use crate::support::{WAIT_TIMEOUT, Wait};
 use bytes::Bytes;
 use futures::{SinkExt as _, StreamExt as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,7 +104,7 @@ impl Console {
     }
 
     async fn told(&mut self) -> Received {
-        let next = tokio::time::timeout(PATIENCE, self.0.next());
+        let next = tokio::time::timeout(WAIT_TIMEOUT, self.0.next());
         let frame = match next.await.expect("a frame in time") {
             Some(Ok(Message::Binary(frame))) => frame,
             Some(Ok(Message::Close(close))) => return Received::Closed(close.map(|close| close.code.into())),
@@ -326,7 +326,7 @@ async fn slow_console_is_closed_and_others_miss_no_event() {
     assert!(missed.is_empty(), "{missed:?} of {}", come.len());
     // It gets only the frames that were in flight, and then the close.
     let rest = async { while matches!(slow.0.next().await, Some(Ok(Message::Binary(_)))) {} };
-    tokio::time::timeout(PATIENCE, rest)
+    tokio::time::timeout(WAIT_TIMEOUT, rest)
         .await
         .expect("the end in time");
 }
@@ -351,7 +351,7 @@ async fn open_connections_end_when_their_credential_is_removed() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, reloaded).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, reloaded).await.unwrap();
 
     assert!(as_user.try_call("SysBlockList", &texts(&[])).is_err());
     console.send(vec![11]).await;

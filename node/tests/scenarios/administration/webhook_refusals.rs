@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, WAIT_TIMEOUT};
 use axum::http::StatusCode;
 use serde_json::Value;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ async fn oversized_event_loses_its_content_and_rejected_event_is_deferred() {
         alice.message().await;
     }
     let mut next = async || {
-        let message = tokio::time::timeout(PATIENCE, messages.recv()).await;
+        let message = tokio::time::timeout(WAIT_TIMEOUT, messages.recv()).await;
         message.expect("delivery is blocked").unwrap()
     };
 

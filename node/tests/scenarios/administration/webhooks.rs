@@ -7,7 +7,7 @@ use crate::support::people::{OPEN, to_room};
 use crate::support::person::befriend;
 use crate::support::raw::Raw;
 use crate::support::receiver::{Receiver, Told};
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, WAIT_TIMEOUT};
 use aws_lc_rs::hmac;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -261,7 +261,7 @@ async fn await_reported_failure(cluster: &TestCluster) {
             }
         }
     };
-    let told = tokio::time::timeout(PATIENCE, told).await;
+    let told = tokio::time::timeout(WAIT_TIMEOUT, told).await;
     told.expect("no node reports the failed delivery");
 }
 

@@ -8,7 +8,7 @@ use crate::support::people::{OPEN, PRIVATE};
 use crate::support::person::of_class;
 use crate::support::raw::Raw;
 use crate::support::socket::Socket;
-use crate::support::{PATIENCE, TestCluster, eventually};
+use crate::support::{TestCluster, WAIT_TIMEOUT, eventually};
 use std::time::Duration;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::placement;
@@ -145,7 +145,7 @@ async fn second_device_skips_settled_friend_requests(nodes: usize) {
     telephone.notice(business::ADD_ROSTER).await;
     telephone.close().await;
     let is_read = async { while !visit(&cluster, TELEPHONE).await.is_empty() {} };
-    tokio::time::timeout(PATIENCE, is_read).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, is_read).await.unwrap();
     let mut laptop = device(&cluster, LAPTOP).await;
     let mut told = waits_for(&mut laptop).await;
     told.sort();
@@ -186,7 +186,7 @@ async fn second_device_gets_only_open_applications(nodes: usize) {
     }
     telephone.close().await;
     let is_read = async { while !visit(&cluster, TELEPHONE).await.is_empty() {} };
-    tokio::time::timeout(PATIENCE, is_read).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, is_read).await.unwrap();
     let mut laptop = device(&cluster, LAPTOP).await;
     let told = waits_for(&mut laptop).await;
     // Carol has joined. Dave's notice is delivered, because no request lists open applications.

@@ -304,7 +304,7 @@ async fn push_and_check(pusher: &mut Raw, reader: &mut Raw, room: &str, from: &m
             last = Some(number);
             since = Instant::now();
         }
-        assert!(since.elapsed() < support::PATIENCE, "the stream goes on");
+        assert!(since.elapsed() < support::WAIT_TIMEOUT, "the stream goes on");
     }
 }
 
@@ -472,7 +472,7 @@ async fn connect(cluster: &TestCluster, name: &str) -> (Client, Events) {
 /// Returns the next event other than `Connected`.
 async fn next(events: &mut Events) -> Event {
     loop {
-        let event = tokio::time::timeout(support::PATIENCE, events.next()).await;
+        let event = tokio::time::timeout(support::WAIT_TIMEOUT, events.next()).await;
         match event.unwrap().unwrap() {
             Event::Connected { .. } => {}
             event => return event,

@@ -3,7 +3,7 @@
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::at;
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster, Wait};
+use crate::support::{TestCluster, WAIT_TIMEOUT, Wait};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options};
@@ -17,7 +17,7 @@ const ALL: usize = 200;
 async fn connect(cluster: &TestCluster, name: &str) -> (Client, Events) {
     let mut options = Options::new(at(cluster, [0]), Credentials::password(name, "secret", DOMAIN));
     options.limits.remembered_max = 0;
-    options.limits.send_timeout = PATIENCE;
+    options.limits.send_timeout = WAIT_TIMEOUT;
     Box::pin(Client::connect_with_failover(options)).await.unwrap()
 }
 
@@ -29,7 +29,7 @@ fn numbers(messages: &[TimMessage]) -> impl Iterator<Item = (usize, i64)> {
 /// Counts deliveries by message number until `count` different ones have arrived.
 async fn receive(client: &Client, events: &mut Events, counts: &mut BTreeMap<usize, usize>, count: usize) {
     while counts.len() < count {
-        let event = tokio::time::timeout(PATIENCE, events.next())
+        let event = tokio::time::timeout(WAIT_TIMEOUT, events.next())
             .await
             .unwrap()
             .unwrap();

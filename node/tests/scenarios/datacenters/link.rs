@@ -4,7 +4,7 @@ use crate::support::administered::make_token;
 use crate::support::authority::base64_key;
 use crate::support::databases::Databases;
 use crate::support::datacenters::{Deployment, EAST, NORTH, WEST};
-use crate::support::{PATIENCE, TestCluster, eventually, http, operator, replace_file};
+use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, http, operator, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::DataCenterNumber;
@@ -120,7 +120,7 @@ async fn lost_data_centre_is_retired_for_good() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, shows_backlog).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, shows_backlog).await.unwrap();
 
     let listed = sites[WEST].data_center.clone();
     sites.retire(EAST);

@@ -5,7 +5,7 @@ use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::person::Person;
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
-use crate::support::{PATIENCE, TestCluster, Wait, http};
+use crate::support::{TestCluster, WAIT_TIMEOUT, Wait, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::structs::operation;
@@ -112,7 +112,7 @@ impl Sites {
                 tokio::time::sleep(POLL).await;
             }
         };
-        tokio::time::timeout(PATIENCE, found).await.unwrap()
+        tokio::time::timeout(WAIT_TIMEOUT, found).await.unwrap()
     }
 }
 

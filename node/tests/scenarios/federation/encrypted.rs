@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
-use crate::support::PATIENCE;
+use crate::support::WAIT_TIMEOUT;
 use crate::support::databases::Databases;
 use crate::support::device::Device;
 use crate::support::federation::users::Owner;
@@ -32,7 +32,7 @@ impl Member {
         Owner::register(net, site, "alice").await.client.close().await;
         let credentials = Credentials::password("alice", "secret", DOMAIN);
         let mut options = Options::new(net[site].client_url(0).parse().unwrap(), credentials);
-        options.limits.request_timeout = PATIENCE;
+        options.limits.request_timeout = WAIT_TIMEOUT;
         let (owner, _events) = Box::pin(Client::connect(options.clone())).await.unwrap();
         let key = RecoveryKey::generate();
         let first = Join {

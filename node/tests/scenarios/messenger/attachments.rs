@@ -11,7 +11,7 @@ use crate::support::people::{People, to_room};
 use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, split_request, start, until_phase};
 use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
-use crate::support::{PATIENCE, TestCluster, eventually, http, operator, replace_file};
+use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, http, operator, replace_file};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_proto::control::v1::RepartitionPhase;
@@ -121,7 +121,7 @@ async fn partial_upload(client: &mut Raw, port: u16, own_id: &str, sent: usize) 
 async fn response(mut socket: TcpStream) -> String {
     let mut response = String::new();
     let read = socket.read_to_string(&mut response);
-    tokio::time::timeout(PATIENCE, read).await.unwrap().unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, read).await.unwrap().unwrap();
     response
 }
 

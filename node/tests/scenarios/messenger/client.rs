@@ -6,7 +6,7 @@ mod features;
 
 use crate::support::people::{OPEN, People};
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, WAIT_TIMEOUT};
 use std::time::Duration;
 use tim_client::messenger::{Chat, ConversationList, MessengerOptions, TransferError, Update};
 use tim_client::{Client, Credentials, Events, Options, RequestError};
@@ -26,7 +26,7 @@ impl User {
             Credentials::password(name, "secret", DOMAIN),
         );
         let mut options = Options { encoding, ..options };
-        options.limits.request_timeout = PATIENCE;
+        options.limits.request_timeout = WAIT_TIMEOUT;
         let messenger = MessengerOptions::default().device("laptop");
         let (client, events) = Client::connect_messenger(options, messenger).await.unwrap();
         Self {
@@ -43,7 +43,7 @@ impl User {
     /// Skips events until `select` accepts an update.
     async fn update<T>(&mut self, mut select: impl FnMut(Update) -> Option<T>) -> T {
         loop {
-            let event = tokio::time::timeout(PATIENCE, self.events.next()).await;
+            let event = tokio::time::timeout(WAIT_TIMEOUT, self.events.next()).await;
             let updates = self.client.updates(&event.unwrap().unwrap());
             if let Some(selected) = updates.into_iter().find_map(&mut select) {
                 return selected;

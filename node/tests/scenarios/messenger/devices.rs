@@ -154,7 +154,7 @@ async fn devices_and_events_cross_data_centers() {
             }
         }
     };
-    let replicated = tokio::time::timeout(crate::support::PATIENCE, Box::pin(replicated));
+    let replicated = tokio::time::timeout(crate::support::WAIT_TIMEOUT, Box::pin(replicated));
     let mut laptop = replicated.await.unwrap();
     let room = TimReq {
         rtype: Some(business::NEW_ROOM),

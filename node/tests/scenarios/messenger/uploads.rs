@@ -8,7 +8,7 @@ use crate::support::messenger::{request, with_peer};
 use crate::support::nginx::{Nginx, http_proxy};
 use crate::support::person::Person;
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster, eventually, http};
+use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, http};
 use std::time::Duration;
 use tim_client::messenger::{Chat, MessengerOptions, TransferError};
 use tim_client::{Client, Credentials, Events, Options};
@@ -91,7 +91,10 @@ async fn status(mut socket: TcpStream) -> u16 {
     let mut response = String::new();
     let read = socket.read_to_string(&mut response);
     // Only ends a hang: the node shows no progress while it encrypts 100 MB.
-    tokio::time::timeout(10 * PATIENCE, read).await.unwrap().unwrap();
+    tokio::time::timeout(10 * WAIT_TIMEOUT, read)
+        .await
+        .unwrap()
+        .unwrap();
     response[9..12].parse().unwrap()
 }
 

@@ -7,7 +7,7 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::{Pair, client};
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::rewind::await_repaired;
-use crate::support::{PATIENCE, TestCluster, http, operator, replace_file};
+use crate::support::{TestCluster, WAIT_TIMEOUT, http, operator, replace_file};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -27,7 +27,7 @@ async fn back_up(cluster: &TestCluster) -> Backup {
         }
         reply.backup.unwrap()
     };
-    tokio::time::timeout(PATIENCE, poll).await.unwrap()
+    tokio::time::timeout(WAIT_TIMEOUT, poll).await.unwrap()
 }
 
 /// The texts of the first pair, oldest first.

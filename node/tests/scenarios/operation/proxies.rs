@@ -9,7 +9,7 @@ use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
 use crate::support::person::code;
 use crate::support::raw::{self, Raw};
 use crate::support::thrift_client::{ThriftClient, Value};
-use crate::support::{PATIENCE, TestCluster, free_port, http};
+use crate::support::{TestCluster, WAIT_TIMEOUT, free_port, http};
 use std::net::{Ipv6Addr, SocketAddr};
 use tim_client::{Client, Credentials, Options, Server};
 use tim_test_support::proxy::{ANY_PORT, Link, tunnel};
@@ -154,7 +154,7 @@ async fn exchange_slowly(port: u16, request: &[u8]) -> String {
         let _ = socket.write_all(&[*byte]).await;
     }
     let mut response = Vec::new();
-    let read = tokio::time::timeout(PATIENCE, socket.read_to_end(&mut response));
+    let read = tokio::time::timeout(WAIT_TIMEOUT, socket.read_to_end(&mut response));
     let _ = read.await.unwrap();
     String::from_utf8_lossy(&response).into_owned()
 }

@@ -13,7 +13,7 @@ use crate::support::administered::{Administered, make_token};
 use crate::support::databases::Databases;
 use crate::support::load::{self, Pair};
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster, Wait, http, operator};
+use crate::support::{TestCluster, WAIT_TIMEOUT, Wait, http, operator};
 use futures::{StreamExt as _, stream};
 use serde_json::Value;
 use std::time::Duration;
@@ -174,7 +174,7 @@ impl Scaling {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(PATIENCE, ready).await.expect("the node starts");
+        timeout(WAIT_TIMEOUT, ready).await.expect("the node starts");
         self.serving += 1;
         let all = (0..self.sessions.len()).collect();
         let elapsed = self.measure(node, changed, all).await;
@@ -205,7 +205,7 @@ impl Scaling {
             }
         };
         let measure = self.measure(node + 1, Instant::now(), staying);
-        let (drained, elapsed) = tokio::join!(timeout(PATIENCE, drain), measure);
+        let (drained, elapsed) = tokio::join!(timeout(WAIT_TIMEOUT, drain), measure);
         drained.expect("the drain completes");
         self.found_after.push(elapsed);
         self.admin.cluster.terminate(node).await;

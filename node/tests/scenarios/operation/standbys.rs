@@ -8,7 +8,7 @@ use crate::support::person::{DIRECT_HISTORY, Person, texts};
 use crate::support::raw::{auth, post};
 use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
 use crate::support::rewind::acknowledge;
-use crate::support::{PATIENCE, TestCluster, eventually, operator, replace_file};
+use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, operator, replace_file};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_proto::control::v1::{
@@ -180,7 +180,7 @@ async fn lists_are_repaired_and_a_lost_name_inherits_nothing() {
         Box::pin(take_name(&cluster, &lost_name, &lost_id)),
         Box::pin(await_repair(&cluster, "d1"))
     );
-    tokio::time::timeout(PATIENCE, lost.closed()).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, lost.closed()).await.unwrap();
 
     let mut alice = online(&cluster, 0, "alice", &alice_id).await;
     alice.send_text(&friend_id, "direct").await;

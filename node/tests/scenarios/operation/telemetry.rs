@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::collector::{Collector, Span};
 use crate::support::thrift_client::{ThriftClient, Value, texts};
-use crate::support::{self, PATIENCE, TestCluster, Wait, node_binary};
+use crate::support::{self, TestCluster, WAIT_TIMEOUT, Wait, node_binary};
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
@@ -249,7 +249,7 @@ async fn unavailable_collector_delays_nothing() {
         .arg(cluster.nodes[0].directory.join("node.toml"))
         .env(
             "OTEL_EXPORTER_OTLP_TIMEOUT",
-            (10 * PATIENCE).as_millis().to_string(),
+            (10 * WAIT_TIMEOUT).as_millis().to_string(),
         )
         .envs([
             ("OTEL_BSP_MAX_QUEUE_SIZE", "4"),
@@ -258,7 +258,7 @@ async fn unavailable_collector_delays_nothing() {
     cluster.spawn_as(0, command);
     cluster.ready(0).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let _export = timeout(PATIENCE, collector.accept()).await.unwrap().unwrap();
+    let _export = timeout(WAIT_TIMEOUT, collector.accept()).await.unwrap().unwrap();
 
     let mut sender = cluster.login(0, "alice").await;
     let mut receiver = cluster.login(0, "bob").await;

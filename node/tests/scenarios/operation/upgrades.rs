@@ -362,7 +362,7 @@ async fn level_rises_after_the_last_released_node(
     level_stays(cluster, traffic, &[0, 1], release.level).await;
 
     spawn(cluster, 2, Build::Current);
-    let deadline = Instant::now() + crate::support::PATIENCE;
+    let deadline = Instant::now() + crate::support::WAIT_TIMEOUT;
     while cluster.status(0).await["featureLevel"]["active"] != NEWEST && Instant::now() < deadline {
         traffic.more().await;
     }

@@ -8,7 +8,7 @@
 
 use crate::support::people::{PRIVATE, People};
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, WAIT_TIMEOUT};
 use serde_json::{Value, json};
 use std::process::Stdio;
 use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey};
@@ -42,7 +42,7 @@ impl Python {
     async fn call(&mut self, call: Value) -> Value {
         let input = self.process.stdin.as_mut().unwrap();
         input.write_all(format!("{call}\n").as_bytes()).await.unwrap();
-        let line = tokio::time::timeout(PATIENCE, self.results.next_line()).await;
+        let line = tokio::time::timeout(WAIT_TIMEOUT, self.results.next_line()).await;
         let line = line.unwrap().unwrap().expect("a result; see the traceback");
         serde_json::from_str(&line).unwrap()
     }
@@ -51,7 +51,7 @@ impl Python {
 async fn connect(cluster: &TestCluster, name: &str) -> (Encryption, Events) {
     let url = cluster.client_url(0).parse().unwrap();
     let mut options = Options::new(url, Credentials::password(name, "secret", DOMAIN));
-    options.limits.request_timeout = PATIENCE;
+    options.limits.request_timeout = WAIT_TIMEOUT;
     let connect = Encryption::connect(options, MessengerOptions::default(), DeviceStore::in_memory());
     Box::pin(connect).await.unwrap()
 }
@@ -136,7 +136,7 @@ async fn talk_directly(
         .call(json!(["send", with_alice, {"text": "from libolm ☂"}]))
         .await;
     let is_live = |message: &tim_wire::TimMessage| message.data_string.as_deref() == Some("from libolm ☂");
-    while let Some(event) = tokio::time::timeout(PATIENCE, events.next()).await.unwrap() {
+    while let Some(event) = tokio::time::timeout(WAIT_TIMEOUT, events.next()).await.unwrap() {
         if event.messages().iter().any(is_live) {
             break;
         }

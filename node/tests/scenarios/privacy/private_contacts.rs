@@ -12,7 +12,7 @@ mod outages;
 use crate::support::federation::users::Owner;
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, eventually};
+use crate::support::{WAIT_TIMEOUT, eventually};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use evidence::{Record, Subject, Tracing, account_key, link, tenant_key};
 use std::path::PathBuf;
@@ -114,7 +114,7 @@ impl Device {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, find).await.unwrap()
+        tokio::time::timeout(WAIT_TIMEOUT, find).await.unwrap()
     }
 
     async fn receive(&mut self, text: &str) -> Message {

@@ -9,7 +9,7 @@ use crate::support::messenger::{in_room, request};
 use crate::support::people::{OPEN, People, to_room};
 use crate::support::person::direct;
 use crate::support::raw::Raw;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, WAIT_TIMEOUT};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_core::id::NodeName;
@@ -78,7 +78,7 @@ async fn send(client: &mut Raw, to: &str, count: usize) -> Option<i64> {
 }
 
 async fn next(receiver: &PushReceiver) -> Push {
-    tokio::time::timeout(PATIENCE, receiver.next()).await.unwrap()
+    tokio::time::timeout(WAIT_TIMEOUT, receiver.next()).await.unwrap()
 }
 
 async fn pending(database: &Database) -> Vec<Registration> {
@@ -108,7 +108,7 @@ async fn settled(cluster: &TestCluster, receiver: &PushReceiver, deferred: usize
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, wait).await.unwrap();
     let woken = std::iter::from_fn(|| receiver.try_next());
     let mut woken: Vec<String> = woken.map(|push| push.device).collect();
     woken.sort_unstable();

@@ -243,7 +243,7 @@ async fn endpoints_push_and_quotas_apply_to_their_tenant_only() {
     }
     assert_eq!(hook.requests("/hook").len(), 1);
 
-    let woken = tokio::time::timeout(crate::support::PATIENCE, push.next()).await;
+    let woken = tokio::time::timeout(crate::support::WAIT_TIMEOUT, push.next()).await;
     assert_eq!(woken.unwrap().device, "phone");
     // The bank's endpoint is still failing.
     of_shop

@@ -365,7 +365,7 @@ fn note(node: &NodeObservation) -> String {
             parts.extend(causes.map(|cause| format!("{} {}", cause.code, cause.detail)));
         }
         None => {
-            if let Some((code, sentence)) = &node.trouble {
+            if let Some((code, sentence)) = &node.start_failure {
                 parts.push(format!("{code} {sentence}"));
             } else if node.present {
                 parts.push("no response in 2 s".to_owned());

@@ -84,7 +84,7 @@ pub struct NodeObservation {
     /// The process's uptime, if known.
     pub runs_for: Option<Duration>,
     /// Error code and message of a start failure.
-    pub trouble: Option<(String, String)>,
+    pub start_failure: Option<(String, String)>,
     pub client_url: Option<String>,
     pub admin_url: Option<String>,
     /// `None` if it did not respond.

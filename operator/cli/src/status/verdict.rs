@@ -183,7 +183,7 @@ impl NodeObservation {
 
     fn is_starting(&self) -> bool {
         let Some(reply) = &self.reply else {
-            return self.has_just_started() && self.trouble.is_none();
+            return self.has_just_started() && self.start_failure.is_none();
         };
         matches!(reply.state(), NodeState::Joining | NodeState::Unspecified)
             && reply.uptime_seconds <= JOIN_SECONDS_MAX
@@ -221,7 +221,7 @@ fn of_nodes(observed: &Observation) -> Assessment {
         .or_else(|| silent_nodes(observed))
         .or_else(|| databases(observed))
         .or_else(|| data_center_not_active(observed))
-        .or_else(|| troubled_nodes(observed))
+        .or_else(|| failing_nodes(observed))
         .or_else(|| cutoffs::assess(observed))
         .or_else(|| split_view(observed))
         .or_else(|| control_group(observed))
@@ -229,7 +229,7 @@ fn of_nodes(observed: &Observation) -> Assessment {
         .or_else(|| not_queried(observed))
         .or_else(|| controller(observed))
         .or_else(|| under_way(observed))
-        .or_else(|| troubles_beside(observed))
+        .or_else(|| other_problems(observed))
         .or_else(|| paused(observed))
         .unwrap_or_else(|| {
             let serving = observed.serving().count();
@@ -293,8 +293,9 @@ fn silent_processes(observed: &Observation) -> Option<Assessment> {
     if observed.serving().next().is_some() || observed.nodes.iter().any(NodeObservation::is_starting) {
         return None;
     }
-    let names = observed
-        .names(|node| node.present && node.pid.is_some() && node.reply.is_none() && node.trouble.is_none());
+    let names = observed.names(|node| {
+        node.present && node.pid.is_some() && node.reply.is_none() && node.start_failure.is_none()
+    });
     let reason = format!("running but not responding: {}", names.join(", "));
     let meaning = "Clients may still be served. The machine is overloaded, or the nodes hang.";
     (!names.is_empty())
@@ -313,13 +314,13 @@ fn unavailable(observed: &Observation) -> Option<Assessment> {
         ));
     }
     let nobody = "Clients cannot connect. Acknowledged messages are preserved.";
-    let trouble = observed.nodes.iter().find_map(|node| {
+    let start_failure = observed.nodes.iter().find_map(|node| {
         node.reply
             .as_ref()
             .and_then(first_cause)
-            .or_else(|| node.trouble.clone())
+            .or_else(|| node.start_failure.clone())
     });
-    if let Some((code, sentence)) = trouble {
+    if let Some((code, sentence)) = start_failure {
         return Some(Assessment {
             code: Some(code),
             ..Assessment::new(
@@ -493,7 +494,7 @@ fn pending_repair(observed: &Observation) -> Option<Assessment> {
     Some(Assessment::new(Verdict::Degraded, reason, cause.meaning).because(cause))
 }
 
-fn troubled_nodes(observed: &Observation) -> Option<Assessment> {
+fn failing_nodes(observed: &Observation) -> Option<Assessment> {
     let (name, code, sentence) = observed.nodes.iter().filter(|node| node.wanted).find_map(|one| {
         let told = one
             .reply
@@ -502,7 +503,7 @@ fn troubled_nodes(observed: &Observation) -> Option<Assessment> {
             .and_then(first_cause)
             // A node that has left on request has not failed.
             .filter(|(code, _)| code != node::DRAINING.code);
-        let (code, sentence) = told.or_else(|| one.trouble.clone().filter(|_| one.reply.is_none()))?;
+        let (code, sentence) = told.or_else(|| one.start_failure.clone().filter(|_| one.reply.is_none()))?;
         Some((one.name.as_str(), code, sentence))
     })?;
     Some(Assessment {
@@ -516,7 +517,7 @@ fn troubled_nodes(observed: &Observation) -> Option<Assessment> {
 }
 
 /// Reports problems of nodes that still serve, such as failing logins or webhooks.
-fn troubles_beside(observed: &Observation) -> Option<Assessment> {
+fn other_problems(observed: &Observation) -> Option<Assessment> {
     let (name, told) = observed.serving().find_map(|node| {
         let told = node.reply.as_ref()?.causes.first()?;
         Some((node.name.as_str(), told))

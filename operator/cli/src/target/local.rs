@@ -467,7 +467,7 @@ fn node_observation(node: &NodeView) -> NodeObservation {
         present: node.running,
         pod_ready: false,
         runs_for: node.runs_for(),
-        trouble: record.and_then(|record| record.trouble.clone()),
+        start_failure: record.and_then(|record| record.start_failure.clone()),
         client_url: record.map(|record| record.client_url()),
         admin_url: record.map(|record| record.admin_url()),
         reply: node.reply.clone(),

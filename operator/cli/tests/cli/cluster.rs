@@ -7,13 +7,13 @@
 )]
 
 mod databases;
+mod failures;
 mod load;
 mod people;
 mod privacy;
 mod private_contacts;
 mod recovery;
 mod repartitions;
-mod trouble;
 
 use crate::common::{Place, await_that, is_alive, schema};
 use serde_json::Value;

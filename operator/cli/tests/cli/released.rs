@@ -9,7 +9,7 @@ mod messenger;
 mod several_clusters;
 mod tenants;
 
-use crate::common::{PATIENCE, Place, await_that, ensure_node_program};
+use crate::common::{Place, WAIT_TIMEOUT, await_that, ensure_node_program};
 use extracted::Extracted;
 use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
@@ -103,7 +103,7 @@ fn serve_and_check(release: &Path, prepare: impl FnOnce(&Extracted)) {
     let _up = place.start(&["up", "chat.yaml", "--port", &port]);
     let node = &place.await_healthy(1)["nodes"][0];
     let url = node["clientUrl"].as_str().unwrap();
-    let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, facts)).await };
+    let chat = async { tokio::time::timeout(WAIT_TIMEOUT, check_chat(url, facts)).await };
     runtime.block_on(Box::pin(chat)).unwrap();
     if fixture::level(release) >= 2 {
         runtime.block_on(Box::pin(messenger::check(url, facts)));
@@ -183,6 +183,6 @@ fn resume_and_roll_back(fixtures: &Path) {
     }
     let status = place.await_healthy(1);
     let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
-    let chat = async { tokio::time::timeout(PATIENCE, check_chat(url, facts)).await };
+    let chat = async { tokio::time::timeout(WAIT_TIMEOUT, check_chat(url, facts)).await };
     runtime.block_on(Box::pin(chat)).unwrap();
 }

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::common::{PATIENCE, Place, ensure_node_program};
+use crate::common::{Place, WAIT_TIMEOUT, ensure_node_program};
 use serde_json::Value;
 use std::path::Path;
 use tim_client::wire::{TimMessage, TimNodes};
@@ -39,7 +39,7 @@ fn end_relations(directory: &Path) {
 
 fn wait<T>(runtime: &Runtime, work: impl Future<Output = T>) -> T {
     let work = Box::pin(work);
-    let limited = async { tokio::time::timeout(PATIENCE, work).await };
+    let limited = async { tokio::time::timeout(WAIT_TIMEOUT, work).await };
     runtime.block_on(limited).unwrap()
 }
 

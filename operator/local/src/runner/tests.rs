@@ -133,9 +133,12 @@ fn crash_loop_is_reported_and_backs_off() {
         runner.node("chat-0").is_some_and(Managed::is_failing)
     });
     let node = bench.runner.node("chat-0").unwrap();
-    let trouble = node.trouble().unwrap();
-    assert_eq!(trouble.cause().code, "TIM-L113");
-    assert!(trouble.observed().contains("exit code 3"), "{trouble}");
+    let start_failure = node.start_failure().unwrap();
+    assert_eq!(start_failure.cause().code, "TIM-L113");
+    assert!(
+        start_failure.observed().contains("exit code 3"),
+        "{start_failure}"
+    );
 }
 
 #[test]
@@ -270,14 +273,14 @@ fn missing_binary_is_reported() {
     let mut bench = Bench::new("exit 0");
     std::fs::remove_file(bench.folder.path().join("stand-in")).unwrap();
     bench.tick(1);
-    let trouble = bench
+    let start_failure = bench
         .runner
         .node("chat-0")
         .unwrap()
-        .trouble()
+        .start_failure()
         .unwrap()
         .to_string();
-    assert!(trouble.contains("stand-in"), "{trouble}");
+    assert!(start_failure.contains("stand-in"), "{start_failure}");
 }
 
 #[test]
@@ -290,4 +293,14 @@ fn volume_is_deleted_only_after_node_stops() {
     bench.tick_until(0, |runner, _| Bench::running(runner).is_empty());
     bench.runner.delete_volume("chat-0").unwrap();
     assert!(!volume.exists());
+}
+
+#[test]
+fn start_failure_keeps_its_released_key() {
+    let record = serde_json::json!({
+        "ports": {"client": 1, "admin": 2, "peer": 3},
+        "clientTls": false, "adminTls": false, "trouble": ["TIM-L113", "exited"],
+    });
+    let record: NodeRecord = serde_json::from_value(record).unwrap();
+    assert_eq!(record.start_failure, Some(("TIM-L113".into(), "exited".into())));
 }

@@ -123,13 +123,13 @@ impl Supervisor {
     }
 
     fn observe_node(&self, node: &Managed) -> Option<Node> {
-        let trouble = node.trouble().map(|report| StartFailure {
+        let start_failure = node.start_failure().map(|report| StartFailure {
             cause: report.cause(),
             observed: report.observed().to_owned(),
         });
         let Some(life) = node.life() else {
             // A node between two processes is omitted, unless it fails to start.
-            return trouble.map(|trouble| Node {
+            return start_failure.map(|start_failure| Node {
                 name: node.name.clone(),
                 ordinal: node.ordinal,
                 uid: String::from("none"),
@@ -137,7 +137,7 @@ impl Supervisor {
                 phase: NodePhase::Failed,
                 ready: false,
                 created: Timestamp::now(),
-                trouble: Some(trouble),
+                start_failure: Some(start_failure),
                 report: None,
                 silent_since: None,
             });
@@ -165,7 +165,7 @@ impl Supervisor {
             phase,
             ready,
             created: life.started,
-            trouble: trouble.filter(|_| report.is_none()),
+            start_failure: start_failure.filter(|_| report.is_none()),
             silent_since: report.is_none().then(|| self.silent_since(&life.uid())).flatten(),
             report,
         })

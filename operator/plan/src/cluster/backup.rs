@@ -99,7 +99,7 @@ pub(super) fn old_volume(observed: &Observed) -> Option<Report> {
 
 /// Reports a slow restore, and whether it has passed its deadline. A failed restore is reported through its pod.
 pub(super) fn slow_restore(observed: &Observed) -> Option<(Report, bool)> {
-    if observed.nodes.iter().any(|node| node.trouble.is_some()) {
+    if observed.nodes.iter().any(|node| node.start_failure.is_some()) {
         return None;
     }
     let running = format!("init container {RESTORE_CONTAINER} ");

@@ -19,7 +19,7 @@ const STARTING: SignedDuration = SignedDuration::from_secs(60);
 
 /// Returns whether the node is young and has not failed to start.
 pub(super) fn is_starting(observed: &Observed, node: &Node) -> bool {
-    node.trouble.is_none() && observed.now.duration_since(node.created) < STARTING
+    node.start_failure.is_none() && observed.now.duration_since(node.created) < STARTING
 }
 
 /// Returns whether the node does not serve, although it is neither starting nor stopping.
@@ -48,7 +48,7 @@ pub(super) fn is_broken(observed: &Observed, node: &Node) -> bool {
     }
     match &node.report {
         Some(report) => report.state == ReportedState::Joining && report.sessions == 0,
-        None => node.phase != NodePhase::Running || node.trouble.is_some() || is_silent(observed, node),
+        None => node.phase != NodePhase::Running || node.start_failure.is_some() || is_silent(observed, node),
     }
 }
 

@@ -414,7 +414,7 @@ fn nodes(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
         .filter(|node| facts::is_wanted(intent, node))
         .collect();
     // The cause comes before its effects on the other nodes.
-    wanted.sort_by_key(|node| (node.trouble.is_none(), node.revision != intent.revision));
+    wanted.sort_by_key(|node| (node.start_failure.is_none(), node.revision != intent.revision));
     for node in wanted {
         let Some(mut problem) = of_node(observed, node) else {
             continue;
@@ -435,10 +435,13 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
     if let Some(report) = volumes::unprovisioned(observed, &node.name) {
         return Some(Problem::noted(Area::Nodes, report));
     }
-    if let Some(trouble) = &node.trouble {
+    if let Some(start_failure) = &node.start_failure {
         return Some(Problem::noted(
             Area::Nodes,
-            Report::new(trouble.cause, format!("{}: {}", node.name, trouble.observed)),
+            Report::new(
+                start_failure.cause,
+                format!("{}: {}", node.name, start_failure.observed),
+            ),
         ));
     }
     if let Some(reason) = observed.kubernetes.pending.get(&node.name)

@@ -131,7 +131,7 @@ fn trial_reason(observed: &Observed, intent: &Intent, working: &str) -> Option<F
     if !updated().any(facts::is_healthy) {
         // If no node works, the new one may need its peers to become ready.
         let waits =
-            updated().any(|node| node.trouble.is_some()) || old().next().is_none() || !old().all(fails);
+            updated().any(|node| node.start_failure.is_some()) || old().next().is_none() || !old().all(fails);
         return waits.then_some(FallbackReason::NewPodUnproven);
     }
     if old().any(fails) {

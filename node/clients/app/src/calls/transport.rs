@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tim_client::encryption::{Content, Kind, Protection as Mark};
+use tim_client::encryption::{Content, Kind, Protection as ClientProtection};
 use tim_client::messenger::Chat;
 use tim_client::wire::TimMessage;
 use tim_client::wire::complete::{TimIce, TimRequest, message as keys, op};
@@ -57,10 +57,10 @@ impl Link {
         let Some(Chat::Peer(peer)) = Chat::of_message(message, me) else {
             return;
         };
-        let is_trusted = match Mark::of(message) {
-            Mark::Verified | Mark::Unverified => true,
+        let is_trusted = match ClientProtection::of(message) {
+            ClientProtection::Verified | ClientProtection::Unverified => true,
             // The server could otherwise answer in the peer's place.
-            Mark::Plain => {
+            ClientProtection::Plain => {
                 let chat = Chat::Peer(peer.clone());
                 let device = self.encryption.device().await;
                 !device.known_encrypted(&(&chat).into())

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tim_client::encryption::Protection as Mark;
+use tim_client::encryption::Protection as ClientProtection;
 use tim_client::messenger::Chat;
 use tim_client::wire::complete::TimHistoryItem;
 use tokio::fs::File;
@@ -29,7 +29,7 @@ impl Timeline {
                 message, edited_at, ..
             } = original(&link, &chat, mid).await?;
             let mut file = File::create(&partial.0).await?;
-            if Mark::of(&message) == Mark::Plain {
+            if ClientProtection::of(&message) == ClientProtection::Plain {
                 link.client().download(&chat, mid, .., &mut file).await?;
             } else {
                 link.encryption.download(&chat, &message, &mut file).await?;
@@ -53,7 +53,7 @@ impl Timeline {
         let message = original(&link, &self.id.chat()?, mid).await?.message;
         let sent = if link.encryption.is_encrypted(&target).await? {
             link.encryption.forward(&message, &target).await?.sent
-        } else if Mark::of(&message) == Mark::Plain {
+        } else if ClientProtection::of(&message) == ClientProtection::Plain {
             link.client().forward(&message, &target).await?
         } else if allow_plaintext {
             link.encryption.forward_as_plaintext(&message, &target).await?

@@ -14,11 +14,11 @@ use tokio::time::{Instant, sleep};
 use super::network::Network;
 
 pub(super) const PASSWORD: &str = "correct horse";
-const PATIENCE: Duration = Duration::from_secs(50);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Polls until `check` succeeds.
 pub(super) async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         match Box::pin(check()).await {
             Ok(value) => return value,

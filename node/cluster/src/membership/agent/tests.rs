@@ -5,7 +5,7 @@ use crate::membership::SystemResolver;
 use base64::Engine;
 
 /// The timeout of every wait. Only a failing test reaches it.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn keys(secret: u8) -> Arc<ArcSwap<KeyRing>> {
     let secret = base64::engine::general_purpose::STANDARD.encode([secret; 32]);
@@ -48,7 +48,7 @@ fn name(index: usize) -> NodeName {
 
 async fn until(membership: &Membership, wished: impl Fn(&Members) -> bool) {
     let mut members = membership.members();
-    let seen = tokio::time::timeout(PATIENCE, members.wait_for(|members| wished(members))).await;
+    let seen = tokio::time::timeout(WAIT_TIMEOUT, members.wait_for(|members| wished(members))).await;
     assert!(seen.is_ok_and(|seen| seen.is_ok()), "in time");
 }
 

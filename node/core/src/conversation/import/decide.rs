@@ -164,7 +164,7 @@ impl Decider {
             let system = AccountId::system();
             let row = members
                 .entry(system.clone())
-                .or_insert_with(|| RoomMember::stranger(system.clone()));
+                .or_insert_with(|| RoomMember::non_member(system.clone()));
             row.windows = self.runs.to_windows();
             row.applied = Some(Applied {
                 words: self.mark,

@@ -177,7 +177,7 @@ impl Decider {
             .cloned()
             .unwrap_or_else(|| RoomMember {
                 applied: Some(Status::default().mark()),
-                ..RoomMember::stranger(account.clone())
+                ..RoomMember::non_member(account.clone())
             });
         let standing = before.standing;
         if ![false, true]
@@ -245,7 +245,7 @@ impl Decider {
         // A new member's window covers the imported messages at the end, but nothing that was sent here before it joined.
         let last_sent_here = self.runs.skip_back(state.head, Unread::default());
         let row = self.found.members.entry(account.clone());
-        let row = row.or_insert_with(|| RoomMember::stranger(account.clone()));
+        let row = row.or_insert_with(|| RoomMember::non_member(account.clone()));
         match (row.standing.is_member(), status.standing.is_member()) {
             (false, true) => {
                 let after = last_sent_here.max(row.windows.last_shown(state.head));

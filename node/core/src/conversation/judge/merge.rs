@@ -410,7 +410,7 @@ impl Decider<'_> {
 
     pub(super) fn row(&self, account: &AccountId) -> RoomMember {
         let row = self.members.get(account).cloned();
-        row.unwrap_or_else(|| RoomMember::stranger(account.clone()))
+        row.unwrap_or_else(|| RoomMember::non_member(account.clone()))
     }
 
     /// Returns the events that this batch has stored, newest first, and then those that were found.

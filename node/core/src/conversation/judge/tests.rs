@@ -130,7 +130,7 @@ fn frame_repeats_a_rest_message_with_its_id_unless_an_earlier_account_sent_that(
     let posted = with_id("a", "b", 1, ContentHash::ANY);
     let (verdicts, state, _) = apply(&friends(), &[], &batch(0, vec![posted.clone()]), 1);
     let known = [known_of(stored(&verdicts[0]), &posted)];
-    let mut reused = RoomMember::stranger(account("a"));
+    let mut reused = RoomMember::non_member(account("a"));
     reused.windows.open(Seq(1));
     for (from, to, members, is_repeat) in [
         ("a", "b", vec![], true),
@@ -566,7 +566,7 @@ fn new_owner_of_an_id_finds_no_earlier_message() {
         .iter()
         .map(|verdict| KnownEntry::of(stored(verdict), ContentHash::default()));
     let known: Vec<_> = known.collect();
-    let mut mark = RoomMember::stranger(account("a"));
+    let mut mark = RoomMember::non_member(account("a"));
     mark.windows.open(Seq(2));
     let refusal = |operation| {
         let found = Found {

@@ -115,7 +115,7 @@ fn create(found: &Found<'_>, submission: &Submission) -> Result<Step, Refusal> {
     if found.room.is_some() {
         return Err(Refusal::AlreadyMember);
     }
-    let mut member = RoomMember::stranger(founder.clone());
+    let mut member = RoomMember::non_member(founder.clone());
     member.standing = Standing::MEMBER;
     member.windows.open(before(found.seq));
     Ok(Step {
@@ -185,7 +185,7 @@ struct Operation<'a> {
 impl Operation<'_> {
     fn row(&self, account: &AccountId) -> RoomMember {
         let known = self.found.members.get(account).cloned();
-        known.unwrap_or_else(|| RoomMember::stranger(account.clone()))
+        known.unwrap_or_else(|| RoomMember::non_member(account.clone()))
     }
 
     fn is_member(&self, account: &AccountId) -> bool {

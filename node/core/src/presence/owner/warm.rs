@@ -14,7 +14,7 @@ impl Owner {
     /// Drops the shards that have moved away, adds new ones, and requests their snapshots from the other owner.
     pub(super) fn change_view(&mut self, now: Moment, view: Arc<View>, effects: &mut Vec<OwnerEffect>) {
         let before = std::mem::replace(&mut self.view, view);
-        self.strangers = true;
+        self.has_unknown_nodes = true;
         if self.is_external() {
             self.query_lost_nodes(&before, effects);
         }

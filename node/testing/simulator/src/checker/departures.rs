@@ -19,7 +19,7 @@ impl Checker {
     /// Records that an account was reported as offline, and checks that it has no session.
     pub(crate) fn told_gone(&mut self, now: u64, account: usize) {
         self.told.0.entry(account).or_default().push(now);
-        let quiet = self.trouble.is_quiet(now.saturating_sub(TOLD_WITHIN), now);
+        let quiet = self.fault_periods.is_quiet(now.saturating_sub(TOLD_WITHIN), now);
         let mut sessions = self.sessions.iter();
         let there = sessions.any(|session| {
             let lives = session.dropped_at.is_none() && session.from + REGISTERED_WITHIN < now;
@@ -45,7 +45,10 @@ impl Checker {
             let mut last = 0;
             for (from, until) in lived.into_iter().chain([(end, end)]) {
                 let away = last > 0 && from.saturating_sub(last) > TOLD_WITHIN;
-                let quiet = || self.trouble.is_quiet(last.saturating_sub(TOLD_WITHIN), from);
+                let quiet = || {
+                    self.fault_periods
+                        .is_quiet(last.saturating_sub(TOLD_WITHIN), from)
+                };
                 let is_told = || told.is_some_and(|told| told.iter().any(|at| (last..=from).contains(at)));
                 if away && quiet() && !is_told() {
                     forgotten.push((last, account));

@@ -18,7 +18,7 @@ impl Checker {
             return;
         };
         // A stopped node handles an eviction late.
-        let is_quiet = self.trouble.is_quiet(now.saturating_sub(LINGERS), now);
+        let is_quiet = self.fault_periods.is_quiet(now.saturating_sub(LINGERS), now);
         let may_be_registered =
             |other: &SessionHistory| !is_quiet || other.dropped_at.is_none_or(|at| at + LINGERS > now);
         if !self.is_superseded(evicted, limits, may_be_registered) {

@@ -190,9 +190,9 @@ impl Checker {
 
     fn is_too_long(&self, from: u64, wait: u64) -> bool {
         let quiet = self
-            .trouble
+            .fault_periods
             .is_quiet(from.saturating_sub(RECOVERY_TIME), from + NORMAL_WAIT);
-        let waited = wait - self.trouble.within(from, from + wait);
+        let waited = wait - self.fault_periods.within(from, from + wait);
         waited > LONGEST_WAIT || (quiet && wait > NORMAL_WAIT)
     }
 }

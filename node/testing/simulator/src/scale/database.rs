@@ -29,7 +29,7 @@ impl Databases {
     pub(super) fn new(members: &[AccountId]) -> Self {
         let id = RoomId::new("large").unwrap();
         let room = placement::room_conversation(&id);
-        let mut founder = RoomMember::stranger(members[0].clone());
+        let mut founder = RoomMember::non_member(members[0].clone());
         founder.standing = Standing::MEMBER;
         founder.windows.open(Seq(0));
         let state = ConversationState {

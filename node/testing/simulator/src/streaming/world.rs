@@ -67,7 +67,7 @@ struct Node {
     life: u64,
     alive: bool,
     stopped_until: u64,
-    troubled_until: u64,
+    recovering_until: u64,
     subscribed: bool,
     /// The ID of the pending request.
     asked: Option<u64>,
@@ -146,7 +146,7 @@ impl World {
             life,
             alive: true,
             stopped_until: 0,
-            troubled_until: self.now + RECOVERY,
+            recovering_until: self.now + RECOVERY,
             subscribed: false,
             asked: None,
         })
@@ -298,7 +298,7 @@ impl World {
             self.granted = true;
         } else {
             node.subscribed = true;
-            node.troubled_until = node.troubled_until.max(self.now);
+            node.recovering_until = node.recovering_until.max(self.now);
         }
     }
 
@@ -312,7 +312,7 @@ impl World {
             }
         }
         let well =
-            |node: &Node| node.alive && node.stopped_until <= self.now && node.troubled_until <= self.now;
+            |node: &Node| node.alive && node.stopped_until <= self.now && node.recovering_until <= self.now;
         let mut pairs = Vec::new();
         for (subscriber, node) in self.nodes.iter().enumerate() {
             for (pusher, other) in self.nodes.iter().enumerate().take(PUSHERS) {
@@ -395,7 +395,7 @@ impl World {
             1 => {
                 let until = self.now + self.random.random_range(100 * MILLISECOND..5 * SECOND);
                 self.nodes[node].stopped_until = until;
-                self.nodes[node].troubled_until = until + RECOVERY;
+                self.nodes[node].recovering_until = until + RECOVERY;
             }
             _ => {
                 let other = (node + self.random.random_range(1..NODES)) % NODES;

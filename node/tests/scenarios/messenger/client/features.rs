@@ -2,7 +2,7 @@
 
 use crate::support::device::Device;
 use crate::support::raw::DOMAIN;
-use crate::support::{PATIENCE, TestCluster};
+use crate::support::{TestCluster, WAIT_TIMEOUT};
 use futures::StreamExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const FILE: &[u8] = &[7; 150_000];
 
 fn options(cluster: &TestCluster, credentials: Credentials) -> Options {
     let mut options = Options::new(cluster.client_url(0).parse().unwrap(), credentials);
-    options.limits.request_timeout = PATIENCE;
+    options.limits.request_timeout = WAIT_TIMEOUT;
     options
 }
 

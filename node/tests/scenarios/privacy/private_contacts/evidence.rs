@@ -262,7 +262,7 @@ impl Tracing {
             collector,
             telemetry,
         } = self;
-        let flush = move || runtime.block_on(telemetry.shutdown(crate::support::PATIENCE));
+        let flush = move || runtime.block_on(telemetry.shutdown(crate::support::WAIT_TIMEOUT));
         std::thread::spawn(flush).join().unwrap();
         let mut traces = HashMap::<Vec<u8>, String>::new();
         for span in collector.spans() {

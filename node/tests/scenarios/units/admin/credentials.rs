@@ -45,8 +45,8 @@ fn token_of_a_tenant_is_never_unrestricted_and_needs_the_setting() {
         let (on, off) = (load(true), load(false));
         let token = on.by_token(&made.token).unwrap();
         assert_eq!(token.tenant, Some(Tenant::new(tenant)));
-        assert!(!token.is_unrestricted() && on.trouble.is_none());
-        assert!(off.tokens.is_empty() && off.trouble.is_some());
+        assert!(!token.is_unrestricted() && on.problem.is_none());
+        assert!(off.tokens.is_empty() && off.problem.is_some());
     }
 }
 
@@ -73,15 +73,15 @@ fn unusable_file_contributes_no_credentials() {
         ..tim_config::Admin::default()
     };
     let missing = known(&config);
-    assert!(missing.tokens.is_empty() && missing.trouble.is_some());
+    assert!(missing.tokens.is_empty() && missing.problem.is_some());
     let made = new_token("ci", Role::Read);
     std::fs::write(&path, &made.lines).unwrap();
     let present = known(&config);
-    assert!(present.by_token(&made.token).is_some() && present.trouble.is_none());
+    assert!(present.by_token(&made.token).is_some() && present.problem.is_none());
     std::fs::write(&path, format!("{}surplus = 1\n", made.lines)).unwrap();
     let broken = known(&config);
     assert!(broken.by_token(&made.token).is_none());
-    let told = broken.trouble.unwrap().to_string();
+    let told = broken.problem.unwrap().to_string();
     assert!(
         told.contains("tokens.toml:5") && told.contains("surplus"),
         "{told}"
@@ -120,7 +120,7 @@ fn bootstrap_token_has_the_admin_role() {
     ] {
         std::fs::write(&path, unfit).unwrap();
         let known = known(&config);
-        let told = known.trouble.unwrap().to_string();
+        let told = known.problem.unwrap().to_string();
         assert!(
             known.tokens.is_empty() && told.contains("admin.first_token_file"),
             "{told}"

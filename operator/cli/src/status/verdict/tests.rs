@@ -397,7 +397,7 @@ fn crash_looping_node() {
     let mut observed = healthy();
     observed.nodes[2].reply = None;
     observed.nodes[2].present = false;
-    observed.nodes[2].trouble = Some(("TIM-L113".into(), "it ended 5 times".into()));
+    observed.nodes[2].start_failure = Some(("TIM-L113".into(), "it ended 5 times".into()));
     assert_eq!(verdict(&observed), (Verdict::Degraded, Some("TIM-L113".into())));
 }
 

@@ -1,7 +1,7 @@
 //! `tim chat` with generated accounts, and with accounts that were registered elsewhere.
 
 use super::place;
-use crate::common::{PATIENCE, Place, Running, await_that, schema};
+use crate::common::{Place, Running, WAIT_TIMEOUT, await_that, schema};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::process::Output;
@@ -112,7 +112,7 @@ fn replies_edits_and_reactions_are_shown_and_read(url: &str, alice: &Running) {
         (last, reply)
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let within_limit = async { tokio::time::timeout(PATIENCE, as_carol).await };
+    let within_limit = async { tokio::time::timeout(WAIT_TIMEOUT, as_carol).await };
     let (last, reply) = runtime.block_on(within_limit).unwrap();
     alice.await_output(&format!("carol: (reply to #{last}) typo"));
     alice.await_output(&format!("#{reply} carol: corrected   (edited)"));

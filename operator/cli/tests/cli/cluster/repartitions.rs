@@ -1,7 +1,7 @@
 //! Splits, moves and merges of a local cluster, by command and by a declarative layout.
 
 use super::place;
-use crate::common::{PATIENCE, Place, await_that, is_alive, kill, schema, supervisor};
+use crate::common::{Place, WAIT_TIMEOUT, await_that, is_alive, kill, schema, supervisor};
 use serde_json::Value;
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Options, Server, register};
@@ -92,7 +92,8 @@ impl Chat {
 
     fn send(&mut self, text: &str) {
         for peer in &self.peers {
-            let sending = async { tokio::time::timeout(PATIENCE, self.client.send_text(peer, text)).await };
+            let sending =
+                async { tokio::time::timeout(WAIT_TIMEOUT, self.client.send_text(peer, text)).await };
             self.runtime.block_on(Box::pin(sending)).unwrap().unwrap();
         }
         self.sent.push(text.to_owned());
@@ -100,7 +101,8 @@ impl Chat {
 
     fn assert_history_is_complete(&self) {
         for peer in &self.peers {
-            let reading = async { tokio::time::timeout(PATIENCE, self.client.history(peer, None, 50)).await };
+            let reading =
+                async { tokio::time::timeout(WAIT_TIMEOUT, self.client.history(peer, None, 50)).await };
             let history = self.runtime.block_on(Box::pin(reading)).unwrap().unwrap();
             let texts = history
                 .into_iter()

@@ -22,7 +22,7 @@ use tim_local::process::ProcessId;
 use wait::Wait;
 
 /// The longest time without progress: within a [`Wait`], or for the response to one request.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Replaces the total time limit of a command that waits. [`Place::run`] ends it on lack of progress instead.
 const NO_TIMEOUT: &str = "--timeout=1h";
 
@@ -293,7 +293,7 @@ pub(crate) fn http(url: &str, method: &str, path: &str) -> String {
 fn request(url: &str, what: &str, headers: &str) -> String {
     let authority = url.split("//").nth(1).unwrap().split('/').next().unwrap();
     let mut stream = TcpStream::connect(authority).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     write!(
         stream,
         "{what} HTTP/1.1\r\nHost: {authority}\r\n{headers}\r\n\r\n"

@@ -3,7 +3,7 @@
 //! Progress is a line that the wait has not seen before, in the observed state or in a log of the test's folder. Words
 //! with digits are ignored, so timestamps, counters and repeated retries are not progress.
 
-use super::{PATIENCE, log_files};
+use super::{WAIT_TIMEOUT, log_files};
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -58,7 +58,7 @@ impl Wait {
         }
     }
 
-    /// Sleeps until the next poll. Returns false once there has been no progress for [`PATIENCE`].
+    /// Sleeps until the next poll. Returns false once there has been no progress for [`WAIT_TIMEOUT`].
     pub(crate) fn is_progressing(&mut self, state: impl FnOnce() -> String) -> bool {
         std::thread::sleep((self.polled.elapsed() * PAUSE_PER_POLL).clamp(POLL_INTERVAL, self.pause_max));
         self.polled = Instant::now();
@@ -87,7 +87,7 @@ impl Wait {
             self.idle_checks + 1
         };
         self.polled = Instant::now();
-        CHECK_INTERVAL * self.idle_checks < PATIENCE
+        CHECK_INTERVAL * self.idle_checks < WAIT_TIMEOUT
     }
 }
 

@@ -1,7 +1,7 @@
 //! A released version's credentials, announcement room, pins, resumed upload and private contacts keep working.
 
 use super::extracted::Extracted;
-use crate::common::{PATIENCE, await_that};
+use crate::common::{WAIT_TIMEOUT, await_that};
 use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -18,7 +18,7 @@ async fn log_in(
     device: MessengerOptions,
 ) -> Result<(Client, Events), ConnectError> {
     let mut options = Options::new(url.parse().unwrap(), credentials);
-    options.server.answer_timeout = PATIENCE;
+    options.server.answer_timeout = WAIT_TIMEOUT;
     Client::connect_messenger(options, device).await
 }
 
@@ -93,7 +93,7 @@ pub(super) fn check_bot(admin_url: &str, facts: &Facts) {
         body.len()
     );
     let mut stream = std::net::TcpStream::connect(authority(admin_url)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
     let response = std::io::read_to_string(stream).unwrap();
     assert!(response.contains(" 201 "), "{response}");

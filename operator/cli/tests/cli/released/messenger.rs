@@ -7,7 +7,7 @@ use tim_client::{Client, Credentials, Options};
 pub(super) async fn check(url: &str, facts: &HashMap<String, String>) {
     let credentials = Credentials::password("heidi", "fixture-password", "");
     let mut options = Options::new(url.parse().unwrap(), credentials);
-    options.server.answer_timeout = crate::common::PATIENCE;
+    options.server.answer_timeout = crate::common::WAIT_TIMEOUT;
     let phone = MessengerOptions::default().device("heidi-phone");
     let (heidi, _events) = Client::connect_messenger(options, phone).await.unwrap();
     let devices = heidi.devices().await.unwrap();

@@ -35,7 +35,7 @@ pub(super) fn of(picture: &StatusInputs<'_>) -> Vec<NodeStatus> {
 }
 
 fn state(picture: &StatusInputs<'_>, node: &Node) -> NodeState {
-    if node.phase == NodePhase::Failed || node.trouble.is_some() {
+    if node.phase == NodePhase::Failed || node.start_failure.is_some() {
         return NodeState::Failed;
     }
     match &node.report {

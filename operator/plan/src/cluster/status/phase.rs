@@ -27,16 +27,16 @@ pub(super) fn of(picture: &StatusInputs<'_>) -> (ClusterPhase, String) {
         return under_way;
     }
     let wanted = usize::try_from(intent.replicas).unwrap_or(usize::MAX);
-    let trouble = picture
+    let summary = picture
         .problems
         .first()
         .map(|problem| problem.report.condition_message());
     match picture.healthy {
         _ if picture.settled && wanted == 0 => (
             ClusterPhase::Stopped,
-            trouble.unwrap_or_else(|| "replicas is 0; data is kept".into()),
+            summary.unwrap_or_else(|| "replicas is 0; data is kept".into()),
         ),
-        _ if picture.settled && trouble.is_none() => {
+        _ if picture.settled && summary.is_none() => {
             (ClusterPhase::Running, format!("{wanted} of {wanted} nodes ready"))
         }
         0 if picture
@@ -48,16 +48,16 @@ pub(super) fn of(picture: &StatusInputs<'_>) -> (ClusterPhase, String) {
         {
             (
                 ClusterPhase::Pending,
-                trouble.unwrap_or_else(|| format!("0 of {wanted} nodes ready")),
+                summary.unwrap_or_else(|| format!("0 of {wanted} nodes ready")),
             )
         }
         0 => (
             ClusterPhase::Unavailable,
-            trouble.unwrap_or_else(|| format!("0 of {wanted} nodes ready")),
+            summary.unwrap_or_else(|| format!("0 of {wanted} nodes ready")),
         ),
         some => (
             ClusterPhase::Degraded,
-            trouble.unwrap_or_else(|| format!("{some} of {wanted} nodes ready")),
+            summary.unwrap_or_else(|| format!("{some} of {wanted} nodes ready")),
         ),
     }
 }

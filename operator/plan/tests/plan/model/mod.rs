@@ -287,7 +287,7 @@ impl Model {
             },
             ready: serving && !node.terminating,
             created: node.created,
-            trouble: bad.then(|| StartFailure {
+            start_failure: bad.then(|| StartFailure {
                 cause: &IMAGE_UNAVAILABLE,
                 observed: "the image cannot be pulled".into(),
             }),

@@ -28,7 +28,7 @@ fn configure(number: u8, announcement: Option<bool>, link_epoch: Option<u64>) ->
 impl Site {
     fn row_of(&self, account: AccountId) -> RoomMember {
         let row = self.members.iter().rfind(|row| row.account == account);
-        row.cloned().unwrap_or_else(|| RoomMember::stranger(account))
+        row.cloned().unwrap_or_else(|| RoomMember::non_member(account))
     }
 
     fn shared(&self) -> (Pins, Option<RoomSettings>, Standing) {

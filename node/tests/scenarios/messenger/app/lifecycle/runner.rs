@@ -15,7 +15,7 @@ use super::rust_app::RustApp;
 use super::script::{Script, Step, Variables, fits, plain};
 use super::typescript_app::TypeScriptApp;
 use crate::support::administered::Administered;
-use crate::support::{PATIENCE, Wait, attachments};
+use crate::support::{WAIT_TIMEOUT, Wait, attachments};
 
 pub(super) const ISSUER_SECRET: &str = "the-secret-of-the-identity-provider-in-these-tests";
 /// On virtual time, a step must finish before unanswered pings reveal a dead connection.
@@ -159,7 +159,7 @@ impl<'a> Runner<'a> {
         let (actor, verb, arguments) = (plain(actor), plain(verb), json!(arguments));
         let (mut wait, started, mut pause) = (Wait::start(), Instant::now(), Duration::from_millis(10));
         loop {
-            let outcome = timeout(PATIENCE * 2, Box::pin(self.call(&actor, &verb, &arguments))).await;
+            let outcome = timeout(WAIT_TIMEOUT * 2, Box::pin(self.call(&actor, &verb, &arguments))).await;
             let outcome = outcome.context("the call does not return")?;
             let is_expected = outcome.is_err() == (relation == "fails");
             let result = outcome.unwrap_or_else(|error| json!(format!("error: {error}")));

@@ -28,7 +28,7 @@ fn node(name: &str, client: u16, notes: &[&str]) -> NodeView {
             client_tls: false,
             admin_tls: false,
             port_notes: notes.iter().map(|note| (*note).to_owned()).collect(),
-            trouble: None,
+            start_failure: None,
             life: Some(ProcessInstance {
                 process: ProcessId {
                     pid: 41_221,

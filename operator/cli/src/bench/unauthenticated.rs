@@ -35,7 +35,7 @@ impl UnauthenticatedConnections {
                 break;
             };
             let wait = Duration::from_nanos(1_000_000_000 / PER_SECOND * number);
-            tasks.spawn(stranger(
+            tasks.spawn(hold_connection(
                 address,
                 number,
                 wait,
@@ -53,7 +53,12 @@ impl UnauthenticatedConnections {
     }
 }
 
-async fn stranger(address: Address, number: u64, wait: Duration, counted: (Arc<AtomicU64>, Arc<Live>)) {
+async fn hold_connection(
+    address: Address,
+    number: u64,
+    wait: Duration,
+    counted: (Arc<AtomicU64>, Arc<Live>),
+) {
     let (open, live) = counted;
     tokio::time::sleep(wait).await;
     loop {
