@@ -197,15 +197,11 @@ impl Core {
 
 /// The nodes notice a rewind one by one, so lost entries can still be delivered after its announcement.
 async fn verify_after_rewind(shared: Arc<Shared>) -> Result<()> {
-    if !shared.with(|state| Ok(state.is_rewind_recent)).await? {
+    if !shared.with(|state| Ok(state.account.is_rewind_recent)).await? {
         return Ok(());
     }
     sleep(REWIND_SETTLING).await;
-    let verify = |state: &mut State| {
-        state.is_rewind_recent = false;
-        state.verify_again()
-    };
-    shared.write(verify).await
+    shared.write(State::finish_rewind).await
 }
 
 /// Calls `attempt` until it ends with anything but [`Error::Unavailable`].

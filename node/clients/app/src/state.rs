@@ -40,6 +40,9 @@ pub(crate) struct Account {
     /// The position of the newest stored event.
     pub(crate) last_event: i64,
     pub(crate) rewind_epoch: i64,
+    /// Set from a rewind until the list is loaded a second time.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_rewind_recent: bool,
     /// The provider and the address.
     pub(crate) push: Option<(String, String)>,
 }
@@ -170,8 +173,8 @@ pub(crate) struct State {
     pub(crate) events_stored: watch::Sender<()>,
     /// Counts the logins, so that only the latest one saves the device's keys.
     pub(crate) logins: u64,
-    /// Set from a rewind until the timelines have been verified a second time.
-    pub(crate) is_rewind_recent: bool,
+    /// Set if the next sync must load the whole list.
+    pub(crate) must_reload_list: bool,
     /// The conversations with a message since the list was last requested.
     pub(crate) delivered_since_sync: HashSet<ConversationId>,
     /// The conversations of the open transaction, as they were before it.
@@ -224,7 +227,7 @@ impl State {
             live: HashMap::new(),
             receipts_on_demand: false,
             logins: 0,
-            is_rewind_recent: false,
+            must_reload_list: false,
             delivered_since_sync: HashSet::new(),
             undo: HashMap::new(),
             events: Vec::new(),
@@ -426,9 +429,17 @@ impl State {
             live.receipts.clear();
             live.has_all_receipts = false;
         }
-        self.is_rewind_recent = true;
+        self.account.is_rewind_recent = true;
+        self.must_reload_list = false;
         self.events.push(Event::Rewind);
         Ok(())
+    }
+
+    /// Starts to remove the lost entries that were delivered after a rewind's announcement.
+    pub(crate) fn finish_rewind(&mut self) -> Result<()> {
+        self.must_reload_list = true;
+        self.is_list_stale = true;
+        self.verify_again()
     }
 
     /// Makes the timelines compare what they show with the server's history.

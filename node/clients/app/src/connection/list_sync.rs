@@ -10,7 +10,7 @@ use tim_client::wire::complete::{TimConversation, TimRequest, TimResponse, op};
 use tokio::time::{sleep, timeout};
 
 use super::Link;
-use crate::state::{Listed, State};
+use crate::state::{Listed, Shared, State};
 use crate::store::{Kind, Scope};
 use crate::timeline_state::{END, Input, Messages as _};
 use crate::{ConversationId, Error, Result, convert};
@@ -60,11 +60,7 @@ impl Link {
 
     async fn sync_list(&self, handle: &mut Option<Handle>) -> Result<()> {
         loop {
-            let load = |state: &mut State| {
-                state.delivered_since_sync.clear();
-                state.store.get::<String>(Kind::SyncToken, Scope::default())
-            };
-            let token = self.shared.with(load).await?;
+            let token = next_token(&self.shared).await?;
             let is_first = token.is_none();
             let page = match self.list_page(token, handle).await {
                 Err(error) if !is_first && error.is_rejection(&[ErrorCode::Parameters]) => {
@@ -140,6 +136,32 @@ impl Link {
         };
         self.shared.write(done).await
     }
+}
+
+/// Returns the token for the next request. No page is in flight, so none can restore a token that this discards.
+async fn next_token(shared: &Arc<Shared>) -> Result<Option<String>> {
+    if shared.with(|state| Ok(state.must_reload_list)).await? {
+        shared.write(reload_list).await?;
+    }
+    let load = |state: &mut State| {
+        state.delivered_since_sync.clear();
+        state.store.get(Kind::SyncToken, Scope::default())
+    };
+    shared.with(load).await
+}
+
+/// A sync with a token omits unchanged entries, so it cannot correct a prediction from a lost message.
+/// The entries stay visible, and the last page removes those that have not received a key again.
+fn reload_list(state: &mut State) -> Result<()> {
+    state.store.clear(Kind::SyncToken)?;
+    for id in state.server_conversations() {
+        if let Some(listed) = &mut state.edit(&id)?.listed {
+            listed.key.clear();
+        }
+    }
+    state.account.is_rewind_recent = false;
+    state.must_reload_list = false;
+    Ok(())
 }
 
 /// Starts over after the server has refused the token.
@@ -263,6 +285,68 @@ mod tests {
             .unwrap();
             assert_eq!(key(&state, &id).is_some(), partial.is_some());
         }
+    }
+
+    /// The server's response: it has one conversation, which never changes.
+    fn unchanged_list(token: Option<&str>) -> TimResponse {
+        let entry = TimConversation {
+            key: "key".to_owned(),
+            room: Some("kept".to_owned()),
+            ..TimConversation::default()
+        };
+        TimResponse {
+            conversations: token.is_none().then(|| vec![entry]),
+            token: Some("token".to_owned()),
+            ..TimResponse::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn lost_message_delivered_after_a_rewind_leaves_the_list_also_after_a_restart() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let path = directory.path().join("store");
+        let open = || Arc::new(Shared::new(State::open(&path, &[0; 32]).unwrap()));
+        let before_restart = |state: &mut State| {
+            let [kept, left] = ["kept", "left"].map(|room| ConversationId::Room {
+                room: room.to_owned(),
+            });
+            state.rewind()?;
+            apply_page(state, unchanged_list(None))?;
+            state.edit(&left)?.listed.get_or_insert_default().key = "other".to_owned();
+            state.edit(&left)?.listed.get_or_insert_default().conversation.id = left.clone();
+            let item = Item {
+                sender: "bob".to_owned(),
+                mid: Some(49),
+                ..Item::default()
+            };
+            state.deliver(
+                &kept,
+                Message {
+                    mid: 49,
+                    item,
+                    is_hidden: false,
+                },
+            )
+        };
+        let shared = open();
+        shared.write(before_restart).await.unwrap();
+        shared.close().await;
+
+        let shared = open();
+        tokio::time::pause();
+        crate::connection::verify_after_rewind(Arc::clone(&shared))
+            .await
+            .unwrap();
+        let token = next_token(&shared).await.unwrap();
+        let sync = move |state: &mut State| {
+            apply_page(state, unchanged_list(token.as_deref()))?;
+            let listed = state.local.values().filter_map(|local| local.listed.as_ref());
+            Ok(Vec::from_iter(listed.map(|it| {
+                (it.conversation.unread, it.conversation.preview.is_some())
+            })))
+        };
+        assert_eq!(shared.write(sync).await.unwrap(), [(0, false)]);
+        assert!(next_token(&shared).await.unwrap().is_some());
     }
 
     #[test]
