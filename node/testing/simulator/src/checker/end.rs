@@ -48,6 +48,13 @@ impl Checker {
         }
     }
 
+    /// Returns whether one of these sessions sent a submission while it was not allowed. What that session sent next
+    /// may still be in flight when the client, which has missed the refusal, repeats both.
+    fn may_have_been_refused_beside(&self, tag: u64, sessions: &[SessionId]) -> bool {
+        let mut attempts = self.sends.iter().filter(|send| send.tag == tag);
+        attempts.any(|send| !send.allowed && sessions.contains(&send.session))
+    }
+
     /// Checks that one session's submissions to a conversation are stored in the order sent.
     fn check_senders(&mut self, end: u64) {
         let mut stored: HashMap<(SessionId, ConversationId), Vec<(&Send, u64)>> = HashMap::new();
@@ -74,6 +81,7 @@ impl Checker {
             if let Some(&(before, before_seq)) =
                 earlier.iter().rfind(|(before, _)| before.owed || !was_resent)
                 && before_seq >= seq
+                && !self.may_have_been_refused_beside(before.tag, &tag.sessions)
             {
                 wrong.push(format!(
                     "account {} said t{} before t{number}, stored at {before_seq} and {seq}",

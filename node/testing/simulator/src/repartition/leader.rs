@@ -157,9 +157,14 @@ impl World {
     }
 
     pub(super) fn propose(&mut self, leader: usize, command: Command) {
-        let was_running = self.repartitions.control.running().is_some();
+        let running = self.repartitions.control.running();
+        let running = running.map(|held| held.progress.plan.operation.clone());
         let event = match (self.repartitions.control.apply(command.clone()), command) {
             (Response::Refused(_), Command::Report { .. }) => Event::Deposed,
+            // A former leader has repeated a finished split, whose range has been merged since.
+            (Response::Refused(_), Command::Publish(operation)) if running.as_ref() != Some(&operation) => {
+                Event::PersistFailed
+            }
             (Response::Refused(refused), command) => {
                 return self.violate_i9(format!("{command:?} was refused: {refused}"));
             }
@@ -169,7 +174,7 @@ impl World {
                 }
                 if !progress.phase.is_final() {
                     self.repartitions.history.push(progress);
-                } else if was_running && self.repartitions.control.running().is_none() {
+                } else if running.is_some() && self.repartitions.control.running().is_none() {
                     self.repartition_ended(&progress);
                 }
                 Event::Persisted

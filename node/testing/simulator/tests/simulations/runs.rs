@@ -114,3 +114,13 @@ fn full_chat_invariants_hold_during_repartitions() {
         assert_eq!(short(seed).violations, [], "seed {seed}");
     }
 }
+
+#[test]
+fn refused_message_may_be_stored_after_its_successor_when_resent() {
+    assert_eq!(run(&Options::new(32)).violations, []);
+}
+
+#[test]
+fn former_leader_cannot_publish_a_split_that_has_been_merged() {
+    assert_eq!(run(&Options::new(54)).violations, []);
+}
