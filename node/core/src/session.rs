@@ -32,6 +32,8 @@ pub struct Position {
     pub conversation: ConversationId,
     /// All entries up to here are durably acknowledged.
     pub cursor: Seq,
+    /// The cursor of a device that has acknowledged nothing. The entries up to here predate the account's membership.
+    pub floor: Seq,
     /// The newest entry.
     pub head: Seq,
     /// The notices to skip. This applies only to those that predate the session: every device receives later ones.

@@ -103,7 +103,9 @@ impl Position {
         self.cursors.iter().any(|cursor| cursor.class == class)
     }
 
-    fn floor(&self) -> Seq {
+    /// Returns the cursor of a class without a stored one.
+    #[must_use]
+    pub fn floor(&self) -> Seq {
         self.windows.as_ref().map_or(self.hidden_until, Windows::floor)
     }
 }

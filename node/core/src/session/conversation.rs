@@ -13,6 +13,8 @@ use crate::time::Moment;
 const PASSED_OVER_UNSAVED_MAX: u64 = 256;
 /// An announced entry counts as deleted after this many fetches without it. The first may have begun before its commit.
 const FETCHES_PER_HEAD: u8 = 2;
+/// The most entries before the cursor that a session reads in a conversation that it has joined since its login.
+const LOOKBACK_MAX: u64 = 256;
 
 #[derive(Debug, Default)]
 pub(super) struct Channel {
@@ -30,6 +32,8 @@ pub(super) struct Channel {
     pub(super) cursor: Seq,
     /// The notices to skip.
     settled: SettledNotices,
+    /// The cursor, if the position began before it. Another device may have moved it since the login.
+    lookback_until: Seq,
     /// The newest entry known to exist.
     pub(super) wanted: Seq,
     /// The newest entry that the journal has reported, and the fetches that are left to find it.
@@ -107,9 +111,9 @@ impl Channel {
         self.announced > self.wanted && self.position.unwrap_or_default() >= self.wanted
     }
 
-    /// Whether only the database may set the position. A cursor that came with a message may predate the reset.
-    pub(super) fn was_reset(&self) -> bool {
-        self.resume_by.is_some()
+    /// Whether a cursor that came with a message may set the position. It may predate a reset, or come from another device.
+    pub(super) fn may_begin_at(&self, cursor: Seq) -> bool {
+        self.resume_by.is_none() && cursor == Seq(0)
     }
 
     /// Whether the entry reuses a sequence number. Timestamps increase within a conversation, so an entry that is newer than
@@ -136,24 +140,37 @@ impl Channel {
     }
 
     /// Applies the conversation's stored state. `is_new` is set until the session's first search completes. Only a
-    /// channel that starts then skips notices, because only then do they predate the session.
+    /// channel that starts then skips notices, and a later one starts before the cursor.
     pub(super) fn take(&mut self, position: &Position, is_new: bool) {
-        if is_new && self.position.is_none() {
-            self.settled = position.settled;
+        let cursor = position.cursor;
+        if self.position.is_none() {
+            if is_new {
+                self.settled = position.settled;
+            } else if self.resume_by.is_none() && position.floor < cursor {
+                self.lookback_until = cursor;
+                self.begin(position.floor.max(Seq(cursor.0.saturating_sub(LOOKBACK_MAX))));
+            }
         }
-        self.begin(
-            self.resume_by
-                .map_or(position.cursor, |seq| seq.min(position.cursor)),
-        );
-        self.cursor = self.cursor.max(position.cursor);
+        self.begin(self.resume_by.map_or(cursor, |seq| seq.min(cursor)));
+        self.cursor = self.cursor.max(cursor);
         self.wanted = self.wanted.max(position.head);
     }
 
     /// Returns whether the client receives an entry. An echo that it is waiting for (`is_owed`) is sent regardless of
-    /// other devices' acknowledgements and of `extensions`.
-    pub(super) fn shows(&self, entry: &Entry, account: &AccountId, extensions: bool, is_owed: bool) -> bool {
+    /// other devices' acknowledgements and of `extensions`. Those acknowledgements never hide an entry that was stored
+    /// since the login.
+    pub(super) fn shows(
+        &self,
+        entry: &Entry,
+        account: &AccountId,
+        login_ns: i64,
+        extensions: bool,
+        is_owed: bool,
+    ) -> bool {
         let is_readable = extensions || !entry.kind.is_extension();
-        entry.shown_to(account) && (is_owed || (is_readable && !self.settled.covers(account, entry)))
+        let is_acknowledged = entry.seq <= self.lookback_until || self.settled.covers(account, entry);
+        let is_skipped = is_acknowledged && entry.timestamp_ns < login_ns && !entry.is_gap();
+        entry.shown_to(account) && (is_owed || (is_readable && !is_skipped))
     }
 
     /// Returns whether the entry is the next one to send.

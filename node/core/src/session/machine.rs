@@ -27,6 +27,8 @@ pub struct Session {
     /// Shared, because a node has very many sessions.
     config: Arc<Config>,
     account: AccountId,
+    /// The Unix time of the login.
+    login_ns: i64,
     /// The client has opted in to edits and reactions.
     extensions: bool,
     /// Boxed, because a tree node allocates room for eleven values and most sessions have one or two.
@@ -60,9 +62,9 @@ pub struct Session {
 }
 
 impl Session {
-    /// Creates a session of `account` that has just logged in.
+    /// Creates a session of `account` that has just logged in, at the Unix time `login_ns`.
     #[must_use]
-    pub fn new(config: impl Into<Arc<Config>>, account: AccountId, now: Moment) -> Self {
+    pub fn new(config: impl Into<Arc<Config>>, account: AccountId, now: Moment, login_ns: i64) -> Self {
         let config = config.into();
         let offline_until = now.plus_ms(config.offline_wait_ms);
         let window = config.first_unconfirmed.min(config.max_unconfirmed);
@@ -71,6 +73,7 @@ impl Session {
         Self {
             config,
             account,
+            login_ns,
             extensions: false,
             channels: BTreeMap::new(),
             unconfirmed: Unconfirmed::default(),

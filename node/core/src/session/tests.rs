@@ -7,6 +7,7 @@ mod long_backlog;
 mod lost_commits;
 mod outage;
 mod settled;
+mod shared_cursor;
 mod too_large;
 
 use bytes::Bytes;
@@ -21,6 +22,8 @@ const CHAT: ConversationId = ConversationId([1; 16]);
 const OTHER: ConversationId = ConversationId([2; 16]);
 /// The size of a fetch before the client has acknowledged anything.
 const FIRST: u32 = 16;
+/// An entry's timestamp is its `seq`.
+const LOGIN_NS: i64 = 1_000;
 
 fn from(sender: &str, seq: u64) -> Arc<Entry> {
     Arc::new(Entry {
@@ -45,6 +48,7 @@ fn position(conversation: ConversationId, cursor: u64, head: u64) -> Position {
     Position {
         conversation,
         cursor: Seq(cursor),
+        floor: Seq(0),
         head: Seq(head),
         settled: SettledNotices::default(),
     }
@@ -58,7 +62,7 @@ struct Rig {
 impl Rig {
     fn new(config: Config) -> Self {
         Self {
-            session: Session::new(config, account("me"), Moment(0)),
+            session: Session::new(config, account("me"), Moment(0), LOGIN_NS),
             now: 0,
         }
     }
@@ -221,15 +225,15 @@ fn pushed_cursor_is_ignored_before_the_first_search() {
 }
 
 #[test]
-fn unlisted_conversation_starts_at_the_pushed_cursor() {
+fn unlisted_conversation_without_a_cursor_starts_at_its_first_entry() {
     let (mut rig, _) = Rig::ready(Config::default(), &[]);
     assert_eq!(written(&rig.push(1..=1, 0)), [(1, Some(1))]);
     let effects = rig.event(Event::Pushed {
         conversation: OTHER,
         entries: vec![entry(3)],
-        cursor: Some(Seq(1)),
+        cursor: Some(Seq(0)),
     });
-    let after = Some(Seq(1));
+    let after = Some(Seq(0));
     assert_eq!(
         effects,
         [Effect::FetchEntries {

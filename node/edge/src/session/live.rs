@@ -94,7 +94,12 @@ impl Live {
         let now = clock::now();
         Self {
             id,
-            core: Session::new(Arc::clone(&edge.session_config), account.clone(), now),
+            core: Session::new(
+                Arc::clone(&edge.session_config),
+                account.clone(),
+                now,
+                clock::wall_ns(),
+            ),
             rewind_epoch: edge.runtime.databases.rewind_epoch(),
             class,
             cursor_class,

@@ -87,6 +87,7 @@ mod tests {
             position: Position {
                 conversation,
                 cursor: Seq(0),
+                floor: Seq(0),
                 head: Seq(0),
                 settled: SettledNotices::default(),
             },

@@ -263,6 +263,7 @@ impl Databases {
         let stored = session::Position {
             conversation: job.conversation,
             cursor,
+            floor: position.floor(),
             head: position.head,
             settled: position.settled(&job.account, job.class),
         };

@@ -375,6 +375,7 @@ impl Databases {
                 position: Some(Position {
                     conversation: query.conversation,
                     cursor,
+                    floor: position.floor(),
                     head: position.head,
                     settled: position.settled(&job.account, job.class),
                 }),

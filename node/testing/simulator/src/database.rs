@@ -106,6 +106,10 @@ impl Row {
         Some((self.windows(account)?, self.state.head))
     }
 
+    fn floor(&self, account: &AccountId) -> Seq {
+        self.windows(account).map_or(Seq(0), |windows| windows.floor())
+    }
+
     /// Returns the last entry that is visible to an account.
     fn head_for(&self, account: &AccountId) -> Seq {
         match self.windows(account) {
@@ -150,7 +154,7 @@ impl Row {
             return (*cursor, false);
         }
         let account = &accounts[member.account];
-        let floor = self.windows(account).map_or(Seq(0), |windows| windows.floor());
+        let floor = self.floor(account);
         if !is_new || self.state.head == Seq(0) {
             return (floor, false);
         }

@@ -33,7 +33,7 @@ impl Session {
         channel.wanted = channel.wanted.max(last.seq);
         if mutations.ignore_cursor() {
             channel.begin(Seq(first.seq.0 - 1));
-        } else if let Some(cursor) = cursor.filter(|_| may_begin && !channel.was_reset()) {
+        } else if let Some(cursor) = cursor.filter(|cursor| may_begin && channel.may_begin_at(*cursor)) {
             channel.begin(cursor);
         }
         for entry in entries {
@@ -234,7 +234,7 @@ impl Session {
             && self.channels.get(&conversation).is_some_and(|channel| {
                 channel.has_backlog()
                     && entry.seq > channel.backlog_until
-                    && channel.shows(entry, &self.account, self.extensions, false)
+                    && channel.shows(entry, &self.account, self.login_ns, self.extensions, false)
             })
     }
 
@@ -262,7 +262,7 @@ impl Session {
         if !channel.is_next(entry) || blocked || self.stopped {
             return false;
         }
-        if !channel.shows(entry, &self.account, self.extensions, is_owed) {
+        if !channel.shows(entry, &self.account, self.login_ns, self.extensions, is_owed) {
             channel.hand_on(entry, true);
             if entry.sender == self.account {
                 self.owed.passed_over(conversation, entry.seq);

@@ -37,7 +37,7 @@ impl Session {
     ) {
         if let Some(channel) = self.channels.get(&conversation)
             && channel.has_passed_unseen(entry)
-            && channel.shows(entry, &self.account, self.extensions, false)
+            && channel.shows(entry, &self.account, self.login_ns, self.extensions, false)
             && !self.offline.holds_backlog()
         {
             self.reset(conversation, channel.rechecking(AT_CURSOR));

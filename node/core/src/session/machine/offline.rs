@@ -152,7 +152,7 @@ impl Session {
                 break;
             }
             let is_owed = self.owed.waits_for(conversation, entry.seq);
-            let shown = channel.shows(&entry, &self.account, self.extensions, is_owed);
+            let shown = channel.shows(&entry, &self.account, self.login_ns, self.extensions, is_owed);
             if shown && !sending.has_room_for(&entry, max_bytes) {
                 sending.is_full = true;
                 break;

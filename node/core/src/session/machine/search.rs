@@ -204,8 +204,8 @@ impl Session {
     fn take_positions(&mut self, positions: &[Position], first: bool) {
         let before_sending = matches!(self.offline, Offline::Waiting(_) | Offline::Searching(_));
         for position in positions {
-            let undelivered = position.cursor < position.head;
-            if !first && !undelivered && !self.channels.contains_key(&position.conversation) {
+            let is_empty = position.head <= position.floor.min(position.cursor);
+            if !first && is_empty && !self.channels.contains_key(&position.conversation) {
                 continue;
             }
             let channel = self.channels.entry(position.conversation).or_default();

@@ -75,7 +75,15 @@ fn lost_echo_is_sent_although_the_cursor_is_past_it() {
         cursor: Some(Seq(3)),
         repeated: true,
     };
-    assert_eq!(written(&rig.event(known)), [(2, None)]);
+    let history = vec![entry(1), from("me", 2), entry(3)];
+    let effects = [
+        rig.event(known),
+        rig.fetched(vec![], 3, 3),
+        rig.at(rig.now + Config::default().retry_ms),
+        rig.fetched(history, 3, 3),
+    ];
+    assert_eq!(effects[2], [fetch(0, FIRST)]);
+    assert_eq!(written(&effects.concat()), [(2, None)]);
 }
 
 #[test]

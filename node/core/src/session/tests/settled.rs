@@ -83,3 +83,19 @@ fn notice_for_the_clients_own_request_is_sent_in_order() {
     effects.extend(rig.fetched(vec![own, entry(2)], 0, 2));
     assert_eq!(written(&effects), [(1, None), (2, Some(1))]);
 }
+
+#[test]
+fn notice_since_the_login_is_sent_although_the_first_search_is_late() {
+    let mut rig = Rig::new(Config::default());
+    rig.event(Event::Registered);
+    rig.event(Event::Undelivered {
+        positions: vec![Position {
+            settled: up_to(1_000),
+            ..position(CHAT, 998, 1_000)
+        }],
+        complete: true,
+    });
+    rig.at(Config::default().offline_wait_ms);
+    let effects = rig.fetched(vec![accepted(999), accepted(1_000)], 998, 1_000);
+    assert_eq!(written(&effects), [(1_000, Some(1))]);
+}

@@ -238,6 +238,7 @@ impl World {
             position: Position {
                 conversation,
                 cursor,
+                floor: row.floor(account),
                 head: row.head_for(account),
                 settled: row.settled(member, &self.accounts),
             },
@@ -257,6 +258,7 @@ impl World {
         let position = Position {
             conversation,
             cursor,
+            floor: row.floor(account),
             head: row.head_for(account),
             settled: row.settled(member, &self.accounts),
         };

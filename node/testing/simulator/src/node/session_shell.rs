@@ -101,11 +101,12 @@ impl World {
             offline_batch_bytes: OFFLINE_BATCH_BYTES,
             ..session::Config::default()
         };
+        let login_ns = self.wall_ns(node);
         self.nodes[node].dispatcher.open(session, account.clone());
         self.nodes[node].sessions.insert(
             session,
             NodeSession {
-                machine: Session::new(config, account.clone(), now),
+                machine: Session::new(config, account.clone(), now, login_ns),
                 client,
                 member,
                 account: account.clone(),

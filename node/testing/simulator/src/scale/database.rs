@@ -84,6 +84,7 @@ impl Databases {
         Position {
             conversation,
             cursor: Seq(0),
+            floor: Seq(0),
             head: self.conversation(conversation).0.head,
             settled: SettledNotices::default(),
         }

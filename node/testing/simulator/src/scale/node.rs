@@ -89,7 +89,7 @@ impl Cluster {
             offline_wait_ms: 0,
             ..session::Config::default()
         };
-        let mut machine = Session::new(config, account.clone(), Moment(self.now));
+        let mut machine = Session::new(config, account.clone(), Moment(self.now), 0);
         machine.set_journaled(true);
         let held = &mut self.nodes[node];
         held.sessions
