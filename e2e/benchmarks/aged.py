@@ -3,6 +3,7 @@
 import argparse
 import math
 import statistics
+import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -14,31 +15,33 @@ from pathlib import Path
 from . import aged_jobs as jobs
 from .aged_jobs import Work
 from .aged_site import AgedSite, aged_site, cached_history
-from .app_load import COLUMNS, Step, ramp, run_app, sustained_rate
+from .app import highest_rates
+from .app_load import RAMP_WARM_UP, Step, run_app
 from .flushes import flushing
-from .results import header, row
-from .servers import require_success
-from .support import spread, times
+from .results import Rows, Values, repeat
+from .servers import Server, require_success
 
 PHASES_MAX = 30
+# The app's traffic is planned for these multiples of a job's time alone, or of its last time beside the app.
+SLOWDOWN, MARGIN = 2, 1.1
+SECONDS_BESIDE, P99 = "Seconds beside the app", "Delivery p99, ms"
 
 
 @dataclass(frozen=True)
 class Job:
     prepared: Callable[[AgedSite], AbstractContextManager[Work]]
-    # The job or tool whose time it is compared with, and the highest ratio that meets the target.
+    # The job or tool whose time it is compared with.
     baseline: str = ""
-    target: str = ""
 
 
 TOOLS = {"pg_dump": Job(jobs.pg_dump), "pg_restore": Job(jobs.pg_restore), "COPY": Job(jobs.copy)}
 # They run in this order on one copy of the history. Those that change it most come last.
 JOBS = {
-    "backup": Job(jobs.backup, "pg_dump", "2×"),
-    "restore": Job(jobs.restore, "pg_restore", "2×"),
-    "incremental": Job(jobs.incremental, "backup", "0.05×"),
+    "backup": Job(jobs.backup, "pg_dump"),
+    "restore": Job(jobs.restore, "pg_restore"),
+    "incremental": Job(jobs.incremental, "backup"),
     "deletion": Job(jobs.deletion),
-    "split": Job(jobs.split, "COPY", "4×"),
+    "split": Job(jobs.split, "COPY"),
     "rotation": Job(jobs.rotation),
     "retention": Job(jobs.retention),
 }
@@ -46,29 +49,31 @@ JOBS = {
 JOBS_BESIDE = [name for name in JOBS if name != "restore"]
 
 
-def timed(work: Work) -> tuple[float, str]:
+def timed(name: str, work: Work) -> float:
+    """Returns the seconds, and logs the job's remark."""
     started = time.monotonic()
-    remark = work()
-    return time.monotonic() - started, remark
+    if remark := work():
+        print(f"{name}: {remark}", file=sys.stderr)
+    return time.monotonic() - started
 
 
-def alone(site: AgedSite, names: list[str]) -> dict[str, float]:
+def alone(site: AgedSite, expected_seconds: dict[str, float]) -> Rows:
     seconds: dict[str, float] = {}
-    header("Alone", "Seconds", "Ratio", "Target", "Remarks")
+    names = site.options.alone
     with_baselines = [each for name, job in JOBS.items() if name in names for each in (job.baseline, name) if each]
     for name in dict.fromkeys(with_baselines):
         job = (TOOLS | JOBS)[name]
         with site.server.case(), job.prepared(site) as work:
             site.evict()
-            seconds[name], remark = timed(work)
-            ratio = f"{times(seconds[name], seconds[job.baseline])} {job.baseline}" if job.baseline in seconds else ""
-            row(name, f"{seconds[name]:.1f}", ratio, job.target, remark)
-    return seconds
+            seconds[name] = timed(name, work)
+            expected_seconds[name] = SLOWDOWN * seconds[name]
+            title = f"{name}, against {job.baseline}" if job.baseline else name
+            yield title, {"Seconds alone": seconds[name], "Ratio": seconds[name] / seconds.get(job.baseline, math.nan)}
 
 
-def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual_p99: float) -> None:
+def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual_p99: float) -> Values:
     """Repeats runs of the app until the job ends. The clients reconnect between two runs."""
-    options, started = site.options, list[Future[tuple[float, str]]]()
+    options, started = site.options, list[Future[float]]()
     is_running: list[bool] = []
     with ThreadPoolExecutor(1) as pool, flushing(site.directory) as flushes:
 
@@ -76,22 +81,26 @@ def beside(site: AgedSite, name: str, work: Work, expected_seconds: float, usual
             flushes.begin_phase()
             is_running.append(not started or not started[0].done())
             if not started:
-                started.append(pool.submit(timed, work))
+                started.append(pool.submit(timed, name, work))
 
         step = Step(name, options.rate, f"{options.seconds}s", begin_phase)
-        count, phases = min(PHASES_MAX, math.ceil(2 * expected_seconds / options.seconds)), []
+        count, phases, runs = math.ceil(expected_seconds / options.seconds), [], 0
         while not started or not started[0].done():
-            phases += run_app(site.server, "--clients app", [step] * count)
+            phases += run_app(site.server, "--clients app", [step] * min(PHASES_MAX, count))
             # Between two runs the job has the database to itself, so there should be few of them.
-            count = min(PHASES_MAX, 2 * count)
-    seconds, remark = started[0].result()
-    during = [phase for phase, counts in zip(phases, is_running, strict=True) if counts]
+            count, runs = math.ceil(len(phases) / 2), runs + 1
+    during = list(compress(phases, is_running))
     p99 = [phase.p99() for phase in during]
-    flush_p99 = list(compress(flushes.p99(), is_running))
-    failed = sum(phase.figures["refused"] + phase.requests("errors") for phase in during)
-    row(name, f"{seconds:.1f}", spread(p99), times(statistics.median(p99), usual_p99), spread(flush_p99), failed, remark)
-    if failed:
-        site.server.fail(f"requests failed beside the {name}")
+    if failed := sum(phase.figures["refused"] + phase.requests("errors") for phase in during):
+        site.server.fail(f"{failed} requests failed beside the {name}")
+    return {
+        SECONDS_BESIDE: started[0].result(),
+        P99: statistics.median(p99),
+        "Against no job": statistics.median(p99) / usual_p99,
+        "Slowest phase's p99, ms": max(p99),
+        "Flush p99, ms": statistics.median(compress(flushes.p99(), is_running)),
+        "Reconnections": runs - 1,
+    }
 
 
 def written_bytes(site: AgedSite) -> list[int]:
@@ -100,49 +109,41 @@ def written_bytes(site: AgedSite) -> list[int]:
     return [int(cell) for cell in site.databases[0].sql(text).split("|")]
 
 
-def all_beside(site: AgedSite, seconds_alone: dict[str, float]) -> None:
+def all_beside(site: AgedSite, expected_seconds: dict[str, float]) -> Rows:
     options = site.options
-    columns = ("Seconds", "Delivery p99, ms", "Ratio (target 2×)", "Flush p99, ms", "Errors", "Remarks")
-    header(f"Beside {options.rate} messages/s", *columns)
     site.evict()
-    sizes: list[list[int]] = []
-    step = Step("No job", options.rate, f"{options.seconds}s", lambda: sizes.append(written_bytes(site)))
-    # The first phase warms the caches.
-    phases = run_app(site.server, "--clients app", [step] * 4)[1:]
-    usual, stored = [phase.p99() for phase in phases], sum(phase.figures["stored"] for phase in phases)
-    disk, wal = ((after - before) / stored for before, after in zip(sizes[1], written_bytes(site), strict=True))
-    row("No job", "", spread(usual), "", "", "", f"{disk:,.0f} bytes of disk and {wal:,.0f} of WAL per message")
+    sizes: list[int] = []
+    step = Step("No job", options.rate, f"{options.seconds}s", lambda: sizes.extend(written_bytes(site)))
+    _, usual = run_app(site.server, "--clients app", [Step("Warm-up", options.rate, RAMP_WARM_UP), step])
+    disk, wal = (usual.per_message(after - before) for before, after in zip(sizes, written_bytes(site), strict=True))
+    yield step.title, {P99: usual.p99(), "Disk per message, bytes": disk, "WAL per message, bytes": wal}
     for name in (name for name in JOBS if name in options.beside):
         with site.server.case(), JOBS[name].prepared(site) as work:
-            beside(site, name, work, seconds_alone.get(name, options.seconds), statistics.median(usual))
-
-
-def highest_rate(site: AgedSite, title: str) -> float:
-    site.server.name = title
-    site.evict()
-    return sustained_rate(ramp(site.server, "app", site.options.highest_rate), site.options.p99_millis)
+            values = beside(site, name, work, expected_seconds.get(name, options.seconds), usual.p99())
+            expected_seconds[name] = MARGIN * values[SECONDS_BESIDE]
+            yield name, values
 
 
 def aged(options: argparse.Namespace, root: Path) -> None:
-    options.duration = f"{options.seconds}s"
-    cache, servers, seconds = cached_history(options, root), [], {}
+    cache, servers = cached_history(options, root), list[Server]()
+    # How long each job is likely to take beside the app.
+    expected_seconds: dict[str, float] = {}
     print(f"{options.messages:,} messages take {int((cache / 'bytes').read_text()) >> 20:,} MiB.")
+
+    def on_a_copy(measure: Callable[[AgedSite, dict[str, float]], Rows]) -> Rows:
+        with aged_site(options, root, cache) as site:
+            print(f"Each server has {site.memory_bytes >> 20:,} MiB.", file=sys.stderr)
+            servers.append(site.server)
+            yield from measure(site, expected_seconds)
+
     if options.alone:
-        with aged_site(options, root, cache) as site:
-            print(f"Each server has {site.memory_bytes >> 20:,} MiB, and {options.database_delay:g} ms per round trip.")
-            servers.append(site.server)
-            seconds = alone(site, options.alone)
+        repeat(options.runs, lambda: on_a_copy(alone))
     if options.beside:
-        with aged_site(options, root, cache) as site:
+        repeat(options.runs, lambda: on_a_copy(all_beside))
+    for title in ("Aged", "Empty") if options.highest_rate else ():
+        with aged_site(options, root, cache, is_empty=title == "Empty") as site:
+            site.server.name = title
             servers.append(site.server)
-            all_beside(site, seconds)
-    if options.highest_rate:
-        header("Database", "Clients", *COLUMNS)
-        rates = []
-        for title in ("Aged", "Empty"):
-            with aged_site(options, root, cache, is_empty=title == "Empty") as site:
-                servers.append(site.server)
-                rates.append(highest_rate(site, title))
-        header("Highest rate, aged", "Empty", "Ratio", "Target")
-        row(f"{rates[0]:,.0f}", f"{rates[1]:,.0f}", times(*rates), "0.7×")
+            site.evict()
+            highest_rates(options, [site.server])
     require_success(servers)

@@ -1,6 +1,6 @@
 """The jobs of the aged benchmark, and PostgreSQL's own tools for the same work.
 
-Each prepares, yields the work to be timed, and then checks the result. The work returns a remark for its row.
+Each prepares, yields the work to be timed, and then checks the result. The work returns a remark for the log.
 """
 
 import json

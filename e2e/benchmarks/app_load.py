@@ -101,10 +101,9 @@ def run_app(
     return list(map(Phase, steps, phases, costs))
 
 
-def ramp(server: Server, clients: str, start: int, duration: str = "") -> list[Phase]:
+def ramp(server: Server, clients: str, start: int, duration: str) -> list[Phase]:
     """Raises the rate within one run until the latency stays above its limit, and prints each step."""
     options, title = server.options, f"{clients}, rising"
-    duration = duration or f"{options.seconds}s"
     steps = [Step(title, round(start * RAMP_FACTOR**n), duration) for n in range(RAMP_STEPS_MAX)]
     arguments = f"--clients {clients} --stop-above {options.p99_millis}ms"
     phases = run_app(server, arguments, [Step("Warm-up", max(1, start // 2), RAMP_WARM_UP), *steps])[1:]
@@ -113,9 +112,3 @@ def ramp(server: Server, clients: str, start: int, duration: str = "") -> list[P
     if phases[-1].p99() < options.p99_millis:
         row(server.name, "The last step was within the limit. Start at a higher rate.")
     return phases
-
-
-def sustained_rate(phases: list[Phase], p99_millis: int) -> float:
-    """Returns the highest rate within the latency limit and without errors, or 0."""
-    passed = (phase for phase in phases if phase.is_within(p99_millis))
-    return max((min(phase.rate(), phase.step.rate) for phase in passed), default=0)
