@@ -63,9 +63,9 @@ class Case:
 
 CASES = [
     Case("None"),
-    Case("Overloaded node", cpu_percent=20),
+    Case("Overloaded node", cpu_percent=12),
     Case("Slow database", database_delay_millis=50),
-    Case("Exhausted pool", connections_max=2),
+    Case("Exhausted pool", connections_max=2, database_delay_millis=20),
 ]
 
 
