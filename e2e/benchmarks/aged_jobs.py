@@ -237,10 +237,14 @@ def retention(site: AgedSite) -> Iterator[Work]:
     site.restart(config)
     node = site.nodes[0]
 
-    def work() -> str:
+    def has_ended() -> bool:
         # A database without a range also reports a scan, at once.
-        scans = len(site.databases)
-        wait("retention", lambda: sum(name.startswith("tim_retention_ended") for name in node.series()) >= scans)
+        return sum(name.startswith("tim_retention_ended") for name in node.series()) >= len(site.databases)
+
+    def work() -> str:
+        if has_ended():
+            sys.exit("retention ended before it could be measured. Raise --messages.")
+        wait("retention", has_ended)
         removed = node.metrics().get("tim_retention_removed_total", 0)
         return f"{removed:,.0f} entries in {time.monotonic() - restarted:.1f} s, counted from the node's restart"
 
