@@ -135,6 +135,19 @@ fn cursor_passes_a_gap_only_when_its_notice_is_acknowledged() {
 }
 
 #[test]
+fn gap_notice_is_sent_although_another_device_has_moved_the_cursor_past_it() {
+    let (mut rig, _) = Rig::ready(Config::default(), &[]);
+    rig.undelivered(&[(CHAT, 1_001, 1_002)]);
+    // The notice predates the login, but its gap includes entry 1,000, which does not.
+    let effects = rig.event(Event::Abridged {
+        position: position(CHAT, 1_001, 1_002),
+        after: Seq(745),
+        entries: vec![notice("peer", 746), entry(1_001), entry(1_002)],
+    });
+    assert_eq!(drain(&mut rig, effects, 1_002).0, [746, 1_001, 1_002]);
+}
+
+#[test]
 fn nothing_is_skipped_if_a_push_has_taken_the_place_of_the_notice() {
     let (mut rig, _) = behind(1_000, false);
     let mut effects = rig.push(1..=1, 0);
