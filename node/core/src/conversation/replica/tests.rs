@@ -254,7 +254,8 @@ proptest! {
             let mid = Mid::next(now_ns, last_ns, DataCenterNumber(origin));
             prop_assert!(last < mid && mid <= Mid::MAX && last_ns < mid.timestamp_ns());
             prop_assert_eq!((mid.as_seq(), mid.origin()), (None, DataCenterNumber(origin)));
-            (last, last_ns) = (mid, mid.timestamp_ns());
+            last = mid;
+            last_ns = mid.timestamp_ns();
         }
     }
 
