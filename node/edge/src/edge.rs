@@ -12,7 +12,6 @@ use tim_config::NodeConfig;
 use tim_core::schedule::LoginLimit;
 use tim_core::session;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::backlog::Backlog;
 use tim_node_runtime::listener::Admission;
 use tim_node_service::presence_notifier::PresenceNotifier;
 use tim_node_service::{Service, Throttle};
@@ -31,8 +30,6 @@ pub struct Edge {
     pub admission: Arc<Admission>,
     pub(crate) session_config: Arc<session::Config>,
     pub(crate) wheel: Arc<Wheel>,
-    /// Bodies of messages that have no outcome yet.
-    pub(crate) submitted: Arc<Backlog>,
     /// Incomplete frames from clients.
     pub(crate) inbound: Arc<Pool>,
     /// Frames that clients have not read yet.
@@ -57,7 +54,6 @@ impl Edge {
             admission: Arc::new(Admission::new(runtime.descriptors.client)),
             session_config: Arc::new(session_config(config)),
             wheel: Arc::default(),
-            submitted: Arc::new(Backlog::new(limits.submitted_bytes_per_node_max as usize)),
             inbound: Pool::new(limits.inbound_bytes_per_node_max as usize),
             outbound: Pool::new(limits.outbound_bytes_per_node_max as usize),
             throttle: Arc::clone(&service.throttle),

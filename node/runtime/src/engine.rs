@@ -5,6 +5,7 @@
 
 pub use tim_core::engine::Input;
 
+use crate::backlog::Backlog;
 use crate::sampled::Sampled;
 use crate::{clock, random};
 use std::sync::Arc;
@@ -62,6 +63,9 @@ pub struct Engine {
     generations: Arc<AtomicU64>,
     pub figures: Arc<EngineStats>,
     pub sampled: Arc<Sampled>,
+    /// The bodies of clients' messages that have no outcome yet. A session counts its own, and the shards those of
+    /// closed sessions.
+    pub submitted: Arc<Backlog>,
 }
 
 /// The receiving ends, until the engine is started.
@@ -69,7 +73,7 @@ pub struct Engine {
 pub struct Inputs(pub(crate) Vec<mpsc::UnboundedReceiver<Command>>);
 
 /// Creates the handle before the engine starts, so that other components can be built with it.
-pub fn channel(shards: usize) -> (Engine, Inputs) {
+pub fn channel(shards: usize, submitted_bytes_max: usize) -> (Engine, Inputs) {
     let (senders, receivers): (Vec<_>, _) = (0..shards).map(|_| mpsc::unbounded_channel()).unzip();
     let engine = Engine {
         shards: senders.into(),
@@ -77,6 +81,7 @@ pub fn channel(shards: usize) -> (Engine, Inputs) {
         generations: Arc::new(AtomicU64::new(u64::try_from(clock::wall_ms()).unwrap_or(1) << 20)),
         figures: Arc::default(),
         sampled: Arc::default(),
+        submitted: Arc::new(Backlog::new(submitted_bytes_max)),
     };
     (engine, Inputs(receivers))
 }

@@ -200,7 +200,8 @@ fn runtime(
     data_centers: Option<Arc<DataCenters>>,
     (links, members): (&Links, watch::Receiver<Arc<Members>>),
 ) -> (Arc<Runtime>, engine::Inputs, streams::Inputs) {
-    let (engine, inputs) = engine::channel(engine_shards(&config));
+    let submitted_bytes_max = config.limits.submitted_bytes_per_node_max as usize;
+    let (engine, inputs) = engine::channel(engine_shards(&config), submitted_bytes_max);
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
     let loaded = Arc::clone(&databases);
     let is_busy = Arc::new(move || loaded.request_load.is_busy());

@@ -38,6 +38,8 @@ pub struct Usage {
     pub presence_entries: usize,
     /// Local sessions that no presence owner has accepted yet.
     pub unregistered: usize,
+    /// The size of the closed sessions' messages that have no outcome yet.
+    pub closed_session_bytes: usize,
 }
 
 /// The machines for a share of a node's conversations.
@@ -211,6 +213,7 @@ impl Shard {
             queued: self.home.queued(),
             presence_entries: self.registrar.as_ref().map_or(0, |_| self.owner().len()),
             unregistered: self.registrar.as_ref().map_or(0, Registrar::unregistered),
+            closed_session_bytes: self.lanes.closed_session_bytes(),
         }
     }
 

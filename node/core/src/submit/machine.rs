@@ -25,6 +25,7 @@ pub struct Submitter {
     homes: Homes,
     lanes: BTreeMap<LaneId, Lane>,
     pending: BTreeMap<SessionId, usize>,
+    closed_session_bytes: usize,
     last_attempt: u64,
     scan_at: Option<Moment>,
 }
@@ -39,6 +40,7 @@ impl Submitter {
             map,
             lanes: BTreeMap::new(),
             pending: BTreeMap::new(),
+            closed_session_bytes: 0,
             last_attempt: 0,
             scan_at: None,
         }
@@ -115,6 +117,12 @@ impl Submitter {
         self.pending.values().sum()
     }
 
+    /// Returns the size of the bodies that have no outcome yet and whose sessions have closed.
+    #[must_use]
+    pub fn closed_session_bytes(&self) -> usize {
+        self.closed_session_bytes
+    }
+
     fn submit(
         &mut self,
         now: Moment,
@@ -167,7 +175,9 @@ impl Submitter {
             lane.stall(now, index, &self.config);
         } else if let Some((submission, outcome)) = lane.settle(now, index, answer, &self.config) {
             let (session, conversation, key) = (id.session, id.conversation, submission.key);
-            if !lane.session_closed {
+            if lane.session_closed {
+                self.closed_session_bytes = self.closed_session_bytes.saturating_sub(submission.body.len());
+            } else {
                 effects.push(Effect::Outcome {
                     session,
                     conversation,
@@ -210,8 +220,10 @@ impl Submitter {
         };
         let lanes: Vec<LaneId> = self.lanes.range(first..=last).map(|(id, _)| *id).collect();
         for id in lanes {
-            if let Some(lane) = self.lanes.get_mut(&id) {
+            if let Some(lane) = self.lanes.get_mut(&id).filter(|lane| !lane.session_closed) {
                 lane.session_closed = true;
+                let sizes = lane.pending.iter().map(|submission| submission.body.len());
+                self.closed_session_bytes += sizes.sum::<usize>();
                 if lane.pending.is_empty() {
                     self.lanes.remove(&id);
                 }

@@ -257,6 +257,31 @@ fn closed_sessions_submissions_complete_without_outcomes() {
 }
 
 #[test]
+fn closed_sessions_bytes_count_once_until_their_outcomes() {
+    let mut rig = Rig::new(Config::default());
+    let effects = [(1, 10), (2, 200)].map(|(number, bytes)| {
+        rig.event(Event::Submit {
+            session: SESSION,
+            submission: Submission {
+                body: Bytes::from(vec![0; bytes]),
+                ..submission(number)
+            },
+        })
+    });
+    let (_, attempt) = opening(&effects[0]);
+    rig.opened("n0", attempt);
+    assert_eq!(rig.submitter.closed_session_bytes(), 0);
+    for _ in 0..2 {
+        rig.event(Event::SessionClosed(SESSION));
+        assert_eq!(rig.submitter.closed_session_bytes(), 210);
+    }
+    rig.stored(attempt, 0, 1);
+    assert_eq!(rig.submitter.closed_session_bytes(), 200);
+    rig.stored(attempt, 1, 2);
+    assert_eq!(rig.submitter.closed_session_bytes(), 0);
+}
+
+#[test]
 fn client_resend_is_distinguished_from_a_lane_retry() {
     let mut rig = Rig::new(Config::default());
     let (_, attempt) = opening(&rig.submit(1));

@@ -118,7 +118,7 @@ impl Live {
             may_be_atim,
             is_atim: false,
             is_resumed: false,
-            pending: PendingQueue::new(Arc::clone(&edge.submitted)),
+            pending: PendingQueue::new(Arc::clone(&edge.runtime.engine.submitted)),
             last_ping: now,
             routes: Routes::default(),
             meter: Meter::default(),

@@ -146,6 +146,7 @@ impl PendingQueue {
     }
 }
 
+/// The engine counts the messages that are still in lanes once it learns that the session has closed.
 impl Drop for PendingQueue {
     fn drop(&mut self) {
         self.end_asking();

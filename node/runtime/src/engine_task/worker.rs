@@ -46,6 +46,8 @@ struct Worker {
     merging: Merging,
     /// This shard's current contribution to the node's gauges.
     published: [usize; 5],
+    /// Its contribution to [`Engine::submitted`].
+    closed_session_bytes: usize,
 }
 
 /// Runs until the process ends.
@@ -65,6 +67,7 @@ pub(super) async fn run(
         finished: Vec::new(),
         merging: Merging::new(),
         published: [0; 5],
+        closed_session_bytes: 0,
     };
     let mut commands = Vec::with_capacity(COMMANDS_AT_ONCE);
     // One timer serves all waits. It is reset only for an earlier deadline, so most turns register none.
@@ -181,6 +184,14 @@ impl Worker {
         if let Some(since) = self.repairing.take_if(|_| usage.unregistered == 0) {
             let seconds = since.elapsed().as_secs_f64();
             self.parts.metrics.repair_duration.record(seconds, &[]);
+        }
+        let before = std::mem::replace(&mut self.closed_session_bytes, usage.closed_session_bytes);
+        if usage.closed_session_bytes > before {
+            self.engine.submitted.note(usage.closed_session_bytes - before);
+        } else if usage.closed_session_bytes < before {
+            self.engine
+                .submitted
+                .give_back(before - usage.closed_session_bytes);
         }
         let gauges = [
             (&figures.homes, usage.homes),

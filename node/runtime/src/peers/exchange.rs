@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn every_lookup_ends_exactly_once() {
-        let (engine, mut inputs) = channel(1);
+        let (engine, mut inputs) = channel(1, 1 << 20);
         let mut ended = || {
             let commands = std::iter::from_fn(|| inputs.0[0].try_recv().ok());
             let outcomes = commands.map(|command| match command {

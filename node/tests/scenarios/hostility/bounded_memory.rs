@@ -1,5 +1,5 @@
 //! The memory that clients can make a node hold is bounded, whatever they send and however slowly. Each test checks a
-//! row of the table in docs/explanation/threat-model.md against the memory of a node's process.
+//! row of the table in docs/explanation/threat-model.md, most of them against the memory of a node's process.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -219,6 +219,48 @@ async fn messages_queued_for_a_database_stay_within_the_documented_memory() {
         "{more} KiB of {sent}; {stated} are stated"
     );
     drop(lock);
+}
+
+#[tim_macros::scenario]
+async fn closed_sessions_messages_count_against_the_limit_until_they_are_stored() {
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
+    cluster.extra = format!("[limits]\nsubmitted_bytes_per_node_max = {}\n", 1 << 20);
+    cluster.membership = "suspicion_millis = 120000\n";
+    cluster.run_all().await;
+    let (alice, bob) = cluster.friends("alice", "bob").await;
+    let (carol, dave) = cluster.friends("carol", "dave").await;
+    let leaving = [cluster.login(0, "alice").await, cluster.login(1, "bob").await];
+    let mut first = cluster.login(0, "carol").await;
+    let mut second = cluster.login(1, "dave").await;
+    let text = "x".repeat(600 * KIB);
+
+    // One of the two nodes cannot reach the conversation's home.
+    cluster.cut(0, 1);
+    for (mut sender, to) in leaving.into_iter().zip([&bob, &alice]) {
+        sender.say(to, &text).await;
+        cluster.advance(Duration::from_millis(500)).await;
+        sender.close_with(1000).await;
+    }
+    cluster.advance(Duration::from_millis(500)).await;
+    first.say(&dave, &text).await;
+    second.say(&carol, &text).await;
+    let (ack, index) = tokio::select! {
+        ack = first.ack(Command::Message) => (ack, 0),
+        ack = second.ack(Command::Message) => (ack, 1),
+    };
+    let info = ack.error.unwrap().info.unwrap();
+    assert!(info.contains("limits.submitted_bytes_per_node_max"), "{info}");
+
+    cluster.heal(0, 1);
+    cluster.advance(Duration::from_secs(10)).await;
+    let (mut refused, to) = if index == 0 {
+        (first, dave)
+    } else {
+        (second, carol)
+    };
+    let again = "y".repeat(600 * KIB);
+    refused.say(&to, &again).await;
+    while refused.message().await.data_string.as_ref() != Some(&again) {}
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
