@@ -277,7 +277,7 @@ export type { TimelineItem } from "released/dist/app/items";
 export type { ConversationEntry } from "released/dist/app/list";
 export type { LocalSearchOptions } from "released/dist/app/local_search";
 export { type Media, THUMBNAIL_BYTES_MAX } from "released/dist/app/media";
-export { type LogoutOptions, Messenger, type Status } from "released/dist/app/messenger";
+export { type Logout, type LogoutOptions, Messenger, type Status } from "released/dist/app/messenger";
 export type { Observable } from "released/dist/app/observable";
 export type { LogLevel, MessengerOptions } from "released/dist/app/options";
 export type { OutgoingContent, SendOptions } from "released/dist/app/outbox";
@@ -321,6 +321,7 @@ export interface ConversationEntry extends ConversationSummary {
     unlisted?: boolean;
 }
 export const blankSummary: (conversation: Conversation, topic?: string) => ConversationSummary;
+export function withChangedPreview(listed: ConversationSummary, unsent: TimelineItem[], loaded: () => TimelineItem[]): ConversationSummary;
 export function withUnsent(listed: ConversationSummary | undefined, unsent: TimelineItem, { conversation, topic }: {
     conversation: Conversation;
     topic?: string;
@@ -377,6 +378,7 @@ import type { Client } from "released/dist/client";
 import type { State } from "released/dist/connection";
 import type { HistoryMessage } from "released/dist/extension";
 import type { Conversation, Profile, Room } from "released/dist/model";
+import { type SignOnLogout } from "released/dist/sign_on";
 import { type UnsentMessage } from "released/dist/app/chats";
 import type { PushRecord } from "released/dist/app/deferred";
 import { type StoredValue } from "released/dist/app/directory";
@@ -400,6 +402,11 @@ export interface LogoutOptions {
     discardUnsent?: boolean;
     keepKeys?: boolean;
     timeoutMs?: number;
+    signOn?: SignOnLogout;
+}
+export interface Logout {
+    deviceRemoved: boolean;
+    providerUrl?: string;
 }
 export class Messenger {
     #private;
@@ -436,9 +443,7 @@ export class Messenger {
     exportAccount(name?: string): AsyncGenerator<string>;
     dismissError(): void;
     close(): Promise<void>;
-    logout(options?: LogoutOptions): Promise<{
-        deviceRemoved: boolean;
-    }>;
+    logout(options?: LogoutOptions): Promise<Logout>;
     deleteAccount(password: string, name?: string): Promise<void>;
     erase(): Promise<void>;
 }
@@ -463,9 +468,9 @@ export function until({ subscribe }: Observable<unknown>, holds: () => boolean):
 declare module "released/dist/app/operations" {
 import type { Client } from "released/dist/client";
 import type { AppClient } from "released/dist/app/app_client";
-export const contactCalls: (client: AppClient) => Pick<Client, "addFriend" | "block" | "blocked" | "findAccount" | "friends" | "removeFriend">;
-export const roomCalls: (client: AppClient, changed: (room: string) => void) => Pick<Client, "acceptInvitation" | "addMember" | "banned" | "blockedRooms" | "configureRoom" | "createLink" | "createRoom" | "declineInvitation" | "dissolveRoom" | "invitations" | "joinByLink" | "joinRoom" | "leaveRoom" | "muteMember" | "previewLink" | "rejectJoin" | "removeMember" | "removeReaction" | "revokeLinks" | "rooms" | "updateRoom">;
-export const accountCalls: (client: AppClient, profileChanged: () => void) => Pick<Client, "changePassword" | "createDeviceCredential" | "devices" | "limits" | "pushInfo" | "removeDevice" | "updateProfile">;
+export const contactCalls: (client: AppClient) => Pick<Client, "addFriend" | "block" | "blocked" | "findAccount" | "friends" | "removeFriend" | "searchPeople">;
+export const roomCalls: (client: AppClient, changed: (room: string) => void) => Pick<Client, "acceptInvitation" | "addMember" | "banned" | "blockedRooms" | "configureRoom" | "createLink" | "createRoom" | "declineInvitation" | "dissolveRoom" | "invitations" | "joinByLink" | "joinRoom" | "leaveRoom" | "muteMember" | "previewLink" | "rejectJoin" | "removeMember" | "removeReaction" | "revokeLinks" | "rooms" | "searchRooms" | "updateRoom">;
+export const accountCalls: (client: AppClient, profileChanged: () => void) => Pick<Client, "changePassword" | "createDeviceCredential" | "devices" | "directory" | "hasTemporaryPassword" | "limits" | "pushInfo" | "removeDevice" | "setUnlisted" | "updateProfile">;
 }
 declare module "released/dist/app/options" {
 import type { ClientOptions } from "released/dist/messaging";
@@ -474,6 +479,7 @@ export type LogLevel = "error" | "warn" | "info" | "debug";
 export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensions" | "localStore"> {
     storage: AppStorage;
     keep?: "all" | "drafts";
+    history?: AppStorage;
     messagesMax?: number;
     pageMessages?: number;
     mediaCacheBytes?: number;
@@ -495,11 +501,13 @@ export function toSettings(options: MessengerOptions): {
         resource?: string;
         termtyp?: number;
     };
+    gaps?: boolean;
     WebSocket?: new (url: string) => import("released/dist/connection").Socket;
     timeoutMs?: number;
     outboxSize?: number;
     encryption?: import("released/dist/device_store").DeviceStore;
     storage: AppStorage;
+    history?: AppStorage;
     receiptsOnDemand?: boolean;
     durableEvents?: boolean;
     listSystem?: boolean;
@@ -668,7 +676,7 @@ export const Key: {
     readonly room: (id: string) => string;
     readonly members: (id: string) => string;
 };
-export function draftsOnly(storage: AppStorage): AppStorage;
+export function draftsOnly(storage: AppStorage, history?: AppStorage): AppStorage;
 export function decode(text: unknown): unknown;
 export class Store {
     #private;
@@ -1229,6 +1237,7 @@ export interface ConnectionOptions extends HttpOptions {
     };
     extensions?: boolean;
     localStore?: boolean;
+    gaps?: boolean;
     WebSocket?: new (url: string) => Socket;
 }
 interface Listener {
@@ -1495,6 +1504,34 @@ export interface RoomInvitation {
     invitedBy?: string;
     timestamp: number;
 }
+export interface DirectorySettings {
+    enabled: boolean;
+    unlisted: boolean;
+    nonFriendMessages: boolean;
+}
+export interface DirectoryOptions {
+    token?: string;
+    limit?: number;
+}
+export interface DirectoryPage {
+    next?: string;
+    partial?: boolean;
+}
+export interface Person {
+    account: string;
+    name: string;
+}
+export interface PeoplePage extends DirectoryPage {
+    people: Person[];
+}
+export interface OpenRoomPage extends DirectoryPage {
+    rooms: OpenRoom[];
+}
+export interface OpenRoom {
+    room: string;
+    topic: string;
+    members: number;
+}
 export interface Limits {
     attachmentBytesMax: number;
     attachmentQuotaBytes: number;
@@ -1575,12 +1612,18 @@ export interface Response {
     expiresAt?: Int64;
     mid?: number;
     ice?: IceServers;
+    directory?: DirectorySettings;
+    people?: Person[];
+    openRooms?: OpenRoom[];
     invitations?: {
         account: string;
         invitedBy?: string;
         timestamp: Int64;
     }[];
     partial?: boolean;
+    tokenHandle?: string;
+    tokenSuffix?: string;
+    temporaryPassword?: boolean;
     linkPreview?: {
         room: string;
         topic?: string;
@@ -1633,7 +1676,7 @@ export type { SavedList } from "released/dist/conversation_list";
 export { type DeviceStore, indexedDbStore } from "released/dist/device_store";
 export type { Encryption, EncryptionStatus, Identity, KeyDevice } from "released/dist/encryption";
 export { Code, type ErrorKind, TimError } from "released/dist/errors";
-export type { Contact, ConversationPage, ConversationSummary, Device, HistoryMessage, HistoryPage, IceServers, Limits, PushInfo, RoomInvitation, } from "released/dist/extension";
+export type { Contact, ConversationPage, ConversationSummary, Device, DirectoryOptions, DirectorySettings, HistoryMessage, HistoryPage, IceServers, Limits, OpenRoom, OpenRoomPage, PeoplePage, Person, PushInfo, RoomInvitation, } from "released/dist/extension";
 export type { ForwardOptions } from "released/dist/forward";
 export { type Account, type HttpOptions, register, requestToken } from "released/dist/http";
 export type { Report, ReportReason } from "released/dist/management";
@@ -1645,6 +1688,7 @@ export type { Fetch, HttpResponse } from "released/dist/platform";
 export type { PrivateContacts } from "released/dist/private_contacts";
 export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "released/dist/private_model";
 export type { SearchCursor, SearchOptions, SearchPage } from "released/dist/search";
+export { beginSignOn, endSignOn, finishSignOn, type SignedOn, SignOnError, type SignOnLogout, type SignOnProvider, type SignOnRequest, signOnProviders, } from "released/dist/sign_on";
 }
 declare module "released/dist/mailbox_connection" {
 import type { Socket } from "released/dist/connection";
@@ -1678,7 +1722,7 @@ export class MailboxConnection {
 }
 }
 declare module "released/dist/management" {
-import { type Device, type IceServers, type Limits, type PushInfo, type RoomInvitation } from "released/dist/extension";
+import { type Device, type DirectoryOptions, type DirectorySettings, type IceServers, type Limits, type OpenRoomPage, type PeoplePage, type PushInfo, type RoomInvitation } from "released/dist/extension";
 import { type ClientOptions, Messaging } from "released/dist/messaging";
 import type { Content, Conversation, Message, Room } from "released/dist/model";
 export type ReportReason = "spam" | "harassment" | "violence" | "sexual" | "illegal" | "other";
@@ -1687,6 +1731,7 @@ export interface Report {
     mid?: number;
     comment?: string;
     disclosedText?: string;
+    seenText?: string;
 }
 export class Management extends Messaging {
     #private;
@@ -1714,6 +1759,10 @@ export class Management extends Messaging {
         inviter: string;
     }>;
     joinByLink(token: string): Promise<string>;
+    directory(): Promise<DirectorySettings>;
+    setUnlisted(unlisted: boolean): Promise<DirectorySettings>;
+    searchPeople(text?: string, { token, limit }?: DirectoryOptions): Promise<PeoplePage>;
+    searchRooms(text?: string, { token, limit }?: DirectoryOptions): Promise<OpenRoomPage>;
     findAccount(name: string, domain?: string): Promise<string | undefined>;
     createDeviceCredential(): Promise<{
         credential: string;
@@ -1722,6 +1771,7 @@ export class Management extends Messaging {
     devices(): Promise<Device[]>;
     removeDevice(device: string): Promise<void>;
     limits(): Promise<Limits>;
+    hasTemporaryPassword(): Promise<boolean>;
     pushInfo(): Promise<PushInfo>;
     registerPush(provider: PushInfo["providers"][number], address: string): Promise<void>;
     unregisterPush(): Promise<void>;
@@ -1953,6 +2003,7 @@ export interface Profile {
     area?: string;
     photoTidAlbum?: string[];
     readonly bot?: boolean;
+    readonly deleted?: boolean;
     extend?: Record<string, string>;
     readonly createtime?: Int64;
 }
@@ -1981,6 +2032,9 @@ export interface Events {
     };
     edited: Edit;
     reaction: ReactionChange;
+    gap: {
+        conversation: Conversation;
+    };
     read: {
         conversation: Conversation;
         account: string;
@@ -2044,6 +2098,7 @@ export const OdType: {
     readonly Transient: 5;
     readonly Edit: 20;
     readonly Reaction: 21;
+    readonly Gap: 22;
 };
 export const mentionsAccount: ({ from, mentions }: Pick<Message, "from" | "mentions">, account: string) => boolean;
 export function toExtend({ extend, mentions, forwarded }: Content): Content["extend"];
@@ -2324,6 +2379,63 @@ export abstract class Session {
 }
 export {};
 }
+declare module "released/dist/sign_on" {
+import { TimError } from "released/dist/errors";
+import { type HttpOptions } from "released/dist/http";
+export interface SignOnProvider {
+    id: string;
+    label: string;
+    redirectUrl: string;
+    returnsAfterDeletion: boolean;
+}
+export interface SignOnRequest {
+    provider?: string;
+    tenant?: string;
+    redirectUrl?: string;
+    prompt?: "login" | "none";
+    link?: {
+        name: string;
+        password: string;
+    } | {
+        credential: string;
+    };
+}
+export interface SignedOn {
+    account: string;
+    provider: string;
+    credentials: {
+        credential: string;
+    } | {
+        token: string;
+    };
+    expiresAt: number;
+    logoutHint?: string;
+    displayName?: string;
+    created: boolean;
+}
+export type SignOnLogout = Pick<SignedOn, "credentials" | "logoutHint"> & Pick<SignOnRequest, "redirectUrl">;
+export class SignOnError extends TimError {
+    readonly setting?: string;
+    readonly until?: number;
+    constructor(status: number, body: {
+        error: string;
+        message: string;
+        setting?: string;
+        until?: number;
+    });
+}
+export function signOnProviders(url: string, tenant?: string, options?: HttpOptions): Promise<SignOnProvider[]>;
+export function beginSignOn(url: string, request?: SignOnRequest, options?: HttpOptions): Promise<{
+    url: string;
+    flow: string;
+}>;
+export function finishSignOn(url: string, request: {
+    flow: string;
+    response: string;
+    device: string;
+}, options?: HttpOptions): Promise<SignedOn>;
+export function endSignOn(url: string, login: SignOnLogout, options?: HttpOptions): Promise<string | undefined>;
+}
 declare module "released/dist/timeline_state" {
 import type { TimError } from "released/dist/errors";
 import type { HistoryMessage } from "released/dist/extension";
@@ -2518,10 +2630,16 @@ type Contact = None<TypeBreaks<Released.Contact, Current.Contact, "Contact">>;
 type ConversationPage = None<TypeBreaks<Released.ConversationPage, Current.ConversationPage, "ConversationPage">>;
 type ConversationSummary = None<TypeBreaks<Released.ConversationSummary, Current.ConversationSummary, "ConversationSummary">>;
 type Device = None<TypeBreaks<Released.Device, Current.Device, "Device">>;
+type DirectoryOptions = None<TypeBreaks<Released.DirectoryOptions, Current.DirectoryOptions, "DirectoryOptions">>;
+type DirectorySettings = None<TypeBreaks<Released.DirectorySettings, Current.DirectorySettings, "DirectorySettings">>;
 type HistoryMessage = None<TypeBreaks<Released.HistoryMessage, Current.HistoryMessage, "HistoryMessage">>;
 type HistoryPage = None<TypeBreaks<Released.HistoryPage, Current.HistoryPage, "HistoryPage">>;
 type IceServers = None<TypeBreaks<Released.IceServers, Current.IceServers, "IceServers">>;
 type Limits = None<TypeBreaks<Released.Limits, Current.Limits, "Limits">>;
+type OpenRoom = None<TypeBreaks<Released.OpenRoom, Current.OpenRoom, "OpenRoom">>;
+type OpenRoomPage = None<TypeBreaks<Released.OpenRoomPage, Current.OpenRoomPage, "OpenRoomPage">>;
+type PeoplePage = None<TypeBreaks<Released.PeoplePage, Current.PeoplePage, "PeoplePage">>;
+type Person = None<TypeBreaks<Released.Person, Current.Person, "Person">>;
 type PushInfo = None<TypeBreaks<Released.PushInfo, Current.PushInfo, "PushInfo">>;
 type RoomInvitation = None<TypeBreaks<Released.RoomInvitation, Current.RoomInvitation, "RoomInvitation">>;
 type ForwardOptions = None<TypeBreaks<Released.ForwardOptions, Current.ForwardOptions, "ForwardOptions">>;
@@ -2561,6 +2679,10 @@ type PrivateMessage = None<TypeBreaks<Released.PrivateMessage, Current.PrivateMe
 type SearchCursor = None<TypeBreaks<Released.SearchCursor, Current.SearchCursor, "SearchCursor">>;
 type SearchOptions = None<TypeBreaks<Released.SearchOptions, Current.SearchOptions, "SearchOptions">>;
 type SearchPage = None<TypeBreaks<Released.SearchPage, Current.SearchPage, "SearchPage">>;
+type SignedOn = None<TypeBreaks<Released.SignedOn, Current.SignedOn, "SignedOn">>;
+type SignOnLogout = None<TypeBreaks<Released.SignOnLogout, Current.SignOnLogout, "SignOnLogout">>;
+type SignOnProvider = None<TypeBreaks<Released.SignOnProvider, Current.SignOnProvider, "SignOnProvider">>;
+type SignOnRequest = None<TypeBreaks<Released.SignOnRequest, Current.SignOnRequest, "SignOnRequest">>;
 }
 declare module "exports/calls" {
 import type { None, TypeBreaks, ValueBreaks } from "rules";
@@ -2594,6 +2716,7 @@ type TimelineItem = None<TypeBreaks<Released.TimelineItem, Current.TimelineItem,
 type ConversationEntry = None<TypeBreaks<Released.ConversationEntry, Current.ConversationEntry, "ConversationEntry">>;
 type LocalSearchOptions = None<TypeBreaks<Released.LocalSearchOptions, Current.LocalSearchOptions, "LocalSearchOptions">>;
 type Media = None<TypeBreaks<Released.Media, Current.Media, "Media">>;
+type Logout = None<TypeBreaks<Released.Logout, Current.Logout, "Logout">>;
 type LogoutOptions = None<TypeBreaks<Released.LogoutOptions, Current.LogoutOptions, "LogoutOptions">>;
 type Status = None<TypeBreaks<Released.Status, Current.Status, "Status">>;
 type Observable = None<TypeBreaks<Released.Observable<"argument">, Current.Observable<"argument">, "Observable">>;
