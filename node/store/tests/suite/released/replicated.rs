@@ -33,15 +33,17 @@ pub(super) fn has_table(table: &str) -> bool {
 async fn tables_with_key(fresh: &Fresh, id: u32) -> BTreeSet<String> {
     let columns = "SELECT group_concat(t.name || '.' || c.name, ' ') \
         FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND c.type = 'BLOB'";
-    let mut tables = BTreeSet::new();
-    for column in fresh.sql(columns).await.split(' ') {
+    let select = |column: &str| {
         let (table, _) = column.split_once('.').unwrap();
-        let count = format!("SELECT COUNT(*) FROM {table} WHERE substr({column}, 2, 4) = X'{id:08x}'");
-        if fresh.sql(&count).await != "0" {
-            tables.insert(table.to_owned());
-        }
-    }
-    tables
+        format!("SELECT '{table}' AS name FROM {table} WHERE substr({column}, 2, 4) = X'{id:08x}'")
+    };
+    let all = Vec::from_iter(fresh.sql(columns).await.split(' ').map(select)).join(" UNION ");
+    let tables = fresh
+        .sql(&format!(
+            "SELECT coalesce(group_concat(name, ' '), '') FROM ({all})"
+        ))
+        .await;
+    tables.split_whitespace().map(str::to_owned).collect()
 }
 
 /// Opens a cluster's database and checks that every value decrypts: a key rotation leaves none with the old key.
