@@ -6,6 +6,7 @@ mod released_apps;
 mod released_peers;
 mod released_repair;
 mod released_tenants;
+mod staff;
 mod traffic;
 
 use crate::support::database::{Kind, Server};
@@ -14,6 +15,7 @@ use crate::support::older_node::OlderNode;
 use crate::support::people::OPEN;
 use crate::support::{TestCluster, Wait, http, operator, repartition, replace_file};
 use serde_json::Value;
+use staff::Staff;
 use std::process::Command;
 use std::time::Duration;
 use tim_core::feature::{Feature, FeatureLevel};
@@ -44,6 +46,12 @@ impl Release {
 
 const LAST_RELEASE: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE",
+    level: 5,
+    knows_schema: true,
+};
+
+const RELEASE_0_5: Release = Release {
+    variable: "TIM_TEST_RELEASED_NODE_0_5",
     level: 4,
     knows_schema: false,
 };
@@ -263,6 +271,12 @@ async fn full_rolling_upgrade_from_the_release_under_load() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_from_0_5_under_load() {
+    Box::pin(rolling_upgrade_under_load(RELEASE_0_5)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_0_4_under_load() {
     Box::pin(rolling_upgrade_under_load(RELEASE_0_4)).await;
 }
@@ -282,11 +296,12 @@ async fn full_rolling_upgrade_from_0_2_under_load() {
 async fn rolling_upgrade_under_load(release: Release) {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    let staff = Staff::configure(&mut cluster, release).await;
     cluster.write_configs();
     start(&mut cluster, &[Build::Released(release); 3]).await;
     repartition::await_control_group(&cluster).await;
     assert_eq!(cluster.status(0).await["featureLevel"]["active"], release.level);
-    let mut traffic = Box::pin(Traffic::begin(&cluster)).await;
+    let mut traffic = Box::pin(Traffic::begin(&cluster, staff)).await;
     traffic.more().await;
 
     // A held upgrade can be rolled back.

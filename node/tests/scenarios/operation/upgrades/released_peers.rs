@@ -1,8 +1,8 @@
 //! A release as a federated peer and as a second data centre, before and after its upgrade.
 
 use super::{
-    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, Release, replace, spawn, until_level,
-    until_logged, until_status,
+    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, Release, replace, spawn,
+    until_level, until_logged, until_status,
 };
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
@@ -248,6 +248,12 @@ async fn full_released_cluster_federates_before_and_after_its_upgrade() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_5_cluster_federates_before_and_after_its_upgrade() {
+    Box::pin(federate_and_upgrade(RELEASE_0_5)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_0_4_cluster_federates_before_and_after_its_upgrade() {
     Box::pin(federate_and_upgrade(RELEASE_0_4)).await;
 }
@@ -438,6 +444,12 @@ async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_5_data_center_replicates_before_and_after_its_upgrade() {
+    Box::pin(replicate_and_upgrade(RELEASE_0_5)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_0_4_data_center_replicates_before_and_after_its_upgrade() {
     Box::pin(replicate_and_upgrade(RELEASE_0_4)).await;
 }
@@ -457,9 +469,19 @@ async fn full_0_2_data_center_replicates_and_keeps_the_level_down() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_registrar_decides_until_it_is_upgraded() {
-    let (mut sites, _) = released_deployment(LAST_RELEASE).await;
+    Box::pin(upgrade_the_registrar_last(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_5_registrar_decides_until_it_is_upgraded() {
+    Box::pin(upgrade_the_registrar_last(RELEASE_0_5)).await;
+}
+
+async fn upgrade_the_registrar_last(release: Release) {
+    let (mut sites, _) = released_deployment(release).await;
     sites.adopt(cluster());
-    spawn(&mut sites[NORTH], 0, Build::Released(LAST_RELEASE));
+    spawn(&mut sites[NORTH], 0, Build::Released(release));
     sites.run_all().await;
     for site in [WEST, NORTH] {
         replace(&mut sites[site], 0, Build::Current).await;

@@ -1,5 +1,6 @@
-//! The load during a rolling upgrade: direct chats, a room, and two users who behave like an app.
+//! The load during a rolling upgrade: direct chats, a room, two users who behave like an app, and sign-ons.
 
+use super::staff::Staff;
 use crate::support::TestCluster;
 use crate::support::caches::SyncedList;
 use crate::support::load::{Pair, more_of_each};
@@ -15,6 +16,7 @@ pub(super) struct Traffic {
     room: TalkingRoom,
     /// On nodes 0 and 1.
     apps: [App; 2],
+    staff: Option<Staff>,
 }
 
 struct App {
@@ -42,7 +44,7 @@ impl App {
 }
 
 impl Traffic {
-    pub(super) async fn begin(cluster: &TestCluster) -> Self {
+    pub(super) async fn begin(cluster: &TestCluster, staff: Option<Staff>) -> Self {
         let mut pairs = Vec::new();
         for number in 0..6 {
             pairs.push(Pair::begin(cluster, number, Duration::from_millis(50)).await);
@@ -55,7 +57,12 @@ impl Traffic {
             port: cluster.port(node),
             list: SyncedList::default(),
         });
-        Self { pairs, room, apps }
+        Self {
+            pairs,
+            room,
+            apps,
+            staff,
+        }
     }
 
     /// Waits until every chat has made progress.
@@ -63,6 +70,9 @@ impl Traffic {
         self.apps.reverse();
         let apps = Box::pin(converse(&mut self.apps));
         tokio::join!(more_of_each(&self.pairs, 30), self.room.more(3), apps);
+        if let Some(staff) = &mut self.staff {
+            Box::pin(staff.more()).await;
+        }
     }
 
     /// Stops, and checks that no message was lost, duplicated or reordered.
