@@ -15,7 +15,8 @@ pub fn level(release: &Path) -> u8 {
         Some("bf082fe") => 1,
         Some("6bf44c7f") => 2,
         Some("554e6cad" | "09be2b86") => 3,
-        _ => 4,
+        Some("64fb79d1") => 4,
+        _ => 5,
     }
 }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 mod released_apps;
+mod released_company;
 mod released_peers;
 mod released_repair;
 mod released_tenants;

@@ -1,6 +1,7 @@
 //! The store through the public interface, without a server.
 
 mod features;
+mod released;
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -22,10 +22,10 @@ use crate::support::{Engine, account, database_name, on_every_engine};
 on_every_engine!(released_tenants_and_rewinds_are_read_whole);
 
 /// The tables that the main scenario leaves empty.
-pub(super) const TABLES: [&str; 1] = ["tim_report"];
+pub(super) const TABLES: [&str; 3] = ["tim_bot_webhook", "tim_invitation_code", "tim_report"];
 
 /// The day on which the generator's clock starts, in Unix milliseconds.
-const FIXTURE_DAY: std::ops::Range<i64> = 1_767_312_000_000..1_767_398_400_000;
+pub(super) const FIXTURE_DAY: std::ops::Range<i64> = 1_767_312_000_000..1_767_398_400_000;
 
 async fn released_tenants_and_rewinds_are_read_whole(engine: Engine) {
     for release in fixture::releases_with("tenants-sqlite").unwrap() {
@@ -41,12 +41,14 @@ async fn released_tenants_and_rewinds_are_read_whole(engine: Engine) {
         released.check_erasures().await;
         released.check_journal().await;
         released.check_counts().await;
-        released.check_lists_move_into_rows().await;
+        if released.level < 5 {
+            released.check_lists_move_into_rows().await;
+        }
     }
 }
 
 impl Released {
-    async fn reports(&self, is_resolved: bool, domain: Option<&str>) -> Vec<Filed> {
+    pub(super) async fn reports(&self, is_resolved: bool, domain: Option<&str>) -> Vec<Filed> {
         let query = Query {
             is_resolved,
             domain: domain.map(str::to_owned),
@@ -115,7 +117,14 @@ impl Released {
     }
 
     async fn read_bot_webhooks(&mut self) {
-        let stored = self.read_value(b"bot webhooks").await;
+        let mut stored = self.read_value(b"bot webhooks").await;
+        if self.level >= 5 {
+            let (database, epoch) = self.place(BOT_WEBHOOKS_ID);
+            let rows: Vec<(AccountId, BotWebhook)> =
+                database.list_items(epoch, BOT_WEBHOOKS_ID).await.unwrap();
+            self.count("tim_bot_webhook", rows.len());
+            stored = postcard::to_stdvec(&rows).unwrap();
+        }
         let webhooks: BTreeMap<AccountId, [String; 2]> = postcard::from_bytes(&stored).unwrap();
         let expected = ["shop_bot", "club_bot"].map(|bot| {
             let fields = ["url", "secret"].map(|field| self.facts[&format!("{bot}_{field}")].clone());
@@ -130,7 +139,12 @@ impl Released {
             ("invitation codes of shop", "shop_code", true),
             ("invitation codes of erased", "erased_code", false),
         ] {
-            let codes = Codes::decode(&self.read_value(key.as_bytes()).await).unwrap();
+            let mut codes = Codes::decode(&self.read_value(key.as_bytes()).await).unwrap();
+            if self.level >= 5 {
+                let (database, epoch) = self.place(key.as_bytes());
+                codes = Codes(database.list_items(epoch, key.as_bytes()).await.unwrap());
+                self.count("tim_invitation_code", codes.0.len());
+            }
             let verdict = codes.check(&CodeHash::of(&self.facts[name]), FIXTURE_DAY.end);
             assert_eq!(verdict.is_ok(), is_valid, "{name}");
         }
@@ -199,6 +213,7 @@ impl Released {
     }
 
     async fn read_settings(&mut self) {
+        let mut times = Vec::new();
         for (store, database) in self.stores.iter().zip(&self.databases) {
             store.protect(Box::new(|recorded| Err(format!("{recorded:?}"))));
             let Err(StoreError::ProtectionOmitted { omitted, .. }) = database.keep_protections().await else {
@@ -206,11 +221,14 @@ impl Released {
             };
             // `tenants.enabled`, `accounts.self_deletion` and the registration of the tenant "shop".
             assert_eq!(omitted, "{2, 13, 16393}");
-            let time = database.recorded_time().await.unwrap().unwrap();
-            assert!(FIXTURE_DAY.contains(&time.now_ms), "{time:?}");
+            times.extend(database.recorded_time().await.unwrap());
         }
-        // Each database has the three settings, the time, and the rule of account IDs.
-        self.count("tim_account_rule", 2 * 5);
+        assert!(
+            !times.is_empty() && times.iter().all(|time| FIXTURE_DAY.contains(&time.now_ms)),
+            "{times:?}"
+        );
+        // Each database has the three settings and the rule of account IDs. It has the time once a job has needed that.
+        self.count("tim_account_rule", 2 * 4 + times.len());
     }
 
     async fn check_tenant_lists(&self) {
@@ -277,6 +295,8 @@ impl Released {
     async fn check_journal(&self) {
         let mut deliveries = Vec::new();
         for ((side, store), database) in self.sides.iter().zip(&self.stores).zip(&self.databases) {
+            // A row without a value is a deliberate reset, which hides the rows before it.
+            side.sql("DELETE FROM tim_journal WHERE length(sealed) = 0").await;
             let oldest = async |column: &str| {
                 let text = format!("SELECT {column} FROM tim_journal ORDER BY id LIMIT 1");
                 side.sql(&text).await.parse::<i64>().unwrap().cast_unsigned()

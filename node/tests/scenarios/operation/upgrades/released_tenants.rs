@@ -7,6 +7,7 @@ use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::Raw;
 use crate::support::rewind::{acknowledge, await_scanned};
 use serde_json::{Map, Value};
+use std::path::Path;
 use tim_client::Credentials;
 use tim_test_support::fixture;
 use tim_wire::complete::op;
@@ -29,6 +30,19 @@ fn includes(current: &Value, released: &Value) -> bool {
     }
 }
 
+/// Repeats the requests that an extracted archive has recorded.
+#[tim_macros::boxed]
+pub(super) async fn check_responses(it: &Administered, archive: &Path) {
+    let responses = std::fs::read(archive.join("responses.json")).unwrap();
+    for (path, released) in serde_json::from_slice::<Map<String, Value>>(&responses).unwrap() {
+        let (_, current) = it.api("GET", &path, Value::Null).await;
+        assert!(
+            includes(&current, &released),
+            "{path}\nis  {current}\nwas {released}"
+        );
+    }
+}
+
 #[tim_macros::scenario]
 async fn released_tenants_are_served_as_the_release_served_them() {
     for release in fixture::releases_with("tenants-sqlite").unwrap() {
@@ -47,14 +61,7 @@ async fn released_tenants_are_served_as_the_release_served_them() {
         let it = Administered::start_on(cluster, CONFIG).await;
         let epoch = await_scanned(&it.cluster, 0).await;
         assert_eq!(epoch.to_string(), facts["rewind_epoch"]);
-        let responses = std::fs::read(it.cluster.directory.path().join("responses.json")).unwrap();
-        for (path, released) in serde_json::from_slice::<Map<String, Value>>(&responses).unwrap() {
-            let (_, current) = it.api("GET", &path, Value::Null).await;
-            assert!(
-                includes(&current, &released),
-                "{path}\nis  {current}\nwas {released}"
-            );
-        }
+        check_responses(&it, it.cluster.directory.path()).await;
         check_revision(&it, &facts).await;
         check_tenant_code(&it, &facts).await;
 

@@ -1,8 +1,9 @@
-//! The tenant export and the backup in the archive `tenants-sqlite`.
+//! The tenant exports and the backup in the archives `tenants-sqlite` and `company-sqlite`.
 
 use super::extracted::Extracted;
 use crate::common::{Running, await_that, ensure_node_program};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use tim_test_support::fixture;
 
 fn write_manifest(fixture: &Extracted, inline: &Value) {
@@ -23,12 +24,42 @@ fn start(fixture: &Extracted) -> Running {
     up
 }
 
-/// Returns an export's records with the content of their files, in a fixed order. An import renumbers the messages.
+/// Returns a record's room, or else its accounts.
+fn conversation(record: &Value) -> BTreeSet<String> {
+    let keys: &[&str] = if record["room"].is_null() {
+        &["account", "peer", "from", "to"]
+    } else {
+        &["room"]
+    };
+    keys.iter()
+        .filter_map(|key| record.get(key))
+        .map(Value::to_string)
+        .collect()
+}
+
+/// Returns an export's records with the content of their files, in a fixed order. An import renumbers the messages,
+/// so a reference to one is replaced by its time.
 fn records(fixture: &Extracted, directory: &str) -> Vec<String> {
     let read = |name: &str| std::fs::read_to_string(fixture.path(directory).join(name)).unwrap();
     let mut records = Vec::new();
-    for line in read("records.jsonl").lines().skip(1) {
-        let mut record: Value = serde_json::from_str(line).unwrap();
+    let parse = |line: &str| serde_json::from_str::<Value>(line).unwrap();
+    let lines = read("records.jsonl");
+    let all = Vec::from_iter(lines.lines().skip(1).map(parse));
+    for mut record in all.clone() {
+        let own = conversation(&record);
+        for pointer in [
+            "/firstUnread",
+            "/lastCleared",
+            "/hidden/0/first",
+            "/hidden/0/last",
+        ] {
+            if let Some(id) = record.pointer_mut(pointer) {
+                let message = all
+                    .iter()
+                    .find(|other| other["id"] == *id && conversation(other) == own);
+                *id = message.unwrap()["sentAt"].clone();
+            }
+        }
         record["id"] = Value::Null;
         if let Some(path) = record.pointer_mut("/file/path") {
             *path = read(path.as_str().unwrap()).into();
@@ -51,6 +82,27 @@ fn released_tenant_export_imports_whole() {
         fixture.run("bulk-import export/records.jsonl");
         fixture.run("tenants export shop again");
         assert_eq!(records(&fixture, "again"), records(&fixture, "export"));
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn released_views_of_format_3_are_stored_and_import_whole() {
+    ensure_node_program();
+    for release in fixture::releases_with("company-sqlite").unwrap() {
+        for is_imported in [false, true] {
+            let fixture = Extracted::new(&release, "company-sqlite");
+            if is_imported {
+                std::fs::remove_dir_all(fixture.path(".tim")).unwrap();
+            }
+            write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
+            let _up = start(&fixture);
+            if is_imported {
+                fixture.run("bulk-import export/records.jsonl");
+            }
+            fixture.run("tenants export firm again --format-version 3");
+            assert_eq!(records(&fixture, "again"), records(&fixture, "export"));
+        }
     }
 }
 
