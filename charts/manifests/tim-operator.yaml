@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -38,7 +38,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 automountServiceAccountToken: false
@@ -3207,7 +3207,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -3226,7 +3226,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -3248,7 +3248,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -3405,7 +3405,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tim-system-tim-operator}
@@ -3420,7 +3420,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -3442,7 +3442,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tim-operator-lease}
@@ -3458,7 +3458,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3481,7 +3481,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3502,7 +3502,7 @@ spec:
         app.kubernetes.io/managed-by: kubectl
         app.kubernetes.io/name: tim-operator
         app.kubernetes.io/part-of: timcluster
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
     spec:
       automountServiceAccountToken: true
       containers:
@@ -3521,7 +3521,7 @@ spec:
           value: info
         - name: TIM_OPERATOR_CONCURRENCY
           value: "16"
-        image: timcluster/tim-operator:0.6.0
+        image: timcluster/tim-operator:0.7.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 3
