@@ -65,6 +65,7 @@ pub mod sample;
 mod sent;
 mod sql;
 mod statistics;
+pub mod tables;
 mod throttle;
 pub mod token;
 

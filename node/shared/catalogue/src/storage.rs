@@ -532,4 +532,34 @@ causes! {
         remedy: "check the database's load, disk, locks and standbys, and the node's CPU and storage.connections_max",
         severity: Retried,
     }
+
+    TABLE_NOT_DURABLE = "TIM-S200" {
+        name: "table_not_durable",
+        reason: "TableNotDurable",
+        what: "A table would not survive a crash of its database server.",
+        why: "The table is unlogged on PostgreSQL, or has a storage engine without transactions on MySQL or MariaDB.",
+        meaning: "Chat works, but a crash or a failover can empty the table. Cutovers and cleanups that depend on it wait, and a restore into it fails.",
+        remedy: "run ALTER TABLE NAME SET LOGGED on PostgreSQL, or ALTER TABLE NAME ENGINE=InnoDB on MySQL and MariaDB",
+        severity: Stays,
+    }
+
+    TABLE_FILTERED = "TIM-S201" {
+        name: "table_filtered",
+        reason: "TableFiltered",
+        what: "Row-level security can hide rows of a table.",
+        why: "Row-level security is enabled on the table, and applies to the role in the DSN.",
+        meaning: "A copy could lack rows, so backups, restores and exports fail, and repartitions wait.",
+        remedy: "run ALTER TABLE NAME DISABLE ROW LEVEL SECURITY, or ALTER ROLE NAME BYPASSRLS",
+        severity: Stays,
+    }
+
+    TABLE_REPLACED = "TIM-S202" {
+        name: "table_replaced",
+        reason: "TableReplaced",
+        what: "A table was replaced while a snapshot began.",
+        why: "A tool such as pg_repack has rebuilt the table, so the snapshot may not see its rows.",
+        meaning: "Nothing was copied from that snapshot. The job takes a new one.",
+        remedy: "if it persists, pause the tool that rebuilds tables",
+        severity: Retried,
+    }
 }

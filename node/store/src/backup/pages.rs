@@ -64,11 +64,10 @@ impl Pages {
 }
 
 impl View {
-    /// Keeps `VACUUM FULL` and `CLUSTER` from moving rows between the chunks.
-    pub(super) async fn lock_tables(&self) -> Result<(), StoreError> {
-        let names = MOVING.map(|table| table.name).join(", ");
-        let text = format!("LOCK TABLE {names} IN ACCESS SHARE MODE; SET LOCAL enable_tidscan = on");
-        self.transaction.run_plain(summary("LOCK", ""), &text).await
+    pub(super) async fn enable_page_scans(&self) -> Result<(), StoreError> {
+        self.transaction
+            .run_plain(summary("SET", ""), "SET LOCAL enable_tidscan = on")
+            .await
     }
 
     /// Returns the number of pages of each heap that has any. Later pages hold no row of the snapshot.
@@ -77,7 +76,7 @@ impl View {
             return Ok(BTreeMap::new());
         }
         let names = MOVING.map(|table| table.name).join(",");
-        self.lock_tables().await?;
+        self.enable_page_scans().await?;
         let text = format!(
             "SELECT relname::text, pg_relation_size(oid) / current_setting('block_size')::bigint \
              FROM pg_catalog.pg_class t WHERE oid = ANY ('{{{names}}}'::regclass[]) AND {IS_HEAP} AND pg_relation_size(oid) > 0"

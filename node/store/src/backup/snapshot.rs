@@ -19,6 +19,7 @@ use crate::error::{Retry, StoreError};
 use crate::fence::{Access, Fence};
 use crate::sql::rows::SlotRange;
 use crate::store::{Database, Store};
+use crate::tables::{self, Tables};
 use crate::transaction::{Backoff, Transaction, summary};
 
 /// The limit on the write pause in each attempt, in milliseconds. It grows, so that distant databases can be backed up too,
@@ -49,6 +50,8 @@ enum Failure {
 struct Source {
     database: Database,
     ranges: Vec<SlotRange>,
+    /// The tables to read. An older schema lacks some.
+    tables: Vec<&'static str>,
 }
 
 /// All rows of a cluster as of one moment.
@@ -79,7 +82,9 @@ impl Store {
                     let settings = snapshot.settings().await?;
                     return Ok((snapshot, settings));
                 }
-                Err(Failure::Store(error)) if error.retry() == Retry::AfterRemedy => {
+                Err(Failure::Store(error))
+                    if error.retry() == Retry::AfterRemedy || *error.cause() == storage::TABLE_FILTERED =>
+                {
                     return Err(error.report());
                 }
                 Err(failure) => reason = failure.to_string(),
@@ -135,6 +140,11 @@ async fn attempt(
     let transactions = begun.map_err(|_| Failure::TimedOut(limit))??;
     released.into_iter().collect::<Result<(), StoreError>>()?;
     try_join_all(transactions.iter().map(Transaction::allow_idling)).await?;
+    for (transaction, source) in transactions.iter().zip(&sources) {
+        if transaction.engine() == Engine::Postgres {
+            tables::pin(transaction, &source.tables).await?;
+        }
+    }
     let view = |(transaction, source): (_, Source)| View::new(transaction, source.ranges, rand::random());
     Ok(Snapshot {
         point,
@@ -162,8 +172,13 @@ impl Source {
     async fn find(database: &Database) -> Result<Self, StoreError> {
         database.refresh_level().await?;
         let ranges = served(&database.fences().await?);
+        let mut tables = tables::backed_up();
+        let found = Tables::of(database, &tables).await?;
+        found.check_unfiltered()?;
+        tables.retain(|name| found.has(name));
         Ok(Self {
             ranges,
+            tables,
             database: database.clone(),
         })
     }
@@ -206,6 +221,10 @@ impl Source {
             .database
             .begin_isolated(Access::Read, Isolation::Snapshot)
             .await?;
+        // PostgreSQL's tables are pinned after the write pause.
+        if transaction.engine() != Engine::Postgres {
+            tables::pin(&transaction, &self.tables).await?;
+        }
         // The first query fixes the snapshot.
         if served(&transaction.all_fences().await?) == self.ranges {
             Ok(transaction)

@@ -19,6 +19,7 @@ use crate::schema::Table;
 use crate::sql::rows::{Behind, MAX_PIECE_BYTES, SlotRange};
 use crate::statement::Row;
 use crate::store::Database;
+use crate::tables;
 use crate::transaction::{Transaction, summary};
 
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
@@ -138,8 +139,9 @@ impl View {
             let transaction = database.begin_isolated(Access::Read, Isolation::Snapshot).await?;
             transaction.run_plain(summary("SET", ""), &import).await?;
             transaction.allow_idling().await?;
+            tables::pin(&transaction, &tables::backed_up()).await?;
             let view = Self::new(transaction, self.ranges.clone(), self.salt);
-            view.lock_tables().await?;
+            view.enable_page_scans().await?;
             Ok::<_, StoreError>(view)
         };
         let opened = opened.await;

@@ -17,6 +17,7 @@ use crate::sql::rows::SlotRange;
 use crate::sql::scan::{Position, Scan, Scanned};
 use crate::statement::{OnConflict, Row, piece};
 use crate::store::Database;
+use crate::tables::forbid_filters;
 use crate::transaction::{Transaction, summary};
 
 const ALL_SLOTS: SlotRange = SlotRange {
@@ -52,6 +53,8 @@ impl Database {
             transaction.written.report_nothing();
             // In a deadlock with chat, the batch gives up first.
             transaction.limit_raise().await?;
+            // A hidden row would keep a key that is then retired.
+            forbid_filters(transaction).await?;
             let (active, position) = transaction.lock_scan_position().await?;
             if active != i64::from(generation) {
                 return Ok(Some(RotationStep::Switched));

@@ -291,6 +291,15 @@ pub enum StoreError {
         key: String,
         reason: &'static str,
     },
+    /// A copy from or to a table could lack rows. Nothing changed; retry, which may need the remedy of its cause.
+    #[error("database {database}: table {table} {problem}")]
+    UnsafeTable {
+        cause: &'static Cause,
+        database: DatabaseName,
+        table: String,
+        /// The predicate of a sentence.
+        problem: &'static str,
+    },
     /// A database error that has its own code and remedy when it interrupts a repartition.
     #[error("{error}")]
     StepFailed {
@@ -354,6 +363,7 @@ impl StoreError {
             | Self::Empty { .. }
             | Self::ServersDiffer { .. }
             | Self::SequenceBehind { .. }
+            | Self::UnsafeTable { .. }
             | Self::Engine { .. } => Retry::Soon,
             Self::UnknownDatabase { .. }
             | Self::FenceRefused { .. }
@@ -425,7 +435,7 @@ impl StoreError {
             Self::BackfillPending { .. } => &repartition::BACKFILL_IN_PROGRESS,
             Self::TargetNotEmpty { .. } => &repartition::TARGET_NOT_EMPTY,
             Self::CorruptRow { .. } => &repartition::CORRUPT_ROW,
-            Self::StepFailed { cause, .. } => cause,
+            Self::StepFailed { cause, .. } | Self::UnsafeTable { cause, .. } => cause,
             Self::Engine { .. } => &storage::ENGINE,
         }
     }

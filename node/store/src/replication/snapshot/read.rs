@@ -19,6 +19,7 @@ use crate::schema::{LANE, Table};
 use crate::sql::rows::{Behind, Piece, SlotRange};
 use crate::statement::{Cell, Row};
 use crate::store::Database;
+use crate::tables;
 use crate::transaction::Transaction;
 
 type Tables = Vec<(&'static Table, Vec<Row>)>;
@@ -48,6 +49,7 @@ impl Database {
         until: Slot,
     ) -> Result<Option<Page>, StoreError> {
         let mut transaction = self.begin_isolated(Access::Read, Isolation::Snapshot).await?;
+        tables::pin(&transaction, &tables::backed_up()).await?;
         let range = transaction.admit_range(position.slot, until, epoch).await?;
         let read = transaction.read_page(position, range).await?;
         transaction.rollback().await;
