@@ -62,7 +62,8 @@ impl Pacing {
 
 fn loaded<'a>(plan: &'a Plan, step: &Step) -> Vec<&'a DatabaseName> {
     match step {
-        Step::CopyChunk | Step::Verify { .. } => vec![&plan.source, &plan.target],
+        // A drain is paced only while it verifies a table again.
+        Step::CopyChunk | Step::Verify { .. } | Step::DrainChanges => vec![&plan.source, &plan.target],
         Step::CleanSource => vec![&plan.source],
         Step::PrepareTarget | Step::CleanTarget => vec![&plan.target],
         _ => Vec::new(),

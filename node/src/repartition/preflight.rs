@@ -27,6 +27,7 @@ pub(super) async fn check(
         Ok(Err(
             error @ (StoreError::UnknownSchema { .. }
             | StoreError::BackfillPending { .. }
+            | StoreError::UnsafeTable { .. }
             | StoreError::TargetNotEmpty { .. }),
         )) => Err(error.report()),
         // The coordinator waits out an outage, and repeats the check before it copies anything.

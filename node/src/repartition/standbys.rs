@@ -35,6 +35,8 @@ impl StandbyWait {
             return Ok(None);
         }
         let Some(reason) = self.observe(database.standbys().await?, Instant::now()) else {
+            // No standby has the rows of an unlogged table.
+            tim_store::tables::check_durable(database).await?;
             // A standby that has just been promoted has none of its own, and may lack the range.
             let fences = database.current_fences().await?;
             self.is_over = fences

@@ -146,7 +146,7 @@ impl Steps {
         let state = self.state.lock();
         match (step, state.closed) {
             // A hanging target must not prolong the write pause.
-            (Step::DrainChanges | Step::DrainExclusively { .. }, Some(closed)) => {
+            (Step::DrainChanges | Step::DrainExclusively { .. } | Step::Move { .. }, Some(closed)) => {
                 self.max_pause.saturating_sub(closed.elapsed())
             }
             _ => STEP_TIMEOUT.delay(state.timeouts),

@@ -22,6 +22,7 @@ mod copy;
 mod count;
 mod cutover;
 mod delete;
+mod guard;
 mod join;
 mod open;
 mod prepare;
@@ -29,6 +30,7 @@ mod recovery;
 mod rewind;
 mod sweep;
 mod vacuum;
+mod verified;
 mod verify;
 
 use std::time::Duration;

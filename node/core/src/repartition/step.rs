@@ -33,6 +33,8 @@ pub enum Step {
     ///
     /// On a reverse plan this is the reverse copy, which writes under the target's `moved` fence. It returns
     /// [`Done::WindowClosed`] if the source is no longer marked.
+    ///
+    /// It also verifies a table again that was replaced or emptied, and returns an unfinished [`Done::Cleaned`] meanwhile.
     DrainChanges,
     /// [`Self::DrainChanges`] under the exclusive lock of the source's fence, so that no writer can add changes meanwhile.
     DrainExclusively {
@@ -107,8 +109,8 @@ pub enum Done {
         /// The cursor of the next chunk; `None` after the last.
         next: Option<Vec<u8>>,
     },
-    /// Whether the source's fence is `moved`. It is `false` if the fence had left `closing(n)` or the change table was
-    /// not empty.
+    /// Whether the source's fence is `moved`. It is `false` if the fence had left `closing(n)`, the change table was
+    /// not empty, or the target may have lost part of the copy.
     Moved(bool),
     /// A chunk was deleted.
     Cleaned {

@@ -332,4 +332,14 @@ causes! {
         remedy: "lower that database's weight, raise its capacity, or add a database",
         severity: Stays,
     }
+
+    TARGET_LOST_ROWS = "TIM-R142" {
+        name: "repartition_target_lost_rows",
+        reason: "TargetLostRows",
+        what: "A table in the target has lost rows since the cutover.",
+        why: "The table was emptied or replaced, and lacks most of a sample of the rows that the source still has.",
+        meaning: "The cleanup waits, because the source's rows may be the only ones.",
+        remedy: "copy the missing rows from the source; or, to give them up, run DELETE FROM tim_copy WHERE operation LIKE '/verified/%' in the target",
+        severity: Stays,
+    }
 }

@@ -52,6 +52,7 @@ impl Move<'_> {
     /// Source: stops recording changes, resumes writes and empties the change table. On a reversed plan this closes the
     /// rollback window. Does not need the target.
     pub(super) async fn unmark_source(&self) -> Result<Done, StoreError> {
+        self.note_losses_in_window().await?;
         let done = self
             .source()?
             .transact(Access::Write, async |transaction| {

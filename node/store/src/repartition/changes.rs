@@ -14,12 +14,13 @@ use super::Move;
 use super::copy::Batch;
 use crate::connection::{Isolation, within};
 use crate::error::{DriverError, StoreError};
-use crate::fence::Access;
+use crate::fence::{Access, FenceState};
 use crate::schema::{CHANGE, Table};
 use crate::sql::drain::DrainPosition;
 use crate::sql::rows::{MAX_PIECE_BYTES, MAX_PIECE_ROWS, SlotRange};
 use crate::statement::Row;
 use crate::store::Database;
+use crate::tables;
 use crate::transaction::Transaction;
 
 /// Most change records in a batch that writers do not wait for.
@@ -47,7 +48,8 @@ impl Move<'_> {
     /// Copies one batch of changed rows, removes their change records, and returns how many records remain. With
     /// `exclusive`, it blocks the source's writers and continues for that long.
     ///
-    /// Fails if the target could not take over the range, also when there is nothing to copy.
+    /// Fails if the target could not take over the range, also when there is nothing to copy. Returns an unfinished
+    /// [`Done::Cleaned`] while it verifies a replaced table again.
     #[tim_macros::boxed]
     pub(super) async fn drain_changes(&self, exclusive: Option<Duration>) -> Result<Done, StoreError> {
         let source = self.source()?;
@@ -67,6 +69,7 @@ impl Move<'_> {
         let changes = if self.plan.is_reverse() {
             // After a rewind, the target may serve the reverse copy as it is, so each slot gets the rows of one moment.
             let transaction = source.begin_isolated(Access::Read, Isolation::Snapshot).await?;
+            tables::pin(&transaction, &[tables::backed_up(), vec![CHANGE.name]].concat()).await?;
             let changed = transaction.changed_rows(self.range(), BATCH_RECORDS).await;
             transaction.rollback().await;
             changed?
@@ -77,11 +80,15 @@ impl Move<'_> {
                 })
                 .await?
         };
-        if changes.is_all && changes.records.is_empty() {
-            return Ok(Done::Drained { left: 0 });
+        let mut left = 0;
+        if !changes.is_all || !changes.records.is_empty() {
+            self.copy_changes(&changes).await?;
+            left = self.remove_records(&changes).await?;
         }
-        self.copy_changes(&changes).await?;
-        let left = self.remove_records(&changes).await?;
+        // The backlog comes first, and a write pause has no time for this.
+        if changes.next.is_none() && fence.state == FenceState::Open && self.renew_verification().await? {
+            return Ok(Done::Cleaned { finished: false });
+        }
         Ok(Done::Drained { left })
     }
 
@@ -200,6 +207,7 @@ impl Transaction {
     /// Reads the next change records and then their rows, which are therefore at least as new.
     #[tim_macros::boxed]
     async fn changed_rows(&self, range: SlotRange, limit: usize) -> Result<Changes, StoreError> {
+        tables::forbid_filters(self).await?;
         let from = self.drain_position().next.unwrap_or(range.from).max(range.from);
         let text = format!(
             "SELECT {} FROM tim_change WHERE slot >= ? AND slot < ? \

@@ -3,6 +3,7 @@
 use tim_core::repartition::Done;
 
 use super::sweep::Budget;
+use super::verified::Verified;
 use super::{Move, refuse};
 use crate::error::StoreError;
 use crate::fence::Access;
@@ -14,9 +15,13 @@ impl Move<'_> {
     pub(super) async fn clean_source(&self) -> Result<Done, StoreError> {
         let source = self.source()?;
         let fence = self.announce_term(source).await?;
-        if fence.is_some_and(|fence| self.has_moved(&fence) && fence.copying) {
+        let Some(fence) = fence.filter(|fence| self.has_moved(fence)) else {
+            return Err(refuse(source.name(), "the source has not moved the range"));
+        };
+        if fence.copying {
             self.release_retained_rows().await?;
         }
+        self.check_cleanup().await?;
         source
             .transact(Access::Write, async |transaction| {
                 let fence = transaction.hold_at(self.plan.from).await?;
@@ -82,6 +87,7 @@ impl Move<'_> {
                     .await?;
                 if finished {
                     transaction.delete_checkpoints(&self.plan.operation.0).await?;
+                    Verified::delete(transaction, fence.epoch).await?;
                     transaction.delete_fence(fence.from).await?;
                 }
                 Ok(Done::Cleaned { finished })

@@ -14,6 +14,7 @@ use crate::migration::online::Backfill;
 use crate::schema::CHANGE;
 use crate::sql::rows::SlotRange;
 use crate::store::Database;
+use crate::tables::Tables;
 use crate::transaction::{Transaction, summary};
 
 impl Move<'_> {
@@ -36,6 +37,7 @@ impl Move<'_> {
         database
             .transact(Access::Read, async |transaction| {
                 transaction.check_known_schema(self.range()).await?;
+                Tables::read_all(transaction).await?.check_unfiltered()?;
                 transaction.backfills().await
             })
             .await

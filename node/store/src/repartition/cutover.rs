@@ -40,8 +40,9 @@ impl Move<'_> {
             .await
     }
 
-    /// `closing(attempt)` → `moved`, if nothing is left to copy.
+    /// `closing(attempt)` → `moved`, if nothing is left to copy and the target still has the copy.
     pub(super) async fn move_source(&self, attempt: u64) -> Result<Done, StoreError> {
+        let retained = self.check_cutover(attempt).await?;
         self.source()?
             .transact(Access::Write, async |transaction| {
                 let fence = self.raised_source(transaction).await?;
@@ -54,6 +55,12 @@ impl Move<'_> {
                 }
                 // The fence is held exclusively, so no newer node can write to the range after this check.
                 transaction.check_known_schema(self.range()).await?;
+                let Some(retained) = &retained else {
+                    return Ok(Done::Moved(false));
+                };
+                if self.plan.is_reversible() {
+                    retained.write(transaction).await?;
+                }
                 self.write_moved(transaction, fence).await?;
                 Ok(Done::Moved(true))
             })

@@ -13,6 +13,7 @@ use crate::error::StoreError;
 use crate::schema::CHANGE;
 use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange, condition};
 use crate::sql::scan::{Position, Scan};
+use crate::tables::forbid_filters;
 use crate::transaction::{Transaction, summary};
 
 /// Begins the name under which a cleanup stores its checkpoint.
@@ -27,6 +28,7 @@ impl Transaction {
         epoch: Epoch,
         streams: usize,
     ) -> Result<bool, StoreError> {
+        forbid_filters(self).await?;
         // A rotation's scan begins only after the transactions that hold a fence have ended.
         let keys = self.check_key_state().await?;
         let is_rotating = keys.completed < keys.active;

@@ -3,6 +3,7 @@
 use tim_core::id::Slot;
 use tim_core::repartition::Done;
 
+use super::verified::Verified;
 use super::{Move, refuse};
 use crate::error::StoreError;
 use crate::fence::{Access, Fence, FenceState, MAX_OPERATION_BYTES};
@@ -77,6 +78,7 @@ impl Move<'_> {
         }
         // Left by an earlier repartition of the same name, they would make the copy skip rows.
         transaction.delete_checkpoints(&plan.operation.0).await?;
+        Verified::delete(transaction, plan.target_epoch).await?;
         transaction.restart_cleanups().await?;
         let incoming = Fence {
             from: plan.from,

@@ -14,6 +14,7 @@ use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange};
 use crate::sql::scan::{MAX_PAGES, Position, Scan};
 use crate::statement::Row;
 use crate::store::Database;
+use crate::tables::forbid_filters;
 
 // A step with one stream ends with the batch that reaches any of these.
 const STEP_ROWS: u64 = 4_096;
@@ -116,12 +117,13 @@ impl Reader<'_> {
             && (self.budget.batches == 0 || !self.budget.is_spent())
         {
             let keys = self.budget.keys();
-            let read = self
-                .database
-                .transact(Access::Read, async |transaction| match columns {
+            let read = self.database.transact(Access::Read, async |transaction| {
+                forbid_filters(transaction).await?;
+                match columns {
                     Columns::All => transaction.scan(scan, position).await,
                     Columns::Key => transaction.scan_keys(scan, position, keys).await,
-                });
+                }
+            });
             let batch = read.await?;
             if batch.restarted {
                 let (database, table) = (self.database.name().as_str(), scan.table.name);

@@ -14,6 +14,7 @@ use futures::FutureExt as _;
 use tim_core::repartition::Done;
 
 use super::sweep::{Columns, Swept};
+use super::verified::Stage;
 use super::{Move, refuse};
 use crate::connection::Isolation;
 use crate::entity::MOVING;
@@ -23,6 +24,8 @@ use crate::schema::{CHANGE, Table};
 use crate::sql::rows::{MAX_PIECE_BYTES, MAX_PIECE_ROWS};
 use crate::sql::scan::Position;
 use crate::statement::{Cell, Row};
+use crate::store::Database;
+use crate::tables;
 use crate::transaction::Transaction;
 
 /// The position of a verification.
@@ -64,6 +67,8 @@ impl Cursor {
 struct Findings {
     identical: AtomicU64,
     repaired: AtomicBool,
+    /// The copy was correct once, so a row that only it has, or has in a newer version, is one that the source has lost.
+    keeps_surplus: bool,
 }
 
 /// The differences among some rows.
@@ -78,6 +83,13 @@ struct Comparison {
 }
 
 impl Comparison {
+    /// Limits the deletions to the rows that are replaced with the same version.
+    fn keep_surplus(&mut self, table: &Table) {
+        let written = BTreeSet::from_iter(self.to_write.iter().map(|row| (table.key_of(row), row.last())));
+        let is_replaced = |row: &&Row| written.contains(&(table.key_of(row), row.last()));
+        self.to_delete = self.to_delete.iter().filter(is_replaced).cloned().collect();
+    }
+
     fn differs(&self) -> bool {
         !self.to_write.is_empty() || !self.to_delete.is_empty()
     }
@@ -107,6 +119,9 @@ impl Move<'_> {
                 rows: 0,
                 next: None,
             });
+        }
+        if after.is_empty() {
+            self.begin_verification().await?;
         }
         let findings = Findings::default();
         while let Some(table) = cursor.table() {
@@ -147,7 +162,8 @@ impl Move<'_> {
     ) -> Result<Swept, StoreError> {
         let from = cursor.position.clone();
         if cursor.pass.is_multiple_of(2) {
-            let check = move |copies| self.check_copies(table, copies, findings).boxed();
+            let source = self.source()?;
+            let check = move |copies| self.check_rows(source, table, copies, findings).boxed();
             self.sweep(self.target()?, table, Columns::All, from, &check)
                 .await
         } else {
@@ -157,33 +173,61 @@ impl Move<'_> {
         }
     }
 
-    /// Compares rows of the target with the source. Only equal versions are read, which are no larger than the batch.
-    async fn check_copies(
+    /// Continues to repair a table whose verification was withdrawn. Both passes read the source, and the target loses no row.
+    #[tim_macros::boxed]
+    pub(super) async fn verify_again(
         &self,
         table: &'static Table,
-        mut copies: Vec<Row>,
+        mut stage: Stage,
+    ) -> Result<Stage, StoreError> {
+        let findings = &Findings {
+            keeps_surplus: true,
+            ..Findings::default()
+        };
+        if let Stage::Rows(from) = stage {
+            let target = self.target()?;
+            let check = move |rows| self.check_rows(target, table, rows, findings).boxed();
+            let swept = self
+                .sweep(self.source()?, table, Columns::All, from, &check)
+                .await?;
+            stage = swept.next.map_or(Stage::Keys(Position::Start), Stage::Rows);
+        }
+        if let Stage::Keys(from) = stage {
+            let check = move |keys| self.check_present(table, keys, findings).boxed();
+            let swept = self
+                .sweep(self.source()?, table, Columns::Key, from, &check)
+                .await?;
+            stage = swept.next.map_or(Stage::Done, Stage::Keys);
+        }
+        Ok(stage)
+    }
+
+    /// Compares rows of one side with the `other`. Only equal versions are read, which are no larger than the batch.
+    async fn check_rows(
+        &self,
+        other: &Database,
+        table: &'static Table,
+        mut rows: Vec<Row>,
         findings: &Findings,
     ) -> Result<(), StoreError> {
-        copies.sort_unstable();
-        let read = self.source()?.transact(Access::Read, async |transaction| {
-            let mut originals = Vec::new();
-            for piece in copies.chunks(MAX_PIECE_ROWS) {
-                originals.extend(transaction.rows_by_version(table, piece).await?);
+        rows.sort_unstable();
+        let read = other.transact(Access::Read, async |transaction| {
+            let mut found = Vec::new();
+            for piece in rows.chunks(MAX_PIECE_ROWS) {
+                found.extend(transaction.rows_by_version(table, piece).await?);
             }
-            Ok(originals)
+            Ok(found)
         });
-        let mut originals = read.await?;
-        originals.sort_unstable();
+        let mut found = read.await?;
+        found.sort_unstable();
         let mut suspects = Vec::new();
-        if originals != copies {
-            let different = copies
-                .iter()
-                .filter(|copy| originals.binary_search(copy).is_err());
-            suspects.extend(different.map(|copy| table.key_of(copy).to_vec()));
+        if found != rows {
+            let different = rows.iter().filter(|row| found.binary_search(row).is_err());
+            suspects.extend(different.map(|row| table.key_of(row).to_vec()));
         }
         findings
             .identical
-            .fetch_add((copies.len() - suspects.len()) as u64, Ordering::Relaxed);
+            .fetch_add((rows.len() - suspects.len()) as u64, Ordering::Relaxed);
         self.recheck(table, &suspects, findings).await
     }
 
@@ -216,7 +260,10 @@ impl Move<'_> {
         while let Some(keys) = pieces.pop() {
             match self.compare_keys(table, keys).await? {
                 None => pieces.extend(keys.chunks(keys.len().div_ceil(2))),
-                Some(comparison) if comparison.differs() => {
+                Some(mut comparison) if comparison.differs() => {
+                    if findings.keeps_surplus {
+                        comparison.keep_surplus(table);
+                    }
                     self.repair(table, &comparison).await?;
                     findings.repaired.store(true, Ordering::Relaxed);
                 }
@@ -242,6 +289,7 @@ impl Move<'_> {
             .source()?
             .begin_isolated(Access::Read, Isolation::Snapshot)
             .await?;
+        tables::pin(&snapshot, &[table.name, CHANGE.name]).await?;
         let originals = snapshot.piece_by_key(table, keys).await?;
         let mut comparison = originals.map(|originals| compare(table, originals, copies));
         if let Some(comparison) = &mut comparison {

@@ -13,6 +13,7 @@ mod rewind;
 mod rollback;
 mod sampling;
 mod scans;
+mod tables;
 mod writers;
 
 use tim_core::id::{Epoch, Slot, Term};

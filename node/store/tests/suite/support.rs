@@ -131,6 +131,17 @@ impl Fresh {
             .await
     }
 
+    /// Changes the DSN to a PostgreSQL role that owns no table. Returns a connection of the owner.
+    pub(crate) async fn use_ordinary_role(&mut self) -> Raw {
+        let (mut owner, role) = (Raw::open(self).await, format!("user_{}", self.name()));
+        let text = format!(
+            "CREATE ROLE {role} LOGIN IN ROLE pg_read_all_data, pg_write_all_data; GRANT ALL ON SCHEMA public TO {role}"
+        );
+        owner.run(&text).await;
+        self.dsn = self.dsn.replace("postgres@", &format!("{role}@"));
+        owner
+    }
+
     /// The port of its server.
     pub(crate) fn port(&self) -> u16 {
         let (_, rest) = self.dsn.rsplit_once(':').unwrap();

@@ -26,7 +26,7 @@ mod servers {
 }
 
 /// Adds small rows in the order of `up_to`. Their slots are scattered over both halves.
-async fn add_rows(source: &Fresh, count: u64) {
+pub(super) async fn add_rows(source: &Fresh, count: u64) {
     let key = match source.engine {
         Engine::Postgres => r"'\x00000000000000000000000000000000'::bytea",
         Engine::Sqlite | Engine::MariaDb => "x'00000000000000000000000000000000'",
@@ -189,6 +189,13 @@ mod pages_of_postgres {
             done = split.step(&store, Step::Verify { after }).await;
         }
 
+        // The rewritten table is verified again, over several steps.
+        split
+            .target
+            .sql("DELETE FROM tim_trimmed WHERE up_to % 1000 < 2")
+            .await;
+        split.drain_all(&store).await;
+        assert_eq!(upper_rows(&split.target).await, rows);
         split.decide(&store).await;
         assert_eq!(
             split.step(&store, Step::CleanSource).await,
