@@ -2,6 +2,7 @@
 //!
 //! Rows are copied byte for byte.
 
+mod capacity;
 mod indexes;
 mod lease;
 mod load;

@@ -3,6 +3,7 @@
 //! An index is dropped in the transaction that saves its definition in `tim_copy`, and built in the one that deletes it there.
 //! So it survives any interruption. A constraint is added to its finished index, so that the table can be read during the build.
 
+use super::capacity::Capacity;
 use super::pages::IS_HEAP;
 use crate::dsn::Engine;
 use crate::error::StoreError;
@@ -50,7 +51,7 @@ impl Transaction {
     }
 
     /// The commit is sent with the definition, so the server completes the index even if this process dies.
-    async fn build_deferred_index(&self, name: &str) -> Result<(), StoreError> {
+    async fn build_deferred_index(&self, name: &str, sort_kib: usize) -> Result<(), StoreError> {
         self.await_index_builds().await?;
         let text = "DELETE FROM tim_copy WHERE operation = ? RETURNING convert_from(row_key, 'UTF8')";
         let definition: Option<String> = self
@@ -59,15 +60,19 @@ impl Transaction {
         let Some(definition) = definition else {
             return Ok(());
         };
-        self.run_plain(summary("CREATE", ""), &format!("{definition}; COMMIT AND CHAIN"))
-            .await
+        let text = format!("SET LOCAL maintenance_work_mem = {sort_kib}; {definition}; COMMIT AND CHAIN");
+        self.run_plain(summary("CREATE", ""), &text).await
     }
 }
 
 impl Database {
     /// Stops after the current index if the lease has been lost.
     #[tim_macros::boxed]
-    pub(super) async fn build_deferred_indexes(&self, token: i64) -> Result<(), StoreError> {
+    pub(super) async fn build_deferred_indexes(
+        &self,
+        token: i64,
+        capacity: &Capacity,
+    ) -> Result<(), StoreError> {
         if self.engine() != Engine::Postgres {
             return Ok(());
         }
@@ -80,7 +85,7 @@ impl Database {
         });
         for name in names.await? {
             let built = self.transact(Access::Write, async |transaction| {
-                transaction.build_deferred_index(&name).await?;
+                transaction.build_deferred_index(&name, capacity.sort_kib).await?;
                 transaction.hold_lease(token).await
             });
             built.await?;

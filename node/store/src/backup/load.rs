@@ -5,18 +5,19 @@ use std::collections::BTreeMap;
 use tim_catalogue::{Report, storage};
 use tim_core::id::{DatabaseName, Slot};
 
+use super::capacity::POSTGRES_STREAMS;
 use super::progress::{Checksum, Record, Subject, identity};
 use super::restore::{Change, report};
 use super::{Batch, Writer};
 use crate::dsn::Engine;
 use crate::entity::MOVING;
+use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::Table;
 use crate::statement::Row;
 
 /// A table with this many rows gets its indexes afterwards.
 const LARGE_TABLE_ROWS: u64 = 10_000;
-const POSTGRES_STREAMS: usize = 4;
 
 /// A sequence of batches, which is the same in every attempt. Each has a position: the number of its chunk, and its number in that.
 #[derive(Debug)]
@@ -63,7 +64,7 @@ impl Writer<'_> {
             env!("CARGO_PKG_VERSION"),
             self.streams()
         );
-        for database in &self.restore.databases {
+        for (database, capacity) in self.restore.databases.iter().zip(&self.capacities) {
             self.change(database, Change::Reset).await.map_err(report)?;
             database.refresh_key_state().await.map_err(report)?;
             let record: Record = (identity(&format!("{plan} {}", database.name())), Vec::new());
@@ -72,6 +73,20 @@ impl Writer<'_> {
                 continue;
             }
             self.clear(database).await?;
+            // An earlier attempt may have deferred an index that is obsolete.
+            database
+                .build_deferred_indexes(self.token, capacity)
+                .await
+                .map_err(report)?;
+            match self.change(database, Change::Migrate).await {
+                Err(error @ StoreError::AccessDenied { .. }) => {
+                    tracing::warn!(
+                        code = error.cause().code,
+                        "the nodes will build the remaining indexes: {error}"
+                    );
+                }
+                migrated => migrated.map_err(report)?,
+            }
             for table in MOVING {
                 if database.engine() == Engine::Postgres && sizes.get(&table.code) >= Some(&LARGE_TABLE_ROWS)
                 {
@@ -121,7 +136,8 @@ impl Writer<'_> {
         }
         let position = (i64::from(chunk) << 32) | i64::from(number);
         let subject = Subject::Stream(stream.index);
-        for (database, written) in self.restore.databases.iter().zip(&mut stream.written) {
+        let databases = self.restore.databases.iter().zip(&self.capacities);
+        for ((database, capacity), written) in databases.zip(&mut stream.written) {
             let rows = routed.remove(database.name()).unwrap_or_default();
             // Every database records every chunk, so that none keeps the next attempt at an early one.
             if position < next_position(written) || (rows.is_empty() && number > 0) {
@@ -130,6 +146,7 @@ impl Writer<'_> {
             let mut checksum = Checksum::decode(written.get(&table.code));
             checksum.merge(Checksum::of(&rows));
             let record = (position + 1, checksum.encode());
+            let _permit = capacity.writers.acquire().await;
             let inserted = database.transact(Access::Write, async |transaction| {
                 transaction.insert_bulk(table, rows.clone()).await?;
                 // Late, so that the streams wait for each other only to commit.

@@ -26,6 +26,8 @@ pub(super) enum Subject {
     Plan,
     /// The rows that a stream has written to a table, and its next batch.
     Stream(usize),
+    /// The identities of the tables that are read back.
+    Tables,
     /// The rows that have been read back from a table.
     Found,
     /// Where that reading continues. The number is 1 once it has ended.
@@ -38,6 +40,7 @@ impl Subject {
             Self::Check => "/restore/check".to_owned(),
             Self::Plan => "/restore/plan".to_owned(),
             Self::Stream(index) => format!("/restore/plan/{index}"),
+            Self::Tables => "/restore/plan/tables".to_owned(),
             Self::Found => "/restore/plan/found".to_owned(),
             Self::Scan => "/restore/plan/scan".to_owned(),
         }

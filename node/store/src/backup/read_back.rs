@@ -8,15 +8,34 @@ use tim_catalogue::{Report, storage};
 use tokio::time::Instant;
 
 use super::Writer;
-use super::progress::{Checksum, Subject};
+use super::capacity::Capacity;
+use super::progress::{Checksum, Subject, identity};
 use super::restore::{ALL_SLOTS, Change, report};
+use crate::dsn::Engine;
 use crate::entity::MOVING;
 use crate::fence::Access;
 use crate::sql::scan::{Position, Scan};
 use crate::store::Database;
+use crate::tables::Tables;
+use crate::tables::first_keys::FirstKeys;
 
 /// The longest time that building one index may take.
 const INDEX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Returns a hash of the tables' identities, unless the reading back has begun with the same one.
+#[tim_macros::boxed]
+async fn unverified_tables(database: &Database) -> Result<Option<i64>, Report> {
+    let tables = database.transact(Access::Read, async |transaction| {
+        Tables::read_all(transaction).await
+    });
+    let tables = tables.await.map_err(report)?;
+    tables.check_reliable().map_err(report)?;
+    let current = identity(&format!("{:?}", MOVING.map(|table| tables.identity(table.name))));
+    let recorded = database.restore_progress(Subject::Tables).await?.remove(&0);
+    Ok(recorded
+        .is_none_or(|record| record.0 != current)
+        .then_some(current))
+}
 
 impl Writer<'_> {
     /// Builds the indexes, and reads back the backup's `rows`. An interruption repeats about `interval` of the reading.
@@ -29,7 +48,8 @@ impl Writer<'_> {
         let checks = Vec::from_iter(
             databases
                 .iter()
-                .map(|database| self.verify_database(database, interval)),
+                .zip(&self.capacities)
+                .map(|(database, capacity)| self.verify_database(database, capacity, interval)),
         );
         let found: u64 = try_join_all(checks).await?.into_iter().sum();
         if found == rows {
@@ -42,9 +62,8 @@ impl Writer<'_> {
         Err(Report::new(&storage::RESTORE_FAILED, observed))
     }
 
-    /// Returns the number of its rows.
-    #[tim_macros::boxed]
-    async fn verify_database(&self, database: &Database, interval: Duration) -> Result<u64, Report> {
+    /// Returns the checksums of the written rows by table.
+    async fn written(&self, database: &Database) -> Result<BTreeMap<i16, Checksum>, Report> {
         let mut written: BTreeMap<i16, Checksum> = BTreeMap::new();
         for index in 0..self.streams() {
             for (table, record) in database.restore_progress(Subject::Stream(index)).await? {
@@ -54,10 +73,54 @@ impl Writer<'_> {
                     .merge(Checksum::decode(Some(&record)));
             }
         }
+        Ok(written)
+    }
+
+    /// Fails if a table was emptied or replaced after it was read back. The next attempt reads all of them again.
+    #[tim_macros::boxed]
+    pub(super) async fn check_unchanged(&self, database: &Database) -> Result<(), Report> {
+        let written = self.written(database).await?;
+        let keys = database.transact(Access::Read, async |transaction| {
+            FirstKeys::read(transaction, ALL_SLOTS).await
+        });
+        let keys = keys.await.map_err(report)?;
+        let emptied = MOVING.into_iter().find(|table| {
+            keys.of(table).is_empty() && written.get(&table.code).is_some_and(|sum| sum.rows > 0)
+        });
+        let change = if let Some(table) = emptied {
+            self.change(database, Change::Abandon).await.map_err(report)?;
+            format!("{} was emptied", table.name)
+        } else if unverified_tables(database).await?.is_some() {
+            "a table was replaced".to_owned()
+        } else {
+            return Ok(());
+        };
+        let observed = format!("{change} in database {} after its verification", database.name());
+        Err(Report::new(&storage::RESTORE_FAILED, observed))
+    }
+
+    /// Returns the number of its rows.
+    #[tim_macros::boxed]
+    async fn verify_database(
+        &self,
+        database: &Database,
+        capacity: &Capacity,
+        interval: Duration,
+    ) -> Result<u64, Report> {
+        let mut written = self.written(database).await?;
+        if let Some(tables) = unverified_tables(database).await? {
+            self.change(database, Change::Reread(tables))
+                .await
+                .map_err(report)?;
+        }
+        if database.engine() == Engine::Postgres {
+            // The sessions of the streams would keep their memory during the builds.
+            database.inner.connections.retire();
+        }
         let own = database.with_statement_timeout(INDEX_TIMEOUT);
         let (found, built) = join(
             self.read_back(&own, interval),
-            own.build_deferred_indexes(self.token),
+            own.build_deferred_indexes(self.token, capacity),
         )
         .await;
         own.close().await;

@@ -10,6 +10,7 @@ use tim_core::map::PartitionMap;
 use tim_core::placement::SLOT_COUNT;
 use tim_core::rewind::Timeline;
 
+use super::capacity::Capacity;
 use super::progress::{Record, Subject};
 use super::{Lease, Restore, Settings};
 use crate::dsn::Engine;
@@ -17,6 +18,7 @@ use crate::entity::MOVING;
 use crate::error::StoreError;
 use crate::fence::{Access, Fence};
 use crate::level;
+use crate::migration::online::migrate_empty;
 use crate::schema::Table;
 use crate::sql::rows::{Behind, Piece, SlotRange};
 use crate::statement::Row;
@@ -39,8 +41,12 @@ pub(super) enum Change<'a> {
     Save(i16, &'a [(Subject, Record)]),
     /// Makes the next attempt start over.
     Abandon,
+    /// Makes the reading back start over, for the tables with this hash.
+    Reread(i64),
     Delete(&'static Table, &'a [Row]),
     Truncate(&'static Table),
+    /// Gives the empty tables the indexes of the backup's feature level.
+    Migrate,
     DeferIndexes(&'static Table),
     Complete,
 }
@@ -50,6 +56,8 @@ pub(super) enum Change<'a> {
 pub struct Writer<'a> {
     pub(super) restore: &'a Restore,
     pub(super) token: i64,
+    /// One for each database.
+    pub(super) capacities: Vec<Capacity>,
     pub(super) map: &'a PartitionMap,
     settings: &'a Settings,
     /// The rewind epoch that the restore begins.
@@ -65,10 +73,15 @@ impl Restore {
         map: &'a PartitionMap,
         settings: &'a Settings,
     ) -> Result<Option<Writer<'a>>, Report> {
+        let mut capacities = Vec::new();
+        for database in &self.databases {
+            capacities.push(Capacity::of(database, &self.databases).await.map_err(report)?);
+        }
         match self.take_lease(seen).await {
             Ok(token) => Ok(token.map(|token| Writer {
                 restore: self,
                 token,
+                capacities,
                 map,
                 settings,
                 rewind_epoch: tim_environment::clock::unix_time().as_secs(),
@@ -141,10 +154,11 @@ impl Writer<'_> {
     /// Makes the verified databases usable.
     ///
     /// # Errors
-    /// Any error of a database, or the lease was lost.
+    /// A table was emptied or replaced after its verification, any error of a database, or the lease was lost.
     #[tim_macros::boxed]
     pub async fn commit(&self) -> Result<(), Report> {
         for database in &self.restore.databases {
+            self.check_unchanged(database).await?;
             self.change(database, Change::Complete).await.map_err(report)?;
         }
         for (index, database) in self.restore.databases.iter().enumerate() {
@@ -168,8 +182,16 @@ impl Writer<'_> {
                         }
                     }
                     Change::Abandon => transaction.delete_restore_progress(Subject::Plan).await?,
+                    Change::Reread(tables) => {
+                        transaction.delete_restore_progress(Subject::Found).await?;
+                        transaction.delete_restore_progress(Subject::Scan).await?;
+                        transaction
+                            .save_restore_progress(Subject::Tables, 0, &(tables, Vec::new()))
+                            .await?;
+                    }
                     Change::Delete(table, rows) => transaction.delete_unchanged(table, rows).await?,
                     Change::Truncate(table) => truncate(transaction, table).await?,
+                    Change::Migrate => migrate_empty(transaction, self.settings.level).await?,
                     Change::DeferIndexes(table) => transaction.defer_indexes(table).await?,
                     Change::Complete => self.complete(transaction).await?,
                 }

@@ -16,9 +16,11 @@ use tracing::Instrument as _;
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
+use crate::fence::Access;
 use crate::store::Database;
 
 use index::Index;
+pub(crate) use index::migrate_empty;
 pub(crate) use progress::Backfill;
 
 /// The online migrations of this version, in order. A released step never changes; add new ones at the end.
@@ -231,32 +233,19 @@ impl Runner<'_> {
         }
         let (started, mut logged) = (Instant::now(), Instant::now());
         let mut batches = backfill::Batches::new(self.pace);
-        let table = self.step.table;
-        self.register().await?;
+        self.database
+            .transact(Access::Write, async |transaction| {
+                progress::register(transaction, self.step).await
+            })
+            .await?;
+        let index = Index::of(self.step, self.database.engine());
         loop {
-            let outcome = match self.step.change {
-                Change::Index { name, columns } => {
-                    let index = Index::plain(self.database.engine(), table, name, columns);
-                    self.change_index(&index).await
+            let outcome = match (&index, self.step.change) {
+                (Some(index), _) => self.change_index(index).await,
+                (None, Change::Backfill { set, condition }) => {
+                    self.backfill(set, condition, &mut batches).await
                 }
-                Change::PostgresUniqueIndex {
-                    name,
-                    columns,
-                    condition,
-                } => {
-                    self.change_index(&Index::partial_unique(table, name, columns, condition))
-                        .await
-                }
-                Change::PostgresPartialIndex {
-                    name,
-                    columns,
-                    condition,
-                } => {
-                    self.change_index(&Index::partial(table, name, columns, condition))
-                        .await
-                }
-                Change::PostgresDropIndex { name } => self.change_index(&Index::unwanted(name)).await,
-                Change::Backfill { set, condition } => self.backfill(set, condition, &mut batches).await,
+                (None, _) => Ok(Outcome::Done),
             };
             let pause = match outcome {
                 Ok(Outcome::Done) => break,

@@ -5,8 +5,10 @@
 use std::time::Duration;
 
 use sea_orm::Value;
+use tim_core::feature::FeatureLevel;
 
-use super::{Outcome, Runner};
+use super::progress::register;
+use super::{Change, Outcome, Runner, STEPS, Step};
 use crate::connection::{Speed, run_ddl};
 use crate::dsn::Engine;
 use crate::error::{DriverError, StoreError};
@@ -29,7 +31,27 @@ pub(super) struct Index<'a> {
 }
 
 impl<'a> Index<'a> {
-    pub(super) fn plain(engine: Engine, table: &str, name: &'a str, columns: &str) -> Self {
+    /// Returns `None` for a step that changes no index.
+    pub(super) fn of(step: &Step, engine: Engine) -> Option<Self> {
+        let table = step.table;
+        Some(match step.change {
+            Change::Index { name, columns } => Self::plain(engine, table, name, columns),
+            Change::PostgresUniqueIndex {
+                name,
+                columns,
+                condition,
+            } => Self::partial_unique(table, name, columns, condition),
+            Change::PostgresPartialIndex {
+                name,
+                columns,
+                condition,
+            } => Self::partial(table, name, columns, condition),
+            Change::PostgresDropIndex { name } => Self::unwanted(name),
+            Change::Backfill { .. } => return None,
+        })
+    }
+
+    fn plain(engine: Engine, table: &str, name: &'a str, columns: &str) -> Self {
         let create = match engine {
             Engine::Sqlite => format!("CREATE INDEX IF NOT EXISTS {name} ON {table} ({columns})"),
             Engine::Postgres => format!("CREATE INDEX CONCURRENTLY {name} ON {table} ({columns})"),
@@ -44,7 +66,7 @@ impl<'a> Index<'a> {
         }
     }
 
-    pub(super) fn partial_unique(table: &str, name: &'a str, columns: &str, condition: &str) -> Self {
+    fn partial_unique(table: &str, name: &'a str, columns: &str, condition: &str) -> Self {
         let create =
             format!("CREATE UNIQUE INDEX CONCURRENTLY {name} ON {table} ({columns}) WHERE {condition}");
         Self {
@@ -53,7 +75,7 @@ impl<'a> Index<'a> {
         }
     }
 
-    pub(super) fn partial(table: &str, name: &'a str, columns: &str, condition: &str) -> Self {
+    fn partial(table: &str, name: &'a str, columns: &str, condition: &str) -> Self {
         let create = format!("CREATE INDEX CONCURRENTLY {name} ON {table} ({columns}) WHERE {condition}");
         Self {
             create: Some(create),
@@ -61,7 +83,7 @@ impl<'a> Index<'a> {
         }
     }
 
-    pub(super) fn unwanted(name: &'a str) -> Self {
+    fn unwanted(name: &'a str) -> Self {
         Self {
             name,
             create: None,
@@ -140,7 +162,7 @@ impl Runner<'_> {
                 let state = if self.is_busy(transaction, index).await? {
                     State::Busy
                 } else {
-                    self.state(transaction, index).await?
+                    state(transaction, self.step, index).await?
                 };
                 if index.next(&state).is_none() {
                     transaction.mark_done(self.step).await?;
@@ -173,28 +195,50 @@ impl Runner<'_> {
             .await?;
         Ok(!rows.is_empty())
     }
+}
 
-    async fn state(&self, transaction: &Transaction, index: &Index<'_>) -> Result<State, StoreError> {
-        let text = match transaction.engine() {
-            Engine::Sqlite => {
-                "SELECT 1 FROM sqlite_master WHERE type = 'index' AND tbl_name = ? AND name = ?"
-            }
-            Engine::Postgres => {
-                "SELECT indisvalid FROM pg_catalog.pg_index WHERE indrelid = to_regclass(?) AND indexrelid = to_regclass(?)"
-            }
-            Engine::MySql => {
-                "SELECT 1 FROM information_schema.statistics \
+async fn state(transaction: &Transaction, step: &Step, index: &Index<'_>) -> Result<State, StoreError> {
+    let text = match transaction.engine() {
+        Engine::Sqlite => "SELECT 1 FROM sqlite_master WHERE type = 'index' AND tbl_name = ? AND name = ?",
+        Engine::Postgres => {
+            "SELECT indisvalid FROM pg_catalog.pg_index WHERE indrelid = to_regclass(?) AND indexrelid = to_regclass(?)"
+        }
+        Engine::MySql => {
+            "SELECT 1 FROM information_schema.statistics \
                  WHERE table_schema = DATABASE() AND table_name = ? AND index_name = ?"
-            }
+        }
+    };
+    let values = vec![step.table.into(), index.name.into()];
+    let rows = transaction
+        .rows_unexplained(summary("SELECT", ""), text, values)
+        .await?;
+    let Some(row) = rows.first() else {
+        return Ok(State::Missing);
+    };
+    let is_valid = transaction.engine() != Engine::Postgres || transaction.database.decode::<bool>(row)?;
+    Ok(if is_valid { State::Valid } else { State::Invalid })
+}
+
+/// Gives empty tables that no node uses the indexes of a feature level. The first backfill and all later steps are left to the nodes.
+#[tim_macros::boxed]
+pub(crate) async fn migrate_empty(transaction: &Transaction, level: FeatureLevel) -> Result<(), StoreError> {
+    let engine = transaction.engine();
+    for step in STEPS {
+        let Some(index) = Index::of(step, engine).filter(|_| step.level <= level) else {
+            break;
         };
-        let values = vec![self.step.table.into(), index.name.into()];
-        let rows = transaction
-            .rows_unexplained(summary("SELECT", ""), text, values)
-            .await?;
-        let Some(row) = rows.first() else {
-            return Ok(State::Missing);
-        };
-        let is_valid = transaction.engine() != Engine::Postgres || self.database.decode::<bool>(row)?;
-        Ok(if is_valid { State::Valid } else { State::Invalid })
+        if !step.applies_to(engine) {
+            continue;
+        }
+        register(transaction, step).await?;
+        if transaction.is_done(step).await? {
+            continue;
+        }
+        if let Some(statement) = index.next(&state(transaction, step, &index).await?) {
+            let blocking = statement.replacen(" CONCURRENTLY", "", 1);
+            transaction.run_plain(summary("MIGRATE", ""), &blocking).await?;
+        }
+        transaction.mark_done(step).await?;
     }
+    Ok(())
 }

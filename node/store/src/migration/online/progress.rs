@@ -42,37 +42,32 @@ impl Database {
     }
 }
 
-impl Runner<'_> {
-    /// Creates the table and the step's row unless they exist.
-    pub(super) async fn register(&self) -> Result<(), StoreError> {
-        let (bytes, insert, suffix) = match self.database.engine() {
-            Engine::Sqlite => ("BLOB", "INSERT", " ON CONFLICT DO NOTHING"),
-            Engine::Postgres => ("BYTEA", "INSERT", " ON CONFLICT DO NOTHING"),
-            Engine::MySql => ("VARBINARY(64)", "INSERT IGNORE", ""),
-        };
-        let create = &format!(
-            "CREATE TABLE IF NOT EXISTS {TABLE} (name VARCHAR(64) NOT NULL PRIMARY KEY, runner BIGINT NOT NULL, \
-             lease_until_ms BIGINT NOT NULL, last_slot BIGINT, last_key {bytes}, done SMALLINT NOT NULL)"
-        );
-        let insert = &format!(
-            "{insert} INTO {TABLE} (name, runner, lease_until_ms, done) VALUES (?, 0, 0, 0){suffix}"
-        );
-        self.database
-            .transact(Access::Write, async |transaction| {
-                if !transaction.has_table(TABLE).await? {
-                    // Two concurrent `CREATE TABLE IF NOT EXISTS` can conflict on PostgreSQL.
-                    if transaction.engine() == Engine::Postgres {
-                        transaction.lock_migrations().await?;
-                    }
-                    transaction.run_plain(summary("MIGRATE", TABLE), create).await?;
-                }
-                let values = vec![self.step.name.into()];
-                transaction.run(summary("INSERT", TABLE), insert, values).await?;
-                Ok(())
-            })
-            .await
+/// Creates the table and the step's row unless they exist.
+pub(super) async fn register(transaction: &Transaction, step: &Step) -> Result<(), StoreError> {
+    let (bytes, insert, suffix) = match transaction.engine() {
+        Engine::Sqlite => ("BLOB", "INSERT", " ON CONFLICT DO NOTHING"),
+        Engine::Postgres => ("BYTEA", "INSERT", " ON CONFLICT DO NOTHING"),
+        Engine::MySql => ("VARBINARY(64)", "INSERT IGNORE", ""),
+    };
+    let create = &format!(
+        "CREATE TABLE IF NOT EXISTS {TABLE} (name VARCHAR(64) NOT NULL PRIMARY KEY, runner BIGINT NOT NULL, \
+         lease_until_ms BIGINT NOT NULL, last_slot BIGINT, last_key {bytes}, done SMALLINT NOT NULL)"
+    );
+    let insert =
+        &format!("{insert} INTO {TABLE} (name, runner, lease_until_ms, done) VALUES (?, 0, 0, 0){suffix}");
+    if !transaction.has_table(TABLE).await? {
+        // Two concurrent `CREATE TABLE IF NOT EXISTS` can conflict on PostgreSQL.
+        if transaction.engine() == Engine::Postgres {
+            transaction.lock_migrations().await?;
+        }
+        transaction.run_plain(summary("MIGRATE", TABLE), create).await?;
     }
+    let values = vec![step.name.into()];
+    transaction.run(summary("INSERT", TABLE), insert, values).await?;
+    Ok(())
+}
 
+impl Runner<'_> {
     /// Takes or renews the lease, and locks its row until the transaction ends. Returns what to do instead if that fails.
     pub(super) async fn claim(&self, transaction: &Transaction) -> Result<Option<Outcome>, StoreError> {
         let now = now_ms(transaction.engine());
@@ -95,7 +90,7 @@ impl Runner<'_> {
 }
 
 impl Transaction {
-    async fn is_done(&self, step: &Step) -> Result<bool, StoreError> {
+    pub(super) async fn is_done(&self, step: &Step) -> Result<bool, StoreError> {
         let text = format!("SELECT done FROM {TABLE} WHERE name = ? AND done = 1");
         let rows = self
             .rows(summary("SELECT", TABLE), &text, vec![step.name.into()])
