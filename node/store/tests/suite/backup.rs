@@ -1,5 +1,8 @@
 //! Snapshots of several databases, and restores into other layouts and engines.
 
+mod indexes;
+mod tables;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
