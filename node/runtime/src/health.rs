@@ -83,6 +83,8 @@ pub enum Component {
     Commits(String),
     /// The oldest open snapshot in a database.
     Snapshot(String),
+    /// The durability of a database's tables.
+    Tables(String),
     /// The new value of a setting, by its configuration key.
     Input(String),
     /// The services that other nodes reach and this one does not.
@@ -171,6 +173,7 @@ impl fmt::Display for Component {
             Self::Drain => formatter.write_str("drain"),
             Self::Commits(name) => write!(formatter, "commits of database {name}"),
             Self::Snapshot(name) => write!(formatter, "snapshots of database {name}"),
+            Self::Tables(name) => write!(formatter, "tables of database {name}"),
             Self::Input(setting) => formatter.write_str(setting),
         }
     }

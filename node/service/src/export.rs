@@ -48,6 +48,7 @@ impl Service {
         let cursor = cursor.ok_or_else(|| {
             Error::Invalid("after: not the next of a previous page; omit it to start again".to_owned())
         })?;
+        self.runtime.databases.check_unfiltered().await?;
         let mut output = Output::new(self, tenant, version, after.is_none());
         let selection = Selection {
             tenant: Some(tenant),

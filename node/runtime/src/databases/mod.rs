@@ -60,6 +60,7 @@ mod sent;
 mod shared_read;
 mod shown;
 mod stats;
+mod tables;
 mod tenants;
 pub mod token_record;
 mod tokens;

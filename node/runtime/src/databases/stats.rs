@@ -2,6 +2,7 @@
 
 use super::Databases;
 use super::old_snapshot::SnapshotWatch;
+use super::tables::TableWatch;
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -84,6 +85,7 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
         known.change(&name, |stats| stats.messages = messages);
     }
     let mut snapshots = SnapshotWatch::new(&databases.health.registry, &name);
+    let tables = TableWatch::new(&databases.health.registry, &name);
     loop {
         let size_bytes = size(&databases, &name).await;
         known.change(&name, |stats| stats.size_bytes = size_bytes);
@@ -94,6 +96,11 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
             && let Some(age) = ok_or_log(&name, snapshots.check(&database).await)
         {
             known.change(&name, |stats| stats.snapshot_age = age);
+        }
+        if let Ok(database) = databases.store.database(&name)
+            && databases.error_at(&name).is_none()
+        {
+            ok_or_log(&name, tables.check(&database).await);
         }
         tokio::time::sleep(SIZE_INTERVAL).await;
     }

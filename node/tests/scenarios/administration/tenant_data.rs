@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod tables;
 mod views;
 
 use crate::support::administered::{Administered, make_token};
