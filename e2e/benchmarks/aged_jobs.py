@@ -30,6 +30,7 @@ JOB_SECONDS_MAX = 6 * 3_600
 POLL_SECONDS = 0.5
 MOVING_TABLES = """SELECT relname FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
 WHERE relkind = 'r' AND attname = 'slot' AND attnum = 1 AND pg_relation_size(c.oid) > 0"""
+INDEXES = f"SELECT indexdef FROM pg_indexes WHERE tablename IN ({MOVING_TABLES})"
 
 
 def wait(what: str, is_done: Callable[[], object]) -> None:
@@ -89,6 +90,14 @@ def backup(site: AgedSite) -> Iterator[Work]:
     yield lambda: back_up(site, "full")
 
 
+def build_missing_indexes(source: Postgres, target: Postgres) -> int:
+    """Builds the indexes that a restore has left to the nodes, because `pg_restore` builds all. Returns their number."""
+    missing = set(source.sql(INDEXES).splitlines()) - set(target.sql("SELECT indexdef FROM pg_indexes").splitlines())
+    for definition in sorted(missing):
+        target.sql(definition)
+    return len(missing)
+
+
 @contextmanager
 def restore(site: AgedSite) -> Iterator[Work]:
     place, key = site.directory / "full", site.directory / f".tim/{NAME}/keys/storage.key"
@@ -97,7 +106,12 @@ def restore(site: AgedSite) -> Iterator[Work]:
     with site.spare_server() as target:
         path = target.data.parent / "bench.yaml"
         path.write_text(manifest(Shape(1, 1), [target]))
-        yield lambda: tim(site, path.parent, "restore", place, path, "--storage-key-file", key)[1]
+
+        def work() -> str:
+            _, memory = tim(site, path.parent, "restore", place, path, "--storage-key-file", key)
+            return f"{memory}, {build_missing_indexes(site.databases[0], target)} indexes built afterwards"
+
+        yield work
         if (found := target.count("tim_message")) != (stored := site.databases[0].count("tim_message")):
             sys.exit(f"restored {found} of {stored} messages")
     shutil.rmtree(place)
