@@ -5,8 +5,11 @@ use crate::{backup, storage_key};
 use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tim_backup::{Cluster, Listed, Manifest, Place, Progress, Target, check_whole};
+use tim_backup::{
+    Cluster, Listed, Manifest, Place, Progress, Skip, Target, check_nothing_skipped, check_whole,
+};
 use tim_catalogue::{Report, storage};
 use tim_config::{LoadError, NodeConfig};
 use tim_core::id::DatabaseName;
@@ -54,6 +57,13 @@ pub(crate) enum BackupCommand {
         /// Succeed without reading the backup if the databases have already been restored from PLACE.
         #[arg(long)]
         if_empty: bool,
+        /// Leave out damaged attachments, or with =all also damaged rows, and then exit with 3.
+        #[arg(long, value_name = "PARTS", num_args = 0..=1, require_equals = true)]
+        #[arg(default_missing_value = "attachments", value_parser = ["attachments", "all"])]
+        skip_damaged: Option<String>,
+        /// Write a summary of the skipped damage to FILE and exit with 0, as an init container must.
+        #[arg(long, value_name = "FILE", requires = "skip_damaged")]
+        report_to: Option<PathBuf>,
     },
 }
 
@@ -61,7 +71,7 @@ pub(crate) enum BackupCommand {
 pub(crate) struct Output {
     /// A manifest, or a list of backups.
     pub(crate) document: Value,
-    /// Present if the backup that was taken or checked lacks data.
+    /// Present if the backup that was taken or checked lacks data, or if a restore has skipped damage.
     pub(crate) loss: Option<Report>,
 }
 
@@ -70,6 +80,27 @@ impl Output {
         Self {
             document: json!(manifest),
             loss: check_whole(place, manifest).err(),
+        }
+    }
+
+    fn of_restore(place: &Place, manifest: &Manifest, report_to: Option<&Path>) -> Self {
+        // The restore has succeeded, and the nodes must start.
+        if let Err(report) = check_whole(place, manifest) {
+            tracing::warn!(code = report.cause().code, "{}", report.observed());
+        }
+        let mut loss = check_nothing_skipped(place, manifest).err();
+        if let Some(file) = report_to
+            && let Some(report) = loss.take()
+        {
+            tracing::warn!(code = report.cause().code, "{}", report.observed());
+            if let Err(error) = std::fs::write(file, report.condition_message()) {
+                tracing::warn!(%error, "failed to write {}", file.display());
+                loss = Some(report);
+            }
+        }
+        Self {
+            document: json!(manifest),
+            loss,
         }
     }
 
@@ -160,20 +191,30 @@ impl BackupCommand {
                 let manifest = tim_backup::verify(&place, store.as_ref()).await?;
                 Ok(Some(Output::of(&place, &manifest)))
             }
-            Self::Restore { if_empty, .. } => {
-                let manifest = restore(config, &place, *if_empty).await?;
-                let mut output = manifest.map(|manifest| Output::of(&place, &manifest));
-                // The restore has succeeded, and the nodes must start.
-                if let Some(report) = output.as_mut().and_then(|output| output.loss.take()) {
-                    tracing::warn!(code = report.cause().code, "{}", report.observed());
-                }
-                Ok(output)
+            Self::Restore {
+                if_empty,
+                skip_damaged,
+                report_to,
+                ..
+            } => {
+                let skip = match skip_damaged.as_deref() {
+                    None => Skip::Nothing,
+                    Some("all") => Skip::All,
+                    Some(_) => Skip::Attachments,
+                };
+                let manifest = restore(config, &place, *if_empty, skip).await?;
+                Ok(manifest.map(|manifest| Output::of_restore(&place, &manifest, report_to.as_deref())))
             }
         }
     }
 }
 
-async fn restore(config: &NodeConfig, place: &Place, if_empty: bool) -> anyhow::Result<Option<Manifest>> {
+async fn restore(
+    config: &NodeConfig,
+    place: &Place,
+    if_empty: bool,
+    skip: Skip,
+) -> anyhow::Result<Option<Manifest>> {
     let (store, source) = (store_config(config)?, place.to_string());
     let rule = id_scheme(config, store.keys.login_names()).rule();
     let databases = Restore::new(store, &rule, dsns(config)?, limits(config), &source);
@@ -182,6 +223,7 @@ async fn restore(config: &NodeConfig, place: &Place, if_empty: bool) -> anyhow::
         databases: databases.map_err(|error| error.report())?,
         map: guessed_map(config)?.as_ref().clone(),
         lease_timeout: LEASE_TIMEOUT,
+        skip,
     };
     target.databases.store().protect(protections(config));
     let restored = tim_backup::restore(&target, place).await;

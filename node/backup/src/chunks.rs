@@ -3,7 +3,7 @@
 use crate::pool::{ObjectReader, Pool};
 use crate::segments::{compute, to_batch, to_record};
 use std::collections::{BTreeSet, VecDeque};
-use tim_backup_format::{Chunk, Error, Record, Stamps};
+use tim_backup_format::{Chunk, Delta, Error, Layer, Object, Record, Stamps};
 use tim_catalogue::Report;
 use tim_store::Store;
 use tim_store::backup::Batch;
@@ -31,35 +31,62 @@ pub(crate) fn omit(store: &Store, omitted: &BTreeSet<[u8; 16]>, batch: &mut Batc
     }
 }
 
+pub(crate) fn layer_objects(chunk: &Chunk) -> Vec<Object> {
+    chunk
+        .layers
+        .iter()
+        .flat_map(|layer| [Some(layer.delta), layer.rows])
+        .flatten()
+        .collect()
+}
+
 fn first_frame(bytes: &[u8]) -> Option<&[u8]> {
     let (length, rest) = bytes.split_first_chunk()?;
     rest.get(..u32::from_be_bytes(*length) as usize)
 }
 
 impl Pool {
-    #[crate::boxed]
     pub(crate) async fn stamps(&self, chunk: &Chunk) -> Result<Stamps, Report> {
+        Ok(self.apply(&chunk.layers).await?.0)
+    }
+
+    /// Also returns the number of rows that each layer adds.
+    #[crate::boxed]
+    async fn apply(&self, layers: &[Layer]) -> Result<(Stamps, Vec<usize>), Report> {
         let mut stamps = Stamps::default();
-        let loads = Vec::from_iter(chunk.layers.iter().map(|layer| self.load(layer.delta)));
+        let loads = Vec::from_iter(layers.iter().map(|layer| self.load::<Delta>(layer.delta)));
         let deltas = futures::future::try_join_all(loads).await?;
-        for (layer, delta) in chunk.layers.iter().zip(deltas) {
+        let counts = deltas.iter().map(|delta| delta.added.len()).collect();
+        for (layer, delta) in layers.iter().zip(deltas) {
             stamps
                 .apply(delta)
                 .map_err(|error| self.invalid(layer.delta, error))?;
         }
-        Ok(stamps)
+        Ok((stamps, counts))
     }
 
     pub(crate) async fn rows(&self, chunk: &Chunk) -> Result<Rows, Report> {
-        let stamps = self.stamps(chunk).await?.0.into_iter();
+        self.rows_of(&chunk.layers).await
+    }
+
+    /// A layer without its object of rows still removes those of earlier layers.
+    pub(crate) async fn rows_of(&self, layers: &[Layer]) -> Result<Rows, Report> {
+        let (all, counts) = self.apply(layers).await?;
+        let mut stamps = Vec::new();
+        let mut start = 0;
+        for (layer, count) in layers.iter().zip(counts) {
+            if layer.rows.is_some() {
+                stamps.extend_from_slice(&all.0[start..start + count]);
+            }
+            start += count;
+        }
         Ok(Rows {
             pool: self.clone(),
-            layers: chunk
-                .layers
+            layers: layers
                 .iter()
                 .filter_map(|layer| Some(self.reader(layer.rows?)))
                 .collect(),
-            stamps,
+            stamps: stamps.into_iter(),
             plain: Vec::new(),
             offset: 0,
         })
@@ -76,6 +103,11 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
+    /// Returns the number of live rows that have not been read.
+    pub(crate) fn remaining(&self) -> u64 {
+        self.stamps.as_slice().iter().flatten().count() as u64
+    }
+
     /// Returns the next live rows, which may be none, or `None` at the end.
     #[crate::boxed]
     pub(crate) async fn read(&mut self) -> Result<Option<Batch>, Report> {

@@ -5,6 +5,7 @@
 
 mod files;
 mod format_1;
+mod reuse;
 mod rows;
 mod run;
 

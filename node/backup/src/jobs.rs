@@ -6,6 +6,7 @@ use crate::cluster::Cluster;
 use crate::create::{Progress, create};
 use crate::loss::check_whole;
 use crate::place::Place;
+use crate::verifications::{Verification, Verifications};
 use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -52,6 +53,7 @@ pub struct Jobs {
     config: RwLock<tim_config::Backup>,
     /// Locked for a whole call, so that calls do not interleave.
     table: Mutex<Table>,
+    verifications: Mutex<Verifications>,
 }
 
 /// Replaces finished tasks by their failure, if any.
@@ -99,6 +101,7 @@ impl Jobs {
             store,
             config: RwLock::new(config),
             table: Mutex::default(),
+            verifications: Mutex::default(),
         }
     }
 
@@ -155,6 +158,17 @@ impl Jobs {
             Some(Job::DeletionFailed(_)) | None => self.stored(&place).await?.unwrap_or(Status::Absent),
         };
         Ok((place, status))
+    }
+
+    /// Starts to verify a complete backup, unless that has happened under this `id`, and returns the state.
+    ///
+    /// # Errors
+    /// The request is invalid.
+    #[crate::boxed]
+    pub async fn verify(&self, name: &str, id: &str) -> Result<Verification, Report> {
+        let place = self.place(name, Retries::Persistent)?;
+        let key = (name.to_owned(), id.to_owned());
+        Ok(self.verifications.lock().await.poll(key, place, &self.store))
     }
 
     /// Starts a backup, unless it is running or has a manifest.
@@ -225,6 +239,7 @@ impl Jobs {
         if let Some(Job::Deleting(_)) = table.get(name) {
             return Ok((place, Status::Deleting));
         }
+        self.verifications.lock().await.stop(name);
         match table.remove(name) {
             Some(Job::Running(task, _)) => {
                 task.abort();
@@ -262,6 +277,7 @@ async fn run(cluster: Cluster, store: Store, place: Place, progress: Arc<Progres
             attachments_missing = manifest.attachments_missing,
             bytes = manifest.bytes,
             written_bytes = manifest.written_bytes,
+            damaged_objects = manifest.reuse.map(|reuse| reuse.damaged_objects),
             write_pause_ms = manifest.write_pause_ms,
             "backup complete"
         ),

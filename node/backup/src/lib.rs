@@ -10,6 +10,7 @@ mod chunks;
 mod cluster;
 mod contents;
 mod create;
+mod damage;
 mod jobs;
 mod list;
 mod loss;
@@ -19,16 +20,20 @@ mod pool;
 mod restore;
 mod roots;
 mod segments;
+mod survey;
+mod verifications;
 mod verify;
 
 use tim_macros::boxed;
 
 pub use cluster::{Cluster, DataCenterRule};
 pub use create::{Progress, Tuning, create};
+pub use damage::{Skip, check_nothing_skipped};
 pub use jobs::{Jobs, Status};
 pub use list::{Listed, list};
 pub use loss::check_whole;
 pub use place::Place;
 pub use restore::{Target, restore};
 pub use tim_backup_format::{Loss, Manifest};
+pub use verifications::Verification;
 pub use verify::verify;

@@ -1,6 +1,8 @@
 //! Finds the backups in a directory or under a prefix, from their manifests and the sizes of their segments.
 
+use crate::contents::check_object;
 use crate::place::Place;
+use crate::survey::objects_of;
 use futures::future::try_join_all;
 use tim_backup_format::{Error, Manifest};
 use tim_catalogue::{Report, storage};
@@ -21,7 +23,7 @@ pub struct Listed {
     pub problem: Option<Report>,
 }
 
-/// Returns the backups at `place` and in its direct subdirectories. It reads no rows or files.
+/// Returns the backups at `place` and in its direct subdirectories. It reads only the objects that are marked as damaged.
 ///
 /// # Errors
 /// The place does not exist or cannot be read.
@@ -59,6 +61,8 @@ async fn describe(place: &Place) -> Result<Option<Listed>, Report> {
     };
     if manifest.as_ref().is_some_and(|manifest| manifest.bytes != bytes) {
         problem = Some(place.invalid_manifest(Error::Damaged("a segment is missing or has another size")));
+    } else if let Some(manifest) = &manifest {
+        problem = marked_damage(place, manifest).await?;
     }
     Ok(Some(Listed {
         place: place.clone(),
@@ -67,4 +71,25 @@ async fn describe(place: &Place) -> Result<Option<Listed>, Report> {
         modified_unix_ms,
         problem,
     }))
+}
+
+/// Returns the first damage that a verification or a later backup has found, and that still exists.
+#[crate::boxed]
+async fn marked_damage(place: &Place, manifest: &Manifest) -> Result<Option<Report>, Report> {
+    let Some(index) = manifest.index.filter(|index| index.shared) else {
+        return Ok(None);
+    };
+    let pool = place.pool(true)?;
+    let marked = pool
+        .survey(&place.inventory(manifest, index).await?)
+        .await?
+        .marked;
+    for object in objects_of(&marked) {
+        if object.name(0) != index.inventory.name(0)
+            && let Err(report) = check_object(&pool, object).await
+        {
+            return Ok(Some(report));
+        }
+    }
+    Ok(None)
 }

@@ -16,14 +16,17 @@ use tim_catalogue::{Report, storage};
 pub(crate) const CHECKPOINT: &str = ".checkpoint-";
 const SHARED: &str = ".shared";
 pub(crate) const MANIFEST: &str = "manifest.jsonl";
-const SEGMENTS: &str = "segments-";
+pub(crate) const SEGMENTS: &str = "segments-";
+const SHARED_REMEDY: &str = "other backups may share this file; once tim backup verify has found it, the next backup copies its data again; \
+    without the cluster, replace it from a copy of .shared, or restore the rest with --skip-damaged";
 
 /// Where one backup is stored.
 #[derive(Debug, Clone)]
 pub struct Place {
-    objects: Objects,
+    pub(crate) objects: Objects,
     /// Whether a new backup here uses the shared pool.
     pub(crate) is_incremental: bool,
+    pub(crate) reuse_days_max: u32,
 }
 
 impl fmt::Display for Place {
@@ -66,14 +69,12 @@ impl Place {
         Ok(Self {
             objects: Objects::open(&config.directory, &config.s3, retries, &storage::BACKUP_STORE)?,
             is_incremental: config.incremental,
+            reuse_days_max: config.reuse_days_max,
         })
     }
 
     fn at(&self, objects: Objects) -> Self {
-        Self {
-            objects,
-            is_incremental: self.is_incremental,
-        }
+        Self { objects, ..*self }
     }
 
     /// Returns the place that has this one among its [children](Self::children).
@@ -105,6 +106,10 @@ impl Place {
     /// Describes what is wrong with the file `name`.
     pub(crate) fn invalid(&self, name: &str, error: Error) -> Report {
         match error {
+            Error::Damaged(_) if self.objects.prefix.filename() == Some(SHARED) => {
+                Report::new(&storage::BACKUP_DAMAGED, format!("{self}/{name}: {error}"))
+                    .with_remedy(SHARED_REMEDY)
+            }
             Error::Damaged(_) => Report::new(&storage::BACKUP_DAMAGED, format!("{self}/{name}: {error}")),
             Error::Format(_) => Report::new(&storage::BACKUP_INCOMPATIBLE, format!("{self}: {error}")),
         }

@@ -39,6 +39,13 @@ impl Pool {
         self.place.invalid(&object.name(0), error)
     }
 
+    /// Reads and authenticates all of an object.
+    pub(crate) async fn check(&self, object: Object) -> Result<(), Report> {
+        let mut reader = self.reader(object);
+        while reader.read().await?.is_some() {}
+        Ok(())
+    }
+
     pub(crate) async fn load<T: Encoded>(&self, object: Object) -> Result<T, Report> {
         let mut reader = self.reader(object);
         let mut bytes = Vec::new();

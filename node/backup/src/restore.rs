@@ -2,17 +2,18 @@
 
 use crate::cluster::Cluster;
 use crate::contents::Contents;
+use crate::damage::Skip;
 use crate::objects::{Objects, if_found};
 use crate::place::Place;
-use crate::segments::{Reader, to_batch};
-use crate::verify::{Opened, incompatible};
+use crate::segments::{Gaps, Reader, to_batch};
+use crate::verify::{Opened, check_schema, incompatible};
 use futures::future::try_join;
 use object_store::ObjectStoreExt as _;
 use object_store::buffered::BufWriter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_backup_format::{Manifest, Record, hex};
+use tim_backup_format::{Error, Manifest, Record, Skipped, hex};
 use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::MessageKey;
@@ -27,6 +28,7 @@ use tokio::time::{Instant, sleep};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The smallest part that S3 accepts.
 const PART_BYTES: usize = 5 << 20;
+const CHANGED: Error = Error::Damaged("its segments have changed during the restore");
 
 /// The destination of a restore.
 pub struct Target {
@@ -38,6 +40,7 @@ pub struct Target {
     pub map: PartitionMap,
     /// A lease that has not changed for this long is taken over. Its holder renews it every 2 s.
     pub lease_timeout: Duration,
+    pub skip: Skip,
 }
 
 /// Checks the whole backup, and then restores it. Returns `None` if the databases have already been restored from this place.
@@ -65,17 +68,22 @@ impl Target {
         let settings = self.settings(place, &backup.manifest)?;
         let files = self.cluster.attachment_store()?;
         tracing::info!(%place, bytes = backup.manifest.bytes, "checking the backup");
-        let contents = backup.contents().await?;
+        let contents = backup.contents(self.skip != Skip::Nothing).await?;
+        let mut format_1 = (None, Skipped::default());
         let mut checked = Checked::default();
         match &contents {
             // A check that takes longer continues under the lease, where it can record its progress.
             Some(contents) if lease.is_new() => {
-                contents
+                if contents
                     .check(&mut checked, self.cluster.tuning.checkpoint_interval)
-                    .await?;
+                    .await?
+                {
+                    contents.damage.lock().await.check_skippable(place, self.skip)?;
+                }
             }
             Some(_) => {}
-            None => backup.verify().await?,
+            None if self.skip == Skip::Nothing => backup.verify().await?,
+            None => format_1 = self.find_gaps(&backup).await?,
         }
         let writer = loop {
             if let Some(writer) = self.databases.claim(lease, &self.map, &settings).await? {
@@ -88,13 +96,16 @@ impl Target {
             }
         };
         let copy = async {
-            if let Some(contents) = &contents {
-                self.copy(contents, checked, &writer, files.as_ref()).await?;
+            let skipped = if let Some(contents) = &contents {
+                self.copy(contents, checked, &writer, files.as_ref()).await?
             } else {
-                copy_format_1(&backup, &writer, files.as_ref()).await?;
-                self.verify_rows(&writer, &backup.manifest).await?;
-            }
-            writer.commit().await.map_err(unfinished)
+                let (gaps, skipped) = &format_1;
+                copy_format_1(&backup, gaps.as_ref(), &writer, files.as_ref()).await?;
+                self.verify_rows(&writer, backup.manifest.rows - skipped.rows)
+                    .await?;
+                *skipped
+            };
+            writer.commit().await.map_err(unfinished).map(|()| skipped)
         };
         let copied = tokio::select! {
             copied = Box::pin(copy) => copied,
@@ -103,22 +114,60 @@ impl Target {
         if copied.is_err() {
             writer.release().await;
         }
-        copied.map(|()| Some(backup.manifest.clone()))
+        Ok(Some(Manifest {
+            skipped: Some(copied?).filter(|skipped| *skipped != Skipped::default()),
+            ..backup.manifest.clone()
+        }))
+    }
+
+    /// Checks a backup of format 1, and returns its damage, if there is any.
+    #[crate::boxed]
+    async fn find_gaps(&self, backup: &Opened<'_>) -> Result<(Option<Gaps>, Skipped), Report> {
+        let mut reader = backup.reader();
+        reader.gaps = Some(Gaps::default());
+        while let Some(record) = reader.read().await? {
+            if let Record::Rows { table, rows } = record {
+                check_schema(backup.place, &to_batch(table, rows))?;
+            }
+        }
+        let Some(gaps) = reader.gaps.take().filter(|gaps| !gaps.segments.is_empty()) else {
+            return backup.check_totals(&reader).map(|()| (None, Skipped::default()));
+        };
+        let tally = &reader.stream.tally;
+        let skipped = Skipped {
+            rows: backup.manifest.rows.saturating_sub(tally.rows),
+            attachments: backup.manifest.attachments.saturating_sub(tally.files)
+                + gaps.cut_files.len() as u64,
+        };
+        if skipped.rows > 0 && self.skip != Skip::All {
+            let observed = format!(
+                "{} has {} damaged rows, whose tables format 1 does not record",
+                backup.place, skipped.rows
+            );
+            return Err(Report::new(&storage::RESTORE_SKIP_REFUSED, observed));
+        }
+        Ok((Some(gaps), skipped))
     }
 
     #[crate::boxed]
     async fn copy(
         &self,
         contents: &Contents<'_>,
-        checked: Checked,
+        mut checked: Checked,
         writer: &Writer<'_>,
         files: Option<&Objects>,
-    ) -> Result<(), Report> {
+    ) -> Result<Skipped, Report> {
         let manifest = contents.manifest;
-        let mut checked = writer.checked(&manifest.id).await?.unwrap_or(checked);
+        // The record has no room for the damage, so a restore that skips it checks everything in each attempt.
+        let is_recorded = self.skip == Skip::Nothing;
+        if is_recorded {
+            checked = writer.checked(&manifest.id).await?.unwrap_or(checked);
+        }
         let mut is_intact = false;
         loop {
-            writer.save_checked(&manifest.id, checked).await?;
+            if is_recorded {
+                writer.save_checked(&manifest.id, checked).await?;
+            }
             if is_intact {
                 break;
             }
@@ -126,18 +175,27 @@ impl Target {
                 .check(&mut checked, self.cluster.tuning.checkpoint_interval)
                 .await?;
         }
+        contents
+            .damage
+            .lock()
+            .await
+            .check_skippable(contents.place, self.skip)?;
         log_start(manifest);
         let rows = async {
             contents.restore_rows(writer).await?;
-            self.verify_rows(writer, manifest).await
+            self.verify_rows(writer, checked.rows).await
         };
-        try_join(rows, contents.restore_files(files)).await.map(drop)
+        try_join(rows, contents.restore_files(files)).await?;
+        Ok(Skipped {
+            rows: manifest.rows.saturating_sub(checked.rows),
+            attachments: contents.damage.lock().await.attachments,
+        })
     }
 
-    async fn verify_rows(&self, writer: &Writer<'_>, manifest: &Manifest) -> Result<(), Report> {
+    async fn verify_rows(&self, writer: &Writer<'_>, rows: u64) -> Result<(), Report> {
         tracing::info!("indexing and verifying the restored rows");
         let interval = self.cluster.tuning.checkpoint_interval;
-        writer.verify(manifest.rows, interval).await.map_err(unfinished)
+        writer.verify(rows, interval).await.map_err(unfinished)
     }
 
     /// Returns the lease once it is free or has expired, or `None` once the databases are restored.
@@ -231,17 +289,27 @@ fn log_start(manifest: &Manifest) {
 #[crate::boxed]
 async fn copy_format_1(
     backup: &Opened<'_>,
+    gaps: Option<&Gaps>,
     writer: &Writer<'_>,
     files: Option<&Objects>,
 ) -> Result<(), Report> {
     log_start(&backup.manifest);
-    let mut stream = writer
-        .begin(&backup.manifest.id, &BTreeMap::new())
-        .await?
-        .remove(0);
+    let id = &backup.manifest.id;
+    let identity = gaps.map_or_else(|| id.clone(), |gaps| format!("{id} {:?}", gaps.segments));
+    let mut stream = writer.begin(&identity, &BTreeMap::new()).await?.remove(0);
     let mut reader = backup.reader();
+    reader.gaps = gaps.map(|_| Gaps::default());
     let mut number = 0;
     while let Some(record) = reader.read().await? {
+        if reader
+            .gaps
+            .as_ref()
+            .zip(gaps)
+            .is_some_and(|(seen, known)| !seen.segments.is_subset(&known.segments))
+        {
+            return Err(backup.place.invalid_manifest(CHANGED));
+        }
+        let is_cut = gaps.is_some_and(|gaps| gaps.cut_files.contains(&reader.stream.tally.files));
         match (record, files) {
             (Record::Rows { table, rows }, _) => {
                 writer
@@ -249,14 +317,18 @@ async fn copy_format_1(
                     .await?;
                 number += 1;
             }
-            (Record::File { id, size }, Some(files)) => {
+            (Record::File { id, size }, Some(files)) if !is_cut => {
                 copy_file(&mut reader, files, MessageKey(id), size).await?
             }
-            // The content of a file that already exists.
+            // The content of a file that already exists or lacks its end.
             _ => {}
         }
     }
-    backup.check_totals(&reader)
+    match gaps {
+        None => backup.check_totals(&reader),
+        Some(_) if reader.gaps.as_ref() == gaps => Ok(()),
+        Some(_) => Err(backup.place.invalid_manifest(CHANGED)),
+    }
 }
 
 /// Gives every failure of the last step one code. The databases may be committed then, so the caller must keep the files.

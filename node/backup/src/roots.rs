@@ -23,6 +23,9 @@ const RESUMABLE_AGE: Duration = Duration::from_secs(2 * 24 * 60 * 60);
 const CONCURRENT_PLACES: usize = 16;
 const ATTEMPTS: usize = 4;
 
+/// The backup or checkpoint that a run builds on. Its objects have not been checked.
+type Base = (Manifest, (Pool, Catalogue));
+
 struct Root {
     place: Place,
     name: String,
@@ -135,7 +138,7 @@ impl Place {
         run: RunId,
         cluster: &str,
         store: &Store,
-    ) -> Result<Option<(Pool, Catalogue)>, Report> {
+    ) -> Result<Option<Base>, Report> {
         self.put_checkpoint(run, &[]).await?;
         let mut candidates = Vec::new();
         for root in self.roots(self.is_incremental).await?.roots {
@@ -184,7 +187,7 @@ impl Place {
         root: &Root,
         file: ManifestFile,
         store: &Store,
-    ) -> Result<Option<(Pool, Catalogue)>, Report> {
+    ) -> Result<Option<Base>, Report> {
         let base = Opened::of(&root.place, file, Some(store))?;
         self.put_checkpoint(run, &root.bytes).await?;
         let again = root.place.root(root.checkpoint.map(|(run, _)| run)).await?;
@@ -193,13 +196,7 @@ impl Place {
                 .place
                 .invalid(&root.name, Error::Damaged("it has just been replaced or deleted")));
         }
-        if root.place.measure_backup(&base.manifest).await?.0 != base.manifest.bytes {
-            return Err(root.place.invalid(
-                &root.name,
-                Error::Damaged("a segment is missing or has another size"),
-            ));
-        }
-        base.catalogue().await
+        Ok(base.catalogue().await?.map(|found| (base.manifest, found)))
     }
 
     /// Deletes the objects that no root needs, in this place or, if `shared`, in the pool beside it.

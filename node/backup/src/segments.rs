@@ -1,6 +1,8 @@
 //! Reads the one stream of records that a backup of format 1 is, and has the conversions that both formats share.
 
+use crate::damage::is_damage;
 use crate::place::{Place, segment_name};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_backup_format::segment::{self, Sequence};
@@ -91,7 +93,17 @@ impl<'a> Stream<'a> {
     }
 }
 
+/// The damage that a reader has passed over.
+#[derive(Default, PartialEq, Eq)]
+pub(crate) struct Gaps {
+    pub(crate) segments: BTreeSet<u64>,
+    /// The files that lack their end, counted from 1.
+    pub(crate) cut_files: BTreeSet<u64>,
+}
+
 pub(crate) struct Reader<'a> {
+    /// Present if it skips damaged segments.
+    pub(crate) gaps: Option<Gaps>,
     pub(crate) stream: Stream<'a>,
     /// Without it, segments are only checked against their checksums, and yield no records.
     cipher: Option<Arc<Cipher>>,
@@ -104,6 +116,7 @@ pub(crate) struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub(crate) fn new(place: &'a Place, id: &str, segments: u64, cipher: Option<Arc<Cipher>>) -> Self {
         Self {
+            gaps: None,
             stream: Stream::new(place, id),
             cipher,
             segments,
@@ -114,19 +127,42 @@ impl<'a> Reader<'a> {
 
     /// Returns the next record, or `None` after the last segment.
     pub(crate) async fn read(&mut self) -> Result<Option<Record>, Report> {
-        while self.offset == self.plain.len() {
-            if self.stream.sequence.count == self.segments {
-                return Ok(None);
+        loop {
+            while self.offset == self.plain.len() {
+                if self.stream.sequence.count == self.segments {
+                    return Ok(None);
+                }
+                self.load_or_skip().await?;
             }
-            self.load().await?;
+            let index = self.stream.sequence.count - 1;
+            let decoded = Record::decode(&self.plain[self.offset..]);
+            let (record, rest) = decoded.map_err(|error| self.stream.invalid(index, error))?;
+            self.offset = self.plain.len() - rest.len();
+            // The rest of a file that began before a gap, or in it.
+            if self.gaps.is_some() && self.stream.tally.remaining == 0 && matches!(record, Record::Content(_))
+            {
+                continue;
+            }
+            let counted = self.stream.tally.add(&record);
+            counted.map_err(|error| self.stream.invalid(index, error))?;
+            return Ok(Some(record));
         }
-        let index = self.stream.sequence.count - 1;
-        let decoded = Record::decode(&self.plain[self.offset..]);
-        let (record, rest) = decoded.map_err(|error| self.stream.invalid(index, error))?;
-        self.offset = self.plain.len() - rest.len();
-        let counted = self.stream.tally.add(&record);
-        counted.map_err(|error| self.stream.invalid(index, error))?;
-        Ok(Some(record))
+    }
+
+    async fn load_or_skip(&mut self) -> Result<(), Report> {
+        let index = self.stream.sequence.count;
+        match (self.load().await, &mut self.gaps) {
+            (Err(report), Some(gaps)) if is_damage(&report) => {
+                tracing::warn!(code = report.cause().code, "skipping {}", report.observed());
+                gaps.segments.insert(index);
+                if std::mem::take(&mut self.stream.tally.remaining) > 0 {
+                    gaps.cut_files.insert(self.stream.tally.files);
+                }
+                self.stream.sequence.count = index + 1;
+                Ok(())
+            }
+            (loaded, _) => loaded,
+        }
     }
 
     async fn load(&mut self) -> Result<(), Report> {

@@ -1,22 +1,26 @@
 //! Opens a backup, and checks all of it.
 
 use crate::contents::{Contents, check_checksums};
+use crate::damage::{Damage, Part, is_damage};
 use crate::loss::{Audit, Findings};
 use crate::place::Place;
 use crate::pool::Pool;
 use crate::segments::{self, Reader, to_batch};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_backup_format::{Catalogue, Cipher, Error, Manifest, ManifestFile, Record, hex};
+use tim_backup_format::{Catalogue, Cipher, Error, Index, Manifest, ManifestFile, Record, hex};
 use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_store::Store;
 use tim_store::backup::{Batch, Checked};
 use tim_store::migration::SCHEMA_VERSION;
+use tim_telemetry::{Kind, Span, names};
+
+const CATALOGUE_REMEDY: &str = "this is the backup's catalogue, which cannot be skipped; replace it from a copy of .shared or of the backup, or use another backup";
 
 /// A backup whose manifest has been checked.
 pub(crate) struct Opened<'a> {
-    place: &'a Place,
+    pub(crate) place: &'a Place,
     pub(crate) manifest: Manifest,
     /// Absent without the storage key.
     cipher: Option<Arc<Cipher>>,
@@ -24,12 +28,23 @@ pub(crate) struct Opened<'a> {
 }
 
 /// Reads a whole backup. With the keys of a `store` it decrypts and decodes everything; without, it compares checksums.
-/// The keys also reveal the loss that a manifest of version 0.3.0 does not record.
+/// The keys also reveal the loss that a manifest of version 0.3.0 does not record. Damaged objects in the shared pool are
+/// marked, so that the next backup does not reuse them.
 ///
 /// # Errors
 /// The backup is missing, damaged or too new, or the keys do not open it.
 #[crate::boxed]
 pub async fn verify(place: &Place, store: Option<&Store>) -> Result<Manifest, Report> {
+    let mut span = Span::root_always(&names::BACKUP_VERIFY, Kind::Internal);
+    let result = read_backup(place, store).await;
+    if let Err(report) = &result {
+        span.fail(report.cause().name);
+    }
+    result
+}
+
+#[crate::boxed]
+async fn read_backup(place: &Place, store: Option<&Store>) -> Result<Manifest, Report> {
     let opened = Opened::open(place, store).await?;
     let mut audit = store
         .filter(|_| opened.manifest.loss.is_none())
@@ -136,21 +151,51 @@ impl<'a> Opened<'a> {
             store,
             generation: self.manifest.newest_key().generation,
         };
-        let catalogue = pool.load(index.catalogue).await?;
+        let catalogue = pool.load(index.catalogue).await.map_err(|report| {
+            if is_damage(&report) {
+                report.with_remedy(CATALOGUE_REMEDY)
+            } else {
+                report
+            }
+        })?;
         Ok(Some((pool, catalogue)))
     }
 
     /// Returns `None` if there is no [catalogue](Self::catalogue).
-    pub(crate) async fn contents(&self) -> Result<Option<Contents<'_>>, Report> {
-        if let Some(index) = self.manifest.index {
-            self.place.inventory(&self.manifest, index).await?;
-        }
-        Ok(self.catalogue().await?.map(|(pool, catalogue)| Contents {
+    pub(crate) async fn contents(&self, is_tolerant: bool) -> Result<Option<Contents<'_>>, Report> {
+        let (Some(index), Some((pool, catalogue))) = (self.manifest.index, self.catalogue().await?) else {
+            return Ok(None);
+        };
+        let contents = Contents {
             place: self.place,
             manifest: &self.manifest,
             pool,
             catalogue,
-        }))
+            is_tolerant,
+            damage: tokio::sync::Mutex::default(),
+        };
+        if let Err(report) = self.place.inventory(&self.manifest, index).await {
+            contents.record(index.inventory, Part::Other, report).await?;
+        }
+        Ok(Some(contents))
+    }
+
+    /// Reads all objects of format 2.
+    #[crate::boxed]
+    async fn find_damage(&self, index: Index) -> Result<Damage, Report> {
+        match self.contents(true).await {
+            Ok(Some(contents)) => {
+                contents.check(&mut Checked::default(), Duration::MAX).await?;
+                Ok(contents.damage.into_inner())
+            }
+            Ok(None) => check_checksums(self.place, &self.manifest, index).await,
+            Err(report) if is_damage(&report) => {
+                let mut damage = Damage::default();
+                damage.add(index.catalogue, Part::Other, report);
+                Ok(damage)
+            }
+            Err(report) => Err(report),
+        }
     }
 
     /// Reads format 1.
@@ -183,13 +228,17 @@ impl<'a> Opened<'a> {
 
     async fn read_all(&self, mut audit: Option<&mut Audit<'a>>) -> Result<(), Report> {
         if let Some(index) = self.manifest.index {
-            return match self.contents().await? {
-                Some(contents) => contents
-                    .check(&mut Checked::default(), Duration::MAX)
-                    .await
-                    .map(drop),
-                None => check_checksums(self.place, &self.manifest, index).await,
-            };
+            let damage = self.find_damage(index).await?;
+            if index.shared
+                && let Err(failure) = self.place.pool(true)?.mark(&damage.objects).await
+            {
+                let remedy = format!(
+                    "verify it again with write access, or up to six more backups reuse the damage; marking it failed with {}",
+                    failure.observed()
+                );
+                return damage.check().map_err(|report| report.with_remedy(remedy));
+            }
+            return damage.check();
         }
         let mut reader = self.reader();
         while let Some(record) = reader.read().await? {

@@ -240,6 +240,7 @@ impl Site {
             databases: databases.unwrap(),
             map: self.map.clone(),
             lease_timeout,
+            skip: tim_backup::Skip::Nothing,
         }
     }
 

@@ -11,7 +11,7 @@ pub mod segment;
 
 pub use catalogue::{Catalogue, File, Files, Shard};
 pub use chunk::{Chunk, Delta, Layer, Stamps, Update};
-pub use manifest::{Index, Key, Loss, Manifest, ManifestFile};
+pub use manifest::{Index, Key, Loss, Manifest, ManifestFile, Reuse, Skipped};
 pub use object::{Inventory, Object, RunId};
 pub use record::{Cell, Record, Tally};
 pub use segment::Cipher;

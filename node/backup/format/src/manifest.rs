@@ -63,6 +63,42 @@ pub struct Manifest {
     /// Absent in format 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<Index>,
+    /// Present if an incremental backup has built on another. Absent before version 0.7.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reuse: Option<Reuse>,
+    /// Only in the result of a restore that has skipped damage. It is never stored.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<Skipped>,
+}
+
+/// The result of checking the objects of an earlier backup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Reuse {
+    /// The share of the objects that was read. The next backup reads the next one.
+    pub share: u32,
+    pub read_bytes: u64,
+    /// The objects that were not reused because they are damaged or missing.
+    pub damaged_objects: u64,
+    /// The objects that were not reused because of their age.
+    pub expired_objects: u64,
+}
+
+/// The data that a restore leaves out because the backup is damaged.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+pub struct Skipped {
+    pub rows: u64,
+    pub attachments: u64,
+}
+
+impl std::fmt::Display for Skipped {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            formatter,
+            "rows: {}, attachments: {}",
+            self.rows, self.attachments
+        )
+    }
 }
 
 /// The objects from which all others of a backup are found.

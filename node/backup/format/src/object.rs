@@ -61,6 +61,16 @@ impl Object {
         file_name.split_once('.')?.0.parse().ok()
     }
 
+    /// Returns the total size of its segments.
+    #[must_use]
+    pub fn stored_bytes(&self) -> u64 {
+        self.size + self.segments() * OVERHEAD_BYTES as u64
+    }
+
+    fn segments(&self) -> u64 {
+        self.size / PLAIN_BYTES as u64 + 1
+    }
+
     /// Returns the nonce counter of one of its segments.
     #[must_use]
     pub fn counter(&self, part: u32) -> u64 {
@@ -84,8 +94,7 @@ impl Inventory {
 
     /// Adds an encrypted object.
     pub fn add(&mut self, object: Object) {
-        let segments = object.size / PLAIN_BYTES as u64 + 1;
-        self.add_stored(object, segments, object.size + segments * OVERHEAD_BYTES as u64);
+        self.add_stored(object, object.segments(), object.stored_bytes());
     }
 
     /// Adds an object with the number and size of its files.

@@ -128,7 +128,7 @@ impl Run<'_> {
     }
 
     #[crate::boxed]
-    async fn save_shard(&self, slot: u32, files: Files) -> Result<(), Report> {
+    pub(super) async fn save_shard(&self, slot: u32, files: Files) -> Result<(), Report> {
         let mut inventory = Inventory::default();
         files.values().for_each(|file| inventory.add(file.content));
         let list = self.save(files).await?;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tim_backup_format::{
-    Catalogue, Encoded, FORMAT, Index, Inventory, Key, Loss, Manifest, Object, RunId, hex, sha256,
+    Catalogue, Encoded, FORMAT, Index, Inventory, Key, Loss, Manifest, Object, Reuse, RunId, hex, sha256,
 };
 use tim_catalogue::Report;
 use tim_store::Store;
@@ -29,6 +29,7 @@ pub(super) struct Run<'a> {
     pub(super) catalogue: Mutex<Catalogue>,
     /// The manifest of the latest snapshot, without its totals.
     pub(super) described: Manifest,
+    reuse: Option<Reuse>,
     objects: AtomicU32,
     /// The time of the last checkpoint. Locked while one is written.
     saved: Mutex<Instant>,
@@ -48,8 +49,8 @@ impl<'a> Run<'a> {
             generation: 0,
         };
         let base = place.begin(id, &cluster.id, store).await?;
-        let (pool, catalogue) = base.unwrap_or((empty, Catalogue::default()));
-        Ok(Self {
+        let (base, (pool, catalogue)) = base.unwrap_or((Manifest::default(), (empty, Catalogue::default())));
+        let mut run = Self {
             id,
             cluster,
             place,
@@ -57,9 +58,12 @@ impl<'a> Run<'a> {
             pool,
             catalogue: Mutex::new(catalogue),
             described: Manifest::default(),
+            reuse: None,
             objects: AtomicU32::new(0),
             saved: Mutex::new(Instant::now()),
-        })
+        };
+        run.reuse = run.check_reused(&base).await?;
+        Ok(run)
     }
 
     /// Adopts a snapshot's settings. With another storage key it starts over, so that a backup never needs a retired key.
@@ -148,6 +152,7 @@ impl<'a> Run<'a> {
             segments: inventory.segments + 1,
             bytes: inventory.bytes + file.size,
             digest,
+            reuse: self.reuse,
             written_bytes: Some(self.progress.bytes.load(Ordering::Relaxed)),
             index: Some(Index {
                 shared: self.place.is_incremental,

@@ -21,6 +21,8 @@ type Parameters = BTreeMap<String, String>;
 struct Bucket {
     objects: BTreeMap<String, Bytes>,
     denied: Vec<&'static str>,
+    /// An object that a lifecycle rule has moved to an archive.
+    archived: Option<String>,
     /// Whether Object Lock has a default retention.
     is_locked: bool,
     /// The next requests that need this permission get 503, this many times.
@@ -59,6 +61,9 @@ impl Bucket {
         let content = match permission {
             "s3:ListBucket" => Bytes::from(self.list(query)),
             "s3:GetObject" if is_absent => return error(StatusCode::NOT_FOUND, "NoSuchKey", ""),
+            "s3:GetObject" if method == "GET" && self.archived.as_deref() == Some(key) => {
+                return error(StatusCode::FORBIDDEN, "InvalidObjectState", "");
+            }
             "s3:GetObject" => self.objects[key].clone(),
             "s3:DeleteObject" => {
                 self.objects.remove(key);
@@ -240,4 +245,44 @@ async fn backup_outlasts_the_retries_of_a_waiting_operator() {
     jobs.start("monday").await.unwrap();
     let status = ended(&jobs, "monday").await;
     assert!(matches!(status, Status::Complete(_)), "{status:?}");
+}
+
+#[tokio::test]
+async fn marking_damage_needs_write_access_and_an_unreadable_object_is_replaced() {
+    let aws = Aws::start().await;
+    let source = aws.site("old");
+    let store = source.fill(&[10_000]).await;
+    let [monday, tuesday] = ["monday", "tuesday"].map(|name| {
+        Place::open(&Backup {
+            incremental: true,
+            ..aws.backups(name)
+        })
+        .unwrap()
+    });
+    source.back_up(&store, &monday).await.unwrap();
+    let mut damaged = None;
+    aws.change(BACKUPS, |bucket| {
+        let (key, content) = bucket
+            .objects
+            .iter_mut()
+            .max_by_key(|(_, content)| content.len())
+            .unwrap();
+        *content = vec![0; content.len()].into();
+        damaged = Some(key.clone());
+    });
+    for (denied, remedy) in [
+        (vec!["s3:PutObject"], "write access"),
+        (Vec::new(), "--skip-damaged"),
+    ] {
+        aws.change(BACKUPS, |bucket| bucket.denied = denied);
+        let report = verify(&monday, None).await.unwrap_err();
+        assert!(
+            report.cause().code == "TIM-S154" && report.remedy().contains(remedy),
+            "{report}"
+        );
+    }
+    aws.change(BACKUPS, |bucket| bucket.archived = damaged);
+    let manifest = source.back_up(&store, &tuesday).await.unwrap();
+    assert_eq!(manifest.reuse.unwrap().damaged_objects, 1);
+    verify(&tuesday, Some(&store)).await.unwrap();
 }

@@ -1,5 +1,7 @@
 //! Incremental and resumed backups against a model of the rows and files. Each operation has a runtime of its own, like a process.
 
+mod damage;
+
 use super::{EPOCH, Site, code, ended, files};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};

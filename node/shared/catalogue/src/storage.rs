@@ -298,8 +298,8 @@ causes! {
         reason: "BackupDamaged",
         what: "The backup is damaged.",
         why: "One of its files is missing, truncated or modified.",
-        meaning: "It cannot be restored. A restore checks the whole backup before it writes anything.",
-        remedy: "copy the backup again from its original place, or use another backup",
+        meaning: "A restore refuses it before it writes anything, unless it is told to skip the damage. A file in .shared affects every backup that uses it.",
+        remedy: "take a new backup if the cluster still exists; otherwise replace the file from a copy, use another backup, or restore the rest with --skip-damaged or spec.restore.skipDamaged",
         severity: Stays,
     }
 
@@ -561,5 +561,25 @@ causes! {
         meaning: "Nothing was copied from that snapshot. The job takes a new one.",
         remedy: "if it persists, pause the tool that rebuilds tables",
         severity: Retried,
+    }
+
+    RESTORE_SKIPPED_DAMAGE = "TIM-S205" {
+        name: "restore_skipped_damage",
+        reason: "RestoreSkippedDamage",
+        what: "The restore left out damaged parts of the backup.",
+        why: "Files of the backup were missing, truncated or modified, and the restore was told to skip them.",
+        meaning: "The cluster has everything else, and can start. The log of the restore names what it lacks.",
+        remedy: "keep the backup, and read the restore's log and the backup guide's section on damage before you admit users",
+        severity: Stays,
+    }
+
+    RESTORE_SKIP_REFUSED = "TIM-S206" {
+        name: "restore_skip_refused",
+        reason: "RestoreSkipRefused",
+        what: "The damage to the backup goes beyond attachments.",
+        why: "Rows are damaged. Missing messages can stop delivery in their conversations, and missing accounts, blocks or bans can widen access.",
+        meaning: "The restore has written no row or file.",
+        remedy: "use another backup, or read the backup guide's section on damage and use --skip-damaged=all or spec.restore.skipDamaged: All",
+        severity: Stays,
     }
 }

@@ -19,6 +19,8 @@ pub struct Backup {
     pub s3: S3,
     /// Copies only the changes since the latest backup. Such backups keep their data in `.shared` beside them, and need it for a restore.
     pub incremental: bool,
+    /// A backup copies data again instead of reusing an object that was uploaded this many days ago. 0 sets no limit. Set it with Object Lock.
+    pub reuse_days_max: u32,
 }
 
 impl Backup {
@@ -47,6 +49,7 @@ impl Backup {
     pub fn at(&self, place: &str) -> Result<Self, LoadError> {
         let mut section = Self {
             incremental: self.incremental,
+            reuse_days_max: self.reuse_days_max,
             ..Self::default()
         };
         match place.split_once("://") {

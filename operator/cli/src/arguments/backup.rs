@@ -86,6 +86,10 @@ pub struct RestoreArguments {
     /// Its federation key; required with spec.federation
     #[arg(long, value_name = "FILE")]
     pub federation_key_file: Option<PathBuf>,
+    /// Leave out damaged attachments, or with =all also damaged rows, and then exit with 3
+    #[arg(long, value_name = "PARTS", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "attachments", value_parser = ["attachments", "all"])]
+    pub skip_damaged: Option<String>,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub s3: S3Options,

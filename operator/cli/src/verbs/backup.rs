@@ -151,6 +151,21 @@ fn show(terminal: &Terminal, global: &Global, headline: &str, manifest: &Value) 
             "Incremental"
         ));
     }
+    for (field, reason) in [
+        (
+            "damagedObjects",
+            "were damaged or missing; earlier backups still need them",
+        ),
+        ("expiredObjects", "had reached backup.reuse_days_max"),
+    ] {
+        if let Some(objects @ 1..) = manifest["reuse"][field].as_u64() {
+            terminal.result(format!(
+                "  {:<15}{} objects that {reason}",
+                "Replaced",
+                count(objects)
+            ));
+        }
+    }
     let loss = loss(manifest);
     let lost = loss.map_or(0, |loss| loss.lost_attachments.cast_unsigned());
     if let left_out @ 1.. = number("attachmentsMissing").saturating_sub(lost) {

@@ -59,6 +59,48 @@ fn lose_a_file_and_back_up(source: &Place) {
     assert_eq!(rows, json!([["monday", "whole"], ["tuesday", "lacksData"]]));
 }
 
+/// The cluster has one attachment's file.
+fn damage_a_file_and_restore_the_rest(source: &Place, key: &str) {
+    fails(source, "backup chat --incremental --to chain/a", 3, "TIM-S165");
+    let chain = source.folder.path().join("chain");
+    let text = std::fs::read_to_string(chain.join("a/manifest.jsonl")).unwrap();
+    let taken: Value = serde_json::from_str(text.lines().next().unwrap()).unwrap();
+    // The file, its list and the catalogue are written in this order.
+    let number = taken["index"]["catalogue"]["number"].as_u64().unwrap() - 2;
+    let file = chain.join(format!(
+        ".shared/segments-{}/{number:08}.0",
+        taken["id"].as_str().unwrap()
+    ));
+    let mut bytes = std::fs::read(&file).unwrap();
+    bytes[0] ^= 1;
+    std::fs::write(file, bytes).unwrap();
+
+    let target = Place::empty();
+    std::fs::write(target.file(), std::fs::read(source.file()).unwrap()).unwrap();
+    let restore = format!("restore {}/a {key}", chain.display());
+    fails(&target, &restore, 1, "--skip-damaged");
+    fails(
+        &target,
+        &format!("{restore} --skip-damaged"),
+        3,
+        "attachments: 1)",
+    );
+    succeeds(&target, "up --dry-run");
+
+    fails(
+        source,
+        &format!("backup verify chain/a {key}"),
+        1,
+        "damage to attachment",
+    );
+    let output = source.run(&["backup", "chat", "--incremental", "--to", "chain/b"]);
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("were damaged or missing"),
+        "{output:?}"
+    );
+    fails(source, "backup verify chain/b", 3, "TIM-S165");
+}
+
 #[test]
 #[ignore = "starts processes"]
 fn running_cluster_is_backed_up_and_restored_under_another_name_and_layout() {
@@ -85,6 +127,7 @@ fn running_cluster_is_backed_up_and_restored_under_another_name_and_layout() {
     fails(&source, &format!("restore {backup} {key}"), 5, "running");
     lose_a_file_and_back_up(&source);
     succeeds(&source, "down");
+    damage_a_file_and_restore_the_rest(&source, &key);
     fails(&source, &format!("restore {backup} {key}"), 5, "TIM-S157");
 
     assert!(succeeds(&target, &format!("backup verify {backup}")).contains("all checksums match"));

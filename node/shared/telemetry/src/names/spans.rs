@@ -126,6 +126,12 @@ spans! {
         attributes: [ERROR_TYPE],
     }
 
+    BACKUP_VERIFY = "tim.backup.verify" {
+        kind: "INTERNAL",
+        description: "one verification of a backup; root span",
+        attributes: [ERROR_TYPE],
+    }
+
     BACKUP_RESTORE = "tim.restore" {
         kind: "INTERNAL",
         description: "one run of `tim-node restore`; root span",

@@ -71,6 +71,12 @@ async fn restore(
         let mut node = node;
         write_if_changed(&marker, b"", Readers::Everyone).map_err(|error| Failure::unexpected(&error))?;
         node.command.args(is_repeated.then_some(IF_EMPTY));
+        node.command.args(
+            arguments
+                .skip_damaged
+                .iter()
+                .map(|parts| format!("--skip-damaged={parts}")),
+        );
         install(&directory, &keys)?;
         loaded.check_keys(&directory).map_err(source_failure)?;
         let cluster = loaded.cluster.clone();
@@ -85,7 +91,24 @@ async fn restore(
         Err(failure) if !shows_other_data(failure) => {}
         _ => remove_file(&marker).map_err(|error| Failure::unexpected(&error))?,
     }
-    let mut manifest = restored?;
+    Box::pin(report(terminal, global, arguments, &name, restored?)).await
+}
+
+/// Prints the result. The manifest is null if an earlier attempt had completed the restore.
+async fn report(
+    terminal: &Terminal,
+    global: &Global,
+    arguments: &RestoreArguments,
+    name: &str,
+    mut manifest: Value,
+) -> Outcome {
+    let lacking = |details: &str| {
+        let observed = format!(
+            "{name} is restored without the damaged parts of {} ({details})",
+            arguments.place
+        );
+        Err(Failure::new(&storage::RESTORE_SKIPPED_DAMAGE, observed).exit(Exit::Unhealthy))
+    };
     if manifest.is_null() {
         let mut node = Node::new(
             terminal,
@@ -94,7 +117,14 @@ async fn restore(
             &arguments.s3,
         )?;
         node.command.arg("--without-key");
-        manifest = node.run(terminal, global).await?;
+        manifest = match node.run(terminal, global).await {
+            Err(failure)
+                if arguments.skip_damaged.is_some() && failure.code() == storage::BACKUP_DAMAGED.code =>
+            {
+                return lacking("tim backup verify names them");
+            }
+            other => other?,
+        };
     }
     show(
         terminal,
@@ -109,7 +139,13 @@ async fn restore(
         "Start it with: {}",
         Invocation::of(global, false).command("up")
     ));
-    Ok(Exit::Done)
+    match &manifest["skipped"] {
+        Value::Null => Ok(Exit::Done),
+        skipped => lacking(&format!(
+            "rows: {}, attachments: {}",
+            skipped["rows"], skipped["attachments"]
+        )),
+    }
 }
 
 /// Returns whether a cluster that has never run is not empty, and may start although this restore has failed.

@@ -62,6 +62,11 @@ metrics! {
         description: "bytes that this node has written to backups",
     }
 
+    BACKUP_DAMAGED_OBJECTS: Counter = "tim.backup.damaged_objects" {
+        unit: "{object}",
+        description: "damaged or missing objects that this node has found while it reused, verified or restored a backup",
+    }
+
     BACKUP_WRITE_PAUSE: Gauge = "tim.backup.write_pause" {
         unit: "s",
         description: "duration of the write pause for this node's last backup",

@@ -21,7 +21,7 @@ metrics! {
 
     OPERATOR_BACKUP_HEALTHY: Gauge = "tim.operator.backup.healthy" {
         unit: "1",
-        description: "0 if the cluster's latest backup failed or lacks data, or a scheduled one is overdue, otherwise 1",
+        description: "0 if the cluster's latest backup failed, lacks data or did not pass its verification, or a scheduled one is overdue, otherwise 1",
         attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
     }
 
