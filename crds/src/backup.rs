@@ -26,6 +26,7 @@ use crate::{Condition, Time, repartition::ClusterRef};
     printcolumn(name = "Key", type_ = "string", json_path = ".status.storageKey.id", description = "Storage key that a restore needs."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.phaseReason", description = "Reason for the current phase.", priority = 1),
+    printcolumn(name = "Verification", type_ = "string", json_path = ".status.verification.result", description = "Result of the latest verification.", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 63").message("TIM-C106 metadata.name must have at most 63 characters")
 )]
 #[x_kube(
@@ -90,6 +91,47 @@ pub struct TimBackupStatus {
     /// Time at which the backup completed or failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
+    /// The latest verification. Each new value of the annotation `timcluster.io/verify` requests one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verification: Option<Verification>,
+}
+
+/// A check in which a node reads all of a completed backup.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct Verification {
+    /// The first 64 characters of the annotation that requested it.
+    #[schemars(length(max = 64))]
+    pub request: String,
+    /// Time at which it started.
+    pub start_time: Time,
+    /// Time at which it ended. Absent while it runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<Time>,
+    /// Node that reads the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub node: Option<String>,
+    /// Its result or, while it runs, the previous one. Only `Intact` replaces `Damaged`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<VerificationResult>,
+    /// Reason for a result other than `Intact`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub message: Option<String>,
+}
+
+/// Result of a verification.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VerificationResult {
+    /// Every file is as it was written.
+    Intact,
+    /// A file is missing, truncated or modified.
+    Damaged,
+    /// The backup could not be read to its end.
+    Failed,
+    /// The cluster is stopped, has another destination, or runs a version that cannot verify.
+    Skipped,
 }
 
 /// Current phase of the backup.
@@ -193,6 +235,16 @@ impl TimBackup {
             delete_data: false,
         };
         Self::new(name, spec)
+    }
+
+    /// Returns `status.verification`.
+    pub fn verification(&self) -> Option<&Verification> {
+        self.status.as_ref()?.verification.as_ref()
+    }
+
+    /// Returns whether a verification has found damage.
+    pub fn is_damaged(&self) -> bool {
+        self.verification().and_then(|verification| verification.result) == Some(VerificationResult::Damaged)
     }
 
     /// Returns `status.phase`, which is Pending until the operator writes a status.

@@ -18,7 +18,7 @@ mod storage;
 mod storage_key;
 
 pub use attachments::{Attachments, CredentialSource, S3, S3Checksum, S3Credentials};
-pub use backup::{Backup, BackupSummary, Restore, Retention};
+pub use backup::{Backup, BackupSummary, Restore, Retention, SkipDamaged};
 pub use balance::{
     Balance, BalancePlan, BalanceState, BalanceStatus, DatabaseShare, PlanApproval, PlannedMove,
 };

@@ -35,6 +35,8 @@ pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
 pub const ANNOTATION_BACKUP_NAME: &str = "timcluster.io/backup-name";
 /// On TimRepartitions: the operation's ID and result, so that an object that is recreated without its status does not run again.
 pub const ANNOTATION_OPERATION: &str = "timcluster.io/operation";
+/// On a completed TimBackup: each new value requests one verification.
+pub const ANNOTATION_VERIFY: &str = "timcluster.io/verify";
 /// On the StatefulSet: `status.restoredFrom`, so that a TimCluster that adopts it does not restore again.
 pub const ANNOTATION_RESTORED_FROM: &str = "timcluster.io/restored-from";
 /// On pods: the container that `kubectl logs` and `kubectl exec` select.

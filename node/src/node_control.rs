@@ -296,18 +296,18 @@ impl NodeControl for Control {
         &self,
         request: Request<api::BackupRequest>,
     ) -> Result<Response<api::BackupReply>, Status> {
-        let name = request.into_inner().name;
-        Ok(Response::new(backups::reply(
-            &name,
-            self.0.backups.status(&name).await,
-        )))
+        Ok(Response::new(
+            backups::status(&self.0.backups, request.into_inner()).await,
+        ))
     }
 
     async fn delete_backup(
         &self,
         request: Request<api::BackupRequest>,
     ) -> Result<Response<api::BackupReply>, Status> {
-        let api::BackupRequest { name, keep_progress } = request.into_inner();
+        let api::BackupRequest {
+            name, keep_progress, ..
+        } = request.into_inner();
         let result = if keep_progress {
             self.0.backups.abort(&name).await
         } else {

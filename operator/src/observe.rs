@@ -147,6 +147,7 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
         fallback: None,
         adoption: origins::adoption(cluster, snapshot),
         backups: snapshot.backups.clone(),
+        restore_report: snapshot.pods.values().find_map(pods::restore_report),
         orphaned_secrets: earlier
             .map(|(id, _)| id.name.clone())
             .chain(snapshot.secrets.orphans(cluster))

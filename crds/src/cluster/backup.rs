@@ -27,6 +27,10 @@ pub struct Backup {
     #[serde(default = "timeout_seconds")]
     #[schemars(range(min = 60, max = 604800))]
     pub timeout_seconds: u32,
+    /// Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0 disables them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 8760))]
+    pub verify_interval_hours: Option<u32>,
 }
 
 fn timeout_seconds() -> u32 {
@@ -55,6 +59,18 @@ pub struct Restore {
     pub backup_name: String,
     /// Bucket that holds the backup. Read access is enough.
     pub s3: S3,
+    /// Restores a damaged backup without its damaged parts. Needs nodes newer than 0.6.0. If omitted, any damage fails the restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skip_damaged: Option<SkipDamaged>,
+}
+
+/// The damaged parts of a backup that a restore may leave out.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SkipDamaged {
+    /// Only attachments.
+    Attachments,
+    /// Also rows, whose absence can stop delivery or widen access.
+    All,
 }
 
 /// Results of the cluster's backups.
@@ -77,4 +93,7 @@ pub struct BackupSummary {
     /// Time since which a scheduled backup has been due and no whole one has completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_since: Option<Time>,
+    /// Time at which a verification last found a backup intact.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_verified_time: Option<Time>,
 }

@@ -2,7 +2,7 @@
 
 use super::cause;
 use std::sync::atomic::Ordering;
-use tim_backup::{Place, Status};
+use tim_backup::{Jobs, Place, Status, Verification};
 use tim_catalogue::Report;
 use tim_proto::control::v1 as api;
 
@@ -15,6 +15,26 @@ pub(super) fn reply(name: &str, result: Result<(Place, Status), Report>) -> api:
             ..backup(status)
         }),
     }
+}
+
+pub(super) async fn status(jobs: &Jobs, request: api::BackupRequest) -> api::BackupReply {
+    let name = &request.name;
+    let mut reply = reply(name, jobs.status(name).await);
+    if let Some(backup) = &mut reply.backup
+        && backup.phase() == api::BackupPhase::Complete
+        && !request.verification_id.is_empty()
+    {
+        let result = match jobs.verify(name, &request.verification_id).await {
+            Ok(Verification::Unfinished) => None,
+            Ok(Verification::Finished(result)) => Some(result),
+            Err(report) => Some(Err(report)),
+        };
+        backup.verification = Some(api::BackupVerification {
+            is_finished: result.is_some(),
+            cause: result.and_then(Result::err).as_ref().map(cause),
+        });
+    }
+    reply
 }
 
 fn backup(status: Status) -> api::Backup {

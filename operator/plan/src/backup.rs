@@ -8,8 +8,10 @@
 
 mod origin;
 pub mod schedule;
+mod verification;
 
 pub use origin::{backup_name, missing_annotation};
+pub use verification::verification_id;
 
 use std::time::Duration;
 
@@ -70,6 +72,8 @@ pub enum Call {
     Start,
     /// `BackupStatus`.
     Status,
+    /// `BackupStatus` with the [`verification_id`].
+    Verify,
     /// `DeleteBackup`.
     Delete,
     /// `DeleteBackup` with `keep_progress`.
@@ -111,7 +115,8 @@ pub enum Action {
 /// Returns whether the operator has nothing left to do for `backup`.
 pub fn is_settled(backup: &TimBackup) -> bool {
     let is_final = matches!(backup.phase(), BackupPhase::Completed | BackupPhase::Failed);
-    backup.metadata.deletion_timestamp.is_some() || is_final && !backup.spec.delete_data
+    backup.metadata.deletion_timestamp.is_some()
+        || is_final && !backup.spec.delete_data && verification::open_request(backup).is_none()
 }
 
 /// Returns `spec.restore` until the status records it as complete.
@@ -131,6 +136,8 @@ pub fn request(observed: &Observed) -> Option<Request> {
     let is_inherited = is_inherited(backup, observed.cluster.as_ref());
     let call = if backup.spec.delete_data {
         Call::Delete
+    } else if backup.phase() == BackupPhase::Completed {
+        verification::running(backup).map(|_| Call::Verify)?
     } else if is_inherited || backup.phase() == BackupPhase::Running || is_overdue(observed) {
         Call::Status
     } else if waited(observed) >= BACKOFF * attempts {
@@ -168,6 +175,10 @@ pub fn plan(observed: &Observed, exchange: Option<(Request, Response)>) -> Plan 
     };
     if backup.spec.delete_data {
         deletion(observed, reported, &mut plan);
+        return plan;
+    }
+    if backup.phase() == BackupPhase::Completed {
+        verification::advance(observed, request, reported, &mut plan);
         return plan;
     }
     let status = &mut plan.status;
@@ -221,7 +232,10 @@ fn choose_node(observed: &Observed) -> Result<&str, Report> {
         return Err(no_destination("has no spec.backup"));
     }
     let status = observed.backup.status.as_ref();
-    let working = status.and_then(|status| status.node.as_ref());
+    let working = match verification::running(&observed.backup) {
+        Some(running) => running.node.as_ref(),
+        None => status.and_then(|status| status.node.as_ref()),
+    };
     // A node of an earlier revision may have another destination, or none.
     let revision = cluster
         .status

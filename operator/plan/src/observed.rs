@@ -70,6 +70,8 @@ pub struct Kubernetes {
     pub failed: Vec<FailedAction>,
     /// The TimBackups of this cluster, if it has `spec.backup`.
     pub backups: Vec<TimBackup>,
+    /// The termination message of a successful restore, which has one only if it has skipped damage.
+    pub restore_report: Option<String>,
     /// Secrets and ConfigMaps that a pod or the live pod template mounts.
     pub mounted: BTreeSet<ObjectId>,
     /// Names of the cluster's Secrets that have lost their owner reference.

@@ -25,6 +25,12 @@ pub(super) async fn action(context: &Context, cluster: &TimCluster, action: &Act
             let created = api.create(&parameters, &backup).await.map(drop);
             created.map_err(Failure::api(format!("create TimBackup {}", backup.name_any())))
         }
+        Action::Verify { name, uid, request } => {
+            let annotations = json!({labels::ANNOTATION_VERIFY: request});
+            let patch = Patch::Merge(json!({"metadata": {"uid": uid, "annotations": annotations}}));
+            let patched = api.patch(name, &PatchParams::default(), &patch).await;
+            unless_deleted(patched, format!("request a verification of TimBackup {name}"))
+        }
         Action::Expire { name, uid } => {
             let patch = Patch::Merge(json!({"metadata": {"uid": uid}, "spec": {"deleteData": true}}));
             let patched = api.patch(name, &PatchParams::default(), &patch).await;

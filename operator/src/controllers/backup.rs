@@ -92,7 +92,7 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
     };
     let mut exchange = None;
     if let Some(request) = planner::request(&observed) {
-        let response = call(&context, &nodes, &request).await;
+        let response = call(&context, &nodes, &backup, &request).await;
         exchange = Some((request, response));
     }
     let plan = planner::plan(&observed, exchange);
@@ -100,7 +100,7 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
     write_status(&context, &api, &backup, &plan.status).await?;
     match &plan.then {
         Some(planner::Action::Abort(request)) => {
-            if let Err(reason) = call(&context, &nodes, request).await {
+            if let Err(reason) = call(&context, &nodes, &backup, request).await {
                 tracing::info!(
                     namespace,
                     backup = backup.name_any(),
@@ -139,13 +139,14 @@ async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Nodes, Failure
 }
 
 #[tim_macros::boxed]
-async fn call(context: &Context, nodes: &Nodes, request: &Request) -> Response {
+async fn call(context: &Context, nodes: &Nodes, backup: &TimBackup, request: &Request) -> Response {
     let node = nodes.ready.iter().find(|(node, _)| node.name == request.node);
     let (Some(trust), Some((_, address))) = (&nodes.trust, node) else {
         return Err("the operator has no certificate yet".to_owned());
     };
     let (method, name) = (request.call, request.backup_name.clone());
-    if method != Call::Status {
+    let verification_id = planner::verification_id(backup).unwrap_or_default();
+    if !matches!(method, Call::Status | Call::Verify) {
         tracing::info!(cluster_id = trust.cluster_id, ?request, "applying action");
     }
     let links = &context.links;
@@ -153,10 +154,11 @@ async fn call(context: &Context, nodes: &Nodes, request: &Request) -> Response {
         let request = BackupRequest {
             name,
             keep_progress: method == Call::Abort,
+            verification_id,
         };
         let reply = match method {
             Call::Start => control.start_backup(request).await,
-            Call::Status => control.backup_status(request).await,
+            Call::Status | Call::Verify => control.backup_status(request).await,
             Call::Delete | Call::Abort => control.delete_backup(request).await,
         };
         reply.map_err(|status| match status.code() {

@@ -296,6 +296,16 @@ fn node_error(log: &str) -> Option<StartFailure> {
     })
 }
 
+/// Returns the termination message of a restore that has succeeded.
+pub(super) fn restore_report(pod: &Pod) -> Option<String> {
+    let mut all = init_containers(pod).iter();
+    let restore = all.find(|container| container.name == RESTORE_CONTAINER)?;
+    let exit = restore.state.as_ref()?.terminated.as_ref()?;
+    exit.message
+        .clone()
+        .filter(|message| exit.exit_code == 0 && !message.is_empty())
+}
+
 fn init_containers(pod: &Pod) -> &[ContainerStatus] {
     let status = pod.status.as_ref();
     status

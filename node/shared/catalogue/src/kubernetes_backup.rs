@@ -112,4 +112,24 @@ causes! {
         remedy: "delete the TimBackup; tim backup list s3://BUCKET/PREFIX shows what the bucket holds",
         severity: Stays,
     }
+
+    VERIFIED_BACKUP_DAMAGED = "TIM-K152" {
+        name: "verified_backup_damaged",
+        reason: "BackupDamaged",
+        what: "A verification found damage in one of the cluster's backups.",
+        why: "Files in the bucket are missing, truncated or modified. The TimBackup's status.verification has the details.",
+        meaning: "A restore of that backup fails or lacks data. The next backup copies the damaged data again, and is then verified.",
+        remedy: "run kubectl tim backup, and check the bucket's storage and lifecycle rules",
+        severity: Stays,
+    }
+
+    BACKUP_NOT_VERIFIED = "TIM-K153" {
+        name: "backup_not_verified",
+        reason: "BackupNotVerified",
+        what: "The verification of a backup did not finish.",
+        why: "The bucket failed, no node was ready, or the verification exceeded both a day and spec.backup.timeoutSeconds.",
+        meaning: "It is unknown whether the backup can be restored. The operator retries after an hour or more.",
+        remedy: "fix the cause in the TimBackup's status.verification; to retry at once, change its annotation timcluster.io/verify",
+        severity: Retried,
+    }
 }

@@ -776,6 +776,9 @@ pub struct BackupRequest {
     /// Nodes up to 0.5.0 ignore it.
     #[prost(bool, tag = "2")]
     pub keep_progress: bool,
+    /// BackupStatus then also starts to verify a complete backup, unless this node has already done so under this ID.
+    #[prost(string, tag = "3")]
+    pub verification_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Backup {
@@ -813,6 +816,17 @@ pub struct Backup {
     /// Set once complete, unless version 0.3.0 wrote the backup or replies. The backup is whole if all counts are 0.
     #[prost(message, optional, tag = "13")]
     pub loss: ::core::option::Option<BackupLoss>,
+    /// Set once complete, if the request has a verification ID. Nodes up to 0.6.0 never set it.
+    #[prost(message, optional, tag = "14")]
+    pub verification: ::core::option::Option<BackupVerification>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupVerification {
+    #[prost(bool, tag = "1")]
+    pub is_finished: bool,
+    /// The damage that it has found, or why it has failed.
+    #[prost(message, optional, tag = "2")]
+    pub cause: ::core::option::Option<Cause>,
 }
 /// The data that the cluster had already lost, and that a backup therefore lacks.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

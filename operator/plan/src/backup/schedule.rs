@@ -1,6 +1,7 @@
 //! Scheduled backups of a cluster: when to create a TimBackup, which ones have expired, and whether backups are healthy.
 
 mod cron;
+mod verifying;
 
 use std::cmp::Reverse;
 
@@ -14,10 +15,11 @@ use tim_crds::{
 };
 
 use super::origin::{is_inherited, scheduler};
+use super::verification::open_request;
 use super::{backup_name, created, time, with_remedy};
 use crate::condition::ConditionUpdate;
 
-/// Condition of the TimCluster that is false after a backup that failed or lacks data, or while one is overdue.
+/// Condition of the TimCluster that is false after a backup that failed, lacks data or did not pass its verification, or while one is overdue.
 pub const HEALTHY: &str = "BackupHealthy";
 
 /// Failed scheduled TimBackups that are kept for diagnosis.
@@ -52,6 +54,12 @@ pub enum Action {
         /// Its UID, so that a new object of that name is left alone.
         uid: String,
     },
+    /// Sets the annotation that requests a verification.
+    Verify {
+        name: String,
+        uid: String,
+        request: String,
+    },
 }
 
 /// The plan for a cluster's backups.
@@ -70,8 +78,11 @@ pub fn plan(observed: Observed<'_>) -> Plan {
     let cluster = observed.cluster;
     let before = cluster.status.as_ref().and_then(|status| status.backup.clone());
     let mut before = before.unwrap_or_default();
-    let mut deleted = observed.backups.iter().filter(|backup| backup.spec.delete_data);
-    if deleted.any(|backup| Some(backup_name(backup)) == before.last_successful_backup) {
+    let mut lost = observed
+        .backups
+        .iter()
+        .filter(|backup| backup.spec.delete_data || backup.is_damaged());
+    if lost.any(|backup| Some(backup_name(backup)) == before.last_successful_backup) {
         before.last_successful_backup = None;
         before.last_successful_time = None;
     }
@@ -89,7 +100,9 @@ pub fn plan(observed: Observed<'_>) -> Plan {
         };
     };
     let mut actions = expired(observed, policy, &backups);
-    let mut problem = last_failure(&backups);
+    let verifying = verifying::plan(observed, policy, &backups, &mut summary);
+    actions.extend(verifying.action);
+    let mut problem = last_failure(&backups).or(verifying.problem);
     summary.last_schedule_time.clone_from(&before.last_schedule_time);
     let times = policy
         .schedule
@@ -110,9 +123,11 @@ pub fn plan(observed: Observed<'_>) -> Plan {
     }
     let health = match (problem, &summary.last_successful_backup) {
         (Some(report), _) => with_remedy(HEALTHY, "False", &report),
-        (None, Some(name)) => {
-            ConditionUpdate::yes(HEALTHY, "Completed", format!("the latest backup is {name}"))
-        }
+        (None, Some(name)) => ConditionUpdate::yes(
+            HEALTHY,
+            "Completed",
+            format!("the latest backup is {name}; {}", verifying.note),
+        ),
         (None, None) => ConditionUpdate::yes(HEALTHY, "NoneYet", "no backup has finished or is overdue"),
     };
     Plan {
@@ -147,11 +162,11 @@ fn known_loss(backup: &TimBackup) -> Option<BackupLoss> {
     backup.status.as_ref()?.known_loss()
 }
 
-/// Returns a summary with only the newest completed backup that lacks no data, which may be one whose object has been deleted.
+/// Returns a summary without the schedule. It has the newest completed backup without loss or damage, which may be one whose object has been deleted.
 fn last_success(before: &BackupSummary, backups: &[&TimBackup]) -> BackupSummary {
-    let completed = backups
-        .iter()
-        .filter(|backup| backup.phase() == BackupPhase::Completed && known_loss(backup).is_none());
+    let completed = backups.iter().filter(|backup| {
+        backup.phase() == BackupPhase::Completed && known_loss(backup).is_none() && !backup.is_damaged()
+    });
     let statuses = completed.filter_map(|backup| backup.status.as_ref());
     let newest = statuses
         .map(|status| (&status.point_in_time, &status.backup_name))
@@ -161,6 +176,7 @@ fn last_success(before: &BackupSummary, backups: &[&TimBackup]) -> BackupSummary
     BackupSummary {
         last_successful_time: newest.as_ref().map(|(point, _)| time(*point)),
         last_successful_backup: newest.map(|(_, name)| name),
+        last_verified_time: before.last_verified_time.clone(),
         ..BackupSummary::default()
     }
 }
@@ -251,7 +267,7 @@ fn fullest(completed: &[&TimBackup]) -> Vec<usize> {
     let (mut positions, mut least) = (Vec::new(), i64::MAX);
     for (position, backup) in completed.iter().enumerate() {
         let loss = backup.status.as_ref().map_or(0, TimBackupStatus::possible_loss);
-        if loss < least {
+        if loss < least && !backup.is_damaged() {
             least = loss;
             positions.push(position);
         }
@@ -284,7 +300,7 @@ fn expired(observed: Observed<'_>, policy: &Backup, backups: &[&TimBackup]) -> V
         let now = newest.map_or(observed.now, |newest| newest.min(observed.now));
         for (position, backup) in completed.into_iter().enumerate().skip(kept) {
             let is_old = now.duration_since(taken(observed.cluster, backup)) >= age;
-            if is_old && !fullest.contains(&position) {
+            if is_old && !fullest.contains(&position) && open_request(backup).is_none() {
                 expired.push(backup);
             }
         }

@@ -1,7 +1,7 @@
 //! Backups and restores in the plan of a cluster. The restore itself runs in an init container of every pod.
 
 use jiff::SignedDuration;
-use tim_catalogue::{Report, kubernetes_backup as causes};
+use tim_catalogue::{Report, kubernetes_backup as causes, storage};
 use tim_crds::TimCluster;
 
 use super::facts;
@@ -62,6 +62,19 @@ pub(super) fn restored_from(observed: &Observed) -> Option<String> {
 
 pub(super) fn restore_condition(observed: &Observed) -> Option<ConditionUpdate> {
     if let Some(name) = restored_from(observed) {
+        let reason = storage::RESTORE_SKIPPED_DAMAGE.reason;
+        let mut conditions = observed
+            .cluster
+            .status
+            .iter()
+            .flat_map(|status| &status.conditions);
+        // The pod with the report is replaced soon.
+        let recorded =
+            conditions.find(|condition| condition.type_ == "Restored" && condition.reason == reason);
+        let reported = observed.kubernetes.restore_report.as_ref();
+        if let Some(message) = recorded.map(|condition| &condition.message).or(reported) {
+            return Some(ConditionUpdate::yes("Restored", reason, message));
+        }
         return Some(ConditionUpdate::yes(
             "Restored",
             "Restored",

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tim_catalogue::{Report, configuration};
 use tim_crds::{
     TimCluster,
-    cluster::{Restore, S3},
+    cluster::{Restore, S3, SkipDamaged},
 };
 use toml::Table;
 
@@ -103,9 +103,21 @@ fn restore_container(mut container: Value, restore: &Restore) -> Value {
     let mut segments = vec![restore.s3.bucket.as_str(), prefix, restore.backup_name.as_str()];
     segments.retain(|segment| !segment.is_empty());
     let place = format!("s3://{}", segments.join("/"));
-    let words = ["restore", "--if-empty", "--from", place.as_str()].map(Value::from);
+    let mut words = vec!["restore", "--if-empty", "--from", place.as_str()];
+    if let Some(parts) = restore.skip_damaged {
+        let flag = match parts {
+            SkipDamaged::Attachments => "--skip-damaged=attachments",
+            SkipDamaged::All => "--skip-damaged=all",
+        };
+        let file = container["terminationMessagePath"].as_str();
+        words.extend([flag, "--report-to", file.unwrap_or("/dev/termination-log")]);
+    }
     let node_arguments = container["args"].as_array().into_iter().flatten();
-    let arguments: Value = words.into_iter().chain(node_arguments.skip(1).cloned()).collect();
+    let arguments: Value = words
+        .into_iter()
+        .map(Value::from)
+        .chain(node_arguments.skip(1).cloned())
+        .collect();
     container["args"] = arguments;
     container["name"] = RESTORE_CONTAINER.into();
     ORIGIN.mount(&mut container);

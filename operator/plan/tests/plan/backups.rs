@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod restores;
+mod verifications;
 mod world;
 
 use proptest::prelude::*;
@@ -27,6 +28,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => Just(Event::ToggleBucket),
         2 => (0..3_u64).prop_map(Event::Lose),
         1 => Just(Event::BackUp),
+        1 => Just(Event::Damage),
         1 => (0..4_usize).prop_map(Event::DeleteObject),
     ]
 }
@@ -55,8 +57,16 @@ proptest! {
         world.apply(Event::Wait(TIMEOUT_SECONDS));
         world.reconcile_all();
         for backup in world.backups() {
-            prop_assert!(is_settled(&backup) || backup.spec.delete_data, "{backup:?}");
+            let has_ended = matches!(backup.phase(), BackupPhase::Completed | BackupPhase::Failed);
+            prop_assert!(has_ended || backup.spec.delete_data, "{backup:?}");
             prop_assert!(backup.phase() != BackupPhase::Failed || reason(&backup).contains(". try: "));
+        }
+
+        // A verification has a day.
+        world.apply(Event::Wait(86_400));
+        world.reconcile_all();
+        for backup in world.backups() {
+            prop_assert!(is_settled(&backup) || backup.spec.delete_data, "{backup:?}");
         }
 
         // After the repair and a day, exactly the backups to keep are left, and the operator is idle.

@@ -131,6 +131,7 @@ impl ListedBackup {
         let status = backup.status.clone().unwrap_or_default();
         let state = match status.phase {
             BackupPhase::Pending | BackupPhase::Running => BackupState::Unfinished,
+            BackupPhase::Completed if backup.is_damaged() => BackupState::Unusable,
             BackupPhase::Completed => BackupState::of_complete(status.loss, status.possible_loss() > 0),
             BackupPhase::Failed => BackupState::Failed,
             BackupPhase::Deleting => BackupState::Deleting,
@@ -149,7 +150,11 @@ impl ListedBackup {
             cluster: Some(backup.spec.cluster_ref.name.clone()),
             place: status.location,
             loss: status.loss,
-            reason: status.phase_reason.filter(|_| state != BackupState::LacksData),
+            reason: match state {
+                BackupState::Unusable => status.verification.and_then(|verification| verification.message),
+                BackupState::LacksData => None,
+                _ => status.phase_reason,
+            },
         }
     }
 

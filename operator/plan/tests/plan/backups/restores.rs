@@ -231,3 +231,38 @@ fn the_key_of_a_backup_outlives_a_cluster_whose_volumes_are_deleted() {
         );
     }
 }
+
+#[test]
+fn skipped_damage_stays_in_the_condition_after_its_pod_is_gone() {
+    let mut model = restoring();
+    let strict = revision(&model.cluster);
+    model.edit(|spec| {
+        spec.restore.as_mut().unwrap().skip_damaged = Some(tim_crds::cluster::SkipDamaged::Attachments)
+    });
+    assert_ne!(revision(&model.cluster), strict);
+    assert_eq!(
+        pod(&model.cluster)["initContainers"][0]["args"]
+            .as_array()
+            .unwrap()[4..7],
+        [
+            "--skip-damaged=attachments",
+            "--report-to",
+            "/dev/termination-log"
+        ]
+    );
+    model.secrets.present.insert(SecretKind::Storage);
+    model.settle();
+    let mut observed = model.observed();
+    observed.kubernetes.restore_report = Some("TIM-S205 left out".into());
+    model.cluster.status = Some(plan(&observed).status);
+    model.settle();
+    let conditions = model.cluster.status.unwrap().conditions;
+    let restored = conditions
+        .iter()
+        .find(|condition| condition.type_ == "Restored")
+        .unwrap();
+    assert_eq!(
+        (&*restored.status, &*restored.message),
+        ("True", "TIM-S205 left out")
+    );
+}

@@ -7,13 +7,15 @@ use serde_json::{Value, json};
 use tim_crds::{
     TimBackup, TimCluster, Time,
     backup::BackupPhase,
-    labels::{ANNOTATION_BACKUP_NAME, LABEL_SCHEDULED_BY},
+    labels::{ANNOTATION_BACKUP_NAME, ANNOTATION_VERIFY, LABEL_SCHEDULED_BY},
 };
 use tim_plan::{
     backup::{self, Action, Call, Observed, ReadyNode, Request, schedule},
     condition::merge,
 };
-use tim_proto::control::v1::{Backup, BackupLoss, BackupPhase as NodePhase, BackupReply, Cause};
+use tim_proto::control::v1::{
+    Backup, BackupLoss, BackupPhase as NodePhase, BackupReply, BackupVerification, Cause,
+};
 
 pub(super) const NODES: usize = 2;
 
@@ -43,6 +45,8 @@ pub(super) enum Event {
     ToggleBucket,
     /// From now on, the cluster lacks this many attachments.
     Lose(u64),
+    /// Damages the newest backup in the bucket.
+    Damage,
     BackUp,
     DeleteObject(usize),
 }
@@ -57,6 +61,8 @@ struct Node {
     is_unready: bool,
     /// Phase and start time, by the backup's name.
     jobs: BTreeMap<String, (NodePhase, Timestamp)>,
+    /// By the backup's name and the ID.
+    verifications: BTreeMap<(String, String), BackupVerification>,
 }
 
 pub(super) struct World {
@@ -75,6 +81,11 @@ pub(super) struct World {
     /// Backups that were reported as completed and have not expired.
     promised: BTreeSet<String>,
     created: usize,
+    pub(super) damaged: BTreeSet<String>,
+    /// Whether the nodes ignore a verification ID, as 0.6.0 does.
+    pub(super) has_old_nodes: bool,
+    /// The verifications that nodes have run.
+    pub(super) verifications: usize,
     /// Calls to nodes and writes to the API server.
     pub(super) requests: usize,
 }
@@ -99,6 +110,9 @@ impl World {
             recreated: BTreeSet::new(),
             promised: BTreeSet::new(),
             created: 0,
+            damaged: BTreeSet::new(),
+            has_old_nodes: false,
+            verifications: 0,
             requests: 0,
         }
     }
@@ -164,7 +178,14 @@ impl World {
                 }
             }
             Event::NodesWork => self.work(),
-            Event::RestartNode(node) => self.nodes[node].jobs.clear(),
+            Event::RestartNode(node) => {
+                self.nodes[node].jobs.clear();
+                self.nodes[node].verifications.clear();
+            }
+            Event::Damage => {
+                let newest = self.bucket.iter().max_by_key(|(_, point)| **point);
+                self.damaged.extend(newest.map(|(name, _)| name.clone()));
+            }
             Event::ToggleReady(node) => self.nodes[node].is_unready ^= true,
             Event::ToggleBucket => self.is_bucket_down ^= true,
             Event::Lose(count) => self.loss = count,
@@ -213,11 +234,13 @@ impl World {
                 schedule::Action::Create(backup) => {
                     for other in backups.iter().filter(|other| is_scheduled(other)) {
                         assert_ne!(other.metadata.name, backup.metadata.name);
-                        assert!(backup::is_settled(other) || other.spec.delete_data, "overlap");
+                        let has_ended = matches!(other.phase(), BackupPhase::Completed | BackupPhase::Failed);
+                        assert!(has_ended || other.spec.delete_data, "overlap");
                     }
                     self.create(TimBackup::clone(backup));
                 }
                 schedule::Action::Expire { uid, .. } => self.expire(uid),
+                schedule::Action::Verify { uid, request, .. } => self.request_verification(uid, request),
             }
         }
         if writes > plan.actions.len() {
@@ -234,10 +257,20 @@ impl World {
         }
     }
 
+    pub(super) fn request_verification(&mut self, uid: &str, request: &str) {
+        let mut all = self.objects.iter_mut().map(|object| &mut object.stored.metadata);
+        let metadata = all.find(|metadata| metadata.uid.as_deref() == Some(uid)).unwrap();
+        metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(ANNOTATION_VERIFY.to_owned(), request.to_owned());
+    }
+
     fn expire(&mut self, uid: &str) {
         let is_it = |backup: &TimBackup| backup.metadata.uid.as_deref() == Some(uid);
         let newer = self.good_scheduled().iter().rev().position(is_it);
-        let loss = |backup: &TimBackup| self.losses[&backup::backup_name(backup)];
+        let loss =
+            |backup: &TimBackup| self.losses[&backup::backup_name(backup)] + u64::from(backup.is_damaged());
         let losses: Vec<u64> = self.good_scheduled().iter().rev().map(loss).collect();
         if let Some(newer) = newer {
             assert!(
@@ -283,7 +316,7 @@ impl World {
                 .collect(),
         };
         let exchange = backup::request(&observed).map(|request| {
-            let reply = Some(self.call(&request)).filter(|_| kill != Kill::LostReply);
+            let reply = Some(self.call(&request, &observed.backup)).filter(|_| kill != Kill::LostReply);
             (request, reply.ok_or_else(|| "no response".to_owned()))
         });
         let plan = backup::plan(&observed, exchange);
@@ -301,13 +334,17 @@ impl World {
                 let name = backup::backup_name(stored);
                 let is_new = self.bucket[&name] >= stored.metadata.creation_timestamp.as_ref().unwrap().0;
                 assert!(is_new || self.recreated.contains(&name), "an older backup");
+                assert!(
+                    !stored.is_damaged() || observed.backup.is_damaged() || self.damaged.contains(&name),
+                    "a false alarm"
+                );
                 self.promised.insert(name);
             }
         }
         match plan.then.filter(|_| kill != Kill::AfterStatus) {
             Some(Action::Abort(request)) => {
                 assert_eq!(request.call, Call::Abort, "a failed backup keeps its progress");
-                self.call(&request);
+                self.call(&request, &observed.backup);
             }
             Some(Action::DeleteObject) => {
                 let deleted = self.objects.remove(index).stored;
@@ -319,7 +356,7 @@ impl World {
         }
     }
 
-    fn call(&mut self, request: &Request) -> BackupReply {
+    fn call(&mut self, request: &Request, object: &TimBackup) -> BackupReply {
         self.requests += 1;
         let cause = |code: &str| Cause {
             code: code.into(),
@@ -344,12 +381,17 @@ impl World {
             Call::Delete | Call::Abort if self.bucket.remove(name).is_some() || job.is_some() => {
                 jobs.insert(name.clone(), (NodePhase::Deleting, self.now));
             }
-            Call::Delete | Call::Abort | Call::Status => {}
+            Call::Delete | Call::Abort | Call::Status | Call::Verify => {}
         }
         let point = self.bucket.get(name);
         let phase = jobs.get(name).map_or(NodePhase::Absent, |(phase, _)| *phase);
         let phase = point.map_or(phase, |_| NodePhase::Complete);
+        let verification = (request.call == Call::Verify && !self.has_old_nodes).then(|| {
+            let key = (name.clone(), backup::verification_id(object).unwrap());
+            self.nodes[ordinal].verifications.entry(key).or_default().clone()
+        });
         let backup = Backup {
+            verification,
             phase: phase.into(),
             cause: (phase == NodePhase::Failed).then(|| cause("TIM-S152")),
             key_id: "1-abc".into(),
@@ -368,6 +410,20 @@ impl World {
 
     fn work(&mut self) {
         for node in &mut self.nodes {
+            for ((name, _), running) in node
+                .verifications
+                .iter_mut()
+                .filter(|(_, known)| !known.is_finished)
+            {
+                let damage = self.damaged.contains(name).then_some("TIM-S154");
+                let code = self.is_bucket_down.then_some("TIM-S152").or(damage);
+                running.is_finished = true;
+                running.cause = code.map(|code| Cause {
+                    code: code.into(),
+                    detail: "detail".into(),
+                });
+                self.verifications += 1;
+            }
             node.jobs.retain(|name, (phase, started)| match *phase {
                 NodePhase::Running if self.is_bucket_down => {
                     *phase = NodePhase::Failed;
