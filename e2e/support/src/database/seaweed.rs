@@ -87,6 +87,18 @@ impl Seaweed {
         Ok(self.request("GET", "")?.contains(&format!("/{name}/")))
     }
 
+    /// Deletes the first object of about `size` bytes in a directory of this name.
+    pub fn delete_by_size(&self, directory: &str, size: usize) -> Result<()> {
+        let listing = self.request("GET", "")?;
+        let key = listing.split("<Contents>").find_map(|entry| {
+            let field = |tag: &str| entry.split_once(tag)?.1.split('<').next();
+            let is_near = field("<Size>")?.parse::<usize>().ok()?.abs_diff(size) < size / 100;
+            field("<Key>").filter(|key| is_near && key.contains(&format!("/{directory}/")))
+        });
+        let key = key.ok_or_else(|| anyhow::anyhow!("no such object in {listing}"))?;
+        self.request("DELETE", &format!("/{key}")).map(drop)
+    }
+
     /// Enables Object Lock, with a default retention of one day.
     pub fn lock(&self) -> Result<()> {
         let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";

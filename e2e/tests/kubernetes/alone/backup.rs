@@ -1,5 +1,5 @@
 //! A backup to SeaweedFS under chat, during which the operator and the working node are killed; the loss of the namespace; and
-//! a restore with another layout. The restore drill follows.
+//! a restore with another layout, which skips a file that the bucket has lost. The restore drill follows.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -34,6 +34,8 @@ const PAIRS: usize = 3;
 const SOME: usize = 5;
 /// The person who sends the attachment, and takes no part in the chat.
 const AUTHOR: usize = 2 * PAIRS;
+/// The size of the attachment that the backup loses.
+const LOST_BYTES: u32 = 900_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,7 +118,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
     let cluster = Cluster::apply(sandbox, spec).await?;
     cluster.until_serving(2).await?;
     let server = cluster.service().await?;
-    let attachment = Box::pin(send_attachment(&server)).await?;
+    let attachment = Box::pin(send_attachments(&server)).await?;
     let plan = Plan {
         pairs: PAIRS,
         ..Plan::named(CHAT)
@@ -153,6 +155,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
     Box::pin(check_listed(sandbox, &backup_name)).await?;
 
     cluster.until_serving(2).await?;
+    Box::pin(verify_and_damage(sandbox, &cluster, seaweed, &backup_name)).await?;
     Box::pin(schedule_and_expire(sandbox, &cluster, seaweed)).await?;
     chat.until_all_chat(SOME).await?;
     let tally = chat.end().await?;
@@ -187,8 +190,31 @@ async fn check_listed(sandbox: &Sandbox, backup_name: &str) -> anyhow::Result<()
     Ok(())
 }
 
-/// Sends a file that fills several records of a backup.
-async fn send_attachment(server: &Server) -> anyhow::Result<(i64, Vec<u8>)> {
+/// The operator verifies the only backup by itself, and again on request after the bucket has lost one of its files.
+async fn verify_and_damage(
+    sandbox: &Sandbox,
+    cluster: &Cluster,
+    seaweed: &Seaweed,
+    backup_name: &str,
+) -> anyhow::Result<()> {
+    cluster
+        .until_condition("BackupHealthy", "True", "a verification last succeeded")
+        .await?;
+    seaweed.delete_by_size(backup_name, LOST_BYTES as usize)?;
+    let request = format!("{}=again", labels::ANNOTATION_VERIFY);
+    sandbox
+        .kubectl(&["annotate", "timbackups", "--all", "--overwrite", &request])
+        .await?;
+    cluster
+        .until_condition("BackupHealthy", "False", "TIM-K152")
+        .await?;
+    let listed = sandbox.tim(&["backup", "list", "chat"]).await?;
+    ensure!(listed.stdout.contains("unusable"), "{listed:?}");
+    Ok(())
+}
+
+/// Sends the file that will be lost, and returns another that fills several records of a backup.
+async fn send_attachments(server: &Server) -> anyhow::Result<(i64, Vec<u8>)> {
     let patient = Server {
         answer_timeout: tim_test_support::STALL_LIMIT,
         ..server.clone()
@@ -196,6 +222,11 @@ async fn send_attachment(server: &Server) -> anyhow::Result<(i64, Vec<u8>)> {
     tim_client::register(&patient, &credentials(AUTHOR), Encoding::Thrift).await?;
     let client = connect(server, AUTHOR).await?;
     let chat = messenger::Chat::Peer(client.node().to_owned());
+    let lost = vec![0_u8; LOST_BYTES as usize];
+    let file = client
+        .upload(&chat, "lost", "text/plain", u64::from(LOST_BYTES), &lost[..])
+        .await?;
+    client.send_attachment(&chat, &file, "").await?;
     let content: Vec<u8> = (0..150_000_u32).flat_map(u32::to_le_bytes).collect();
     let size = content.len() as u64;
     let file = client
@@ -294,7 +325,7 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
     Ok(())
 }
 
-/// The cluster waits for its key, does not start from a backup that does not exist, and starts once that is corrected.
+/// The cluster waits for its key, does not start from a backup that is absent or damaged, and starts once it may skip the damage.
 async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result<Cluster> {
     let spec = json!({
         "replicas": 2,
@@ -317,11 +348,17 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
         "{status:?}"
     );
 
-    let begin = Instant::now();
     cluster
         .patch(json!({"restore": {"backupName": saved.backup_name}}))
         .await?;
-    cluster.until_condition("Restored", "True", "").await?;
+    cluster.until_condition("Degraded", "True", "TIM-S154").await?;
+    let begin = Instant::now();
+    cluster
+        .patch(json!({"restore": {"skipDamaged": "Attachments"}}))
+        .await?;
+    cluster
+        .until_condition("Restored", "True", "(rows: 0, attachments: 1)")
+        .await?;
     let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
     cluster
         .until_pods("pods without the restore", |pods| {

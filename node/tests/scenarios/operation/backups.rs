@@ -7,7 +7,7 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::{Pair, client};
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::rewind::await_repaired;
-use crate::support::{TestCluster, WAIT_TIMEOUT, http, operator, replace_file};
+use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, http, operator, replace_file, sqlite};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -17,15 +17,31 @@ async fn back_up(cluster: &TestCluster) -> Backup {
     let mut control = operator::connect(cluster, 0).await;
     let request = BackupRequest {
         name: "first".to_owned(),
+        verification_id: "1".to_owned(),
         ..BackupRequest::default()
     };
     let poll = async {
         let mut reply = control.start_backup(request.clone()).await.unwrap().into_inner();
-        while reply.backup.as_ref().unwrap().phase() == BackupPhase::Running {
+        let is_busy = |backup: &Backup| {
+            backup.phase() == BackupPhase::Running
+                || backup
+                    .verification
+                    .as_ref()
+                    .is_some_and(|verification| !verification.is_finished)
+        };
+        while is_busy(reply.backup.as_ref().unwrap()) {
             tokio::time::sleep(Duration::from_millis(20)).await;
             reply = control.backup_status(request.clone()).await.unwrap().into_inner();
         }
-        reply.backup.unwrap()
+        let backup = reply.backup.unwrap();
+        assert!(
+            backup
+                .verification
+                .as_ref()
+                .is_some_and(|verification| verification.cause.is_none()),
+            "{backup:?}"
+        );
+        backup
     };
     tokio::time::timeout(WAIT_TIMEOUT, poll).await.unwrap()
 }
@@ -112,6 +128,59 @@ async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
     let later = Pair::begin(&target, 1, Duration::from_millis(5)).await;
     later.more(3).await;
     later.check().await;
+    init_container_reports_skipped_damage(place);
+}
+
+fn init_container_reports_skipped_damage(place: &Path) {
+    let paths = |directory: &Path| {
+        std::fs::read_dir(directory)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+    };
+    let segments = paths(place).find(|path| path.is_dir()).unwrap();
+    std::fs::remove_file(paths(&segments).min().unwrap()).unwrap();
+    let target = TestCluster::prepare(1, &["a"]);
+    let file = target.directory.path().join("report");
+    let arguments = [
+        "restore",
+        "--skip-damaged=all",
+        "--report-to",
+        file.to_str().unwrap(),
+        "--from",
+    ];
+    target.subcommand(&arguments, place).unwrap();
+    assert!(std::fs::read_to_string(file).unwrap().starts_with("TIM-S205"));
+}
+
+#[tim_macros::scenario]
+async fn guide_resumes_delivery_after_a_missing_message() {
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
+    let file = cluster.directory.path().join("data/d0.db");
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    eventually("both have a cursor", async || {
+        sqlite::query(&file, "SELECT 1 FROM tim_member").len() == 2
+    })
+    .await;
+    for text in ["lost", "kept"] {
+        cluster.login(0, "alice").await.send_text(&bob, text).await;
+    }
+    cluster.kill(0);
+    sqlite::query(
+        &file,
+        "DELETE FROM tim_message WHERE seq = (SELECT max(seq) - 1 FROM tim_message)",
+    );
+    let guide = include_str!("../../../../docs/how-to/backup.md");
+    let statement = &guide[guide.find("UPDATE tim_member").unwrap()..];
+    sqlite::query(&file, statement.split_once(';').unwrap().0);
+
+    cluster.run_all().await;
+    let mut alice = cluster.login(0, "alice").await;
+    alice.send_text(&bob, "new").await;
+    assert_eq!(cluster.login(0, "bob").await.offline_texts().await, ["new"]);
+    assert_eq!(
+        texts(alice.newest(DIRECT_HISTORY, &bob, 10).await),
+        ["new", "kept"]
+    );
 }
 
 #[tim_macros::scenario]
