@@ -10,6 +10,7 @@ mod galera;
 mod patroni;
 mod pgbackrest;
 mod pgbouncer;
+mod pgpool;
 mod redis;
 mod redis_group;
 mod seaweed;
@@ -31,6 +32,7 @@ use crate::Progress;
 
 pub use patroni::Patroni;
 pub use pgbouncer::PgBouncer;
+pub use pgpool::Pgpool;
 pub use redis::Redis;
 pub use redis_group::{RedisCluster, RedisSentinels};
 pub use seaweed::Seaweed;

@@ -89,7 +89,7 @@ causes! {
         what: "A database request timed out.",
         why: "The database is overloaded, or the request is waiting for a lock.",
         meaning: "The node determines whether the write committed before it responds to the sender.",
-        remedy: "check the database's load and locks",
+        remedy: "check the database's load and locks; behind PgBouncer, set server_login_retry = 1 to shorten a failover",
         severity: Retried,
     }
 

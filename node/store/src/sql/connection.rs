@@ -14,6 +14,7 @@ mod handshake;
 mod hosts;
 mod lease;
 mod pool;
+mod routing;
 mod sqlite;
 
 use std::time::Duration;

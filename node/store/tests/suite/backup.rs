@@ -104,7 +104,7 @@ async fn dump(store: &Store) -> (Vec<Batch>, Settings) {
     (read_all(snapshot).await, settings)
 }
 
-async fn read_all(mut snapshot: Snapshot) -> Vec<Batch> {
+pub(crate) async fn read_all(mut snapshot: Snapshot) -> Vec<Batch> {
     let mut batches = Vec::new();
     for view in &mut snapshot.views {
         let mut chunks = view.chunks(CHUNK_BYTES).await.unwrap();

@@ -1,4 +1,4 @@
-//! PgBouncer between the node and PostgreSQL.
+//! PgBouncer or Pgpool-II between the node and PostgreSQL.
 
 use std::time::Duration;
 
@@ -7,8 +7,10 @@ use sqlx::{Connection as _, Executor as _, Row as _};
 use tim_core::id::{DeviceClass, Seq};
 use tim_store::{Advanced, CursorAdvance, Foreign, Limits};
 
-use crate::database::PgBouncer;
-use crate::support::{EPOCH, Engine, Fresh, Pair, limited, limited_node, with_friends};
+use crate::database::{Kind, PgBouncer, Pgpool, Server};
+use crate::support::{
+    EPOCH, Engine, Fresh, Pair, limited, limited_node, migrate_online, state_of, with_friends,
+};
 
 const PATIENT: Limits = Limits {
     connections: 4,
@@ -118,4 +120,32 @@ async fn direct_connection_keeps_prepared_statements_unless_the_dsn_forbids_it()
             "{parameters}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn pgpool_sends_no_read_to_a_standby_or_is_refused() {
+    let primary = Server::start(Kind::Postgres).unwrap();
+    let standby = primary.standby().unwrap();
+    // The standby never gets the tables, so any read that reaches it fails.
+    standby.sql("SELECT pg_wal_replay_pause()").unwrap();
+
+    let pooler = Pgpool::start(&primary, &standby, "").unwrap();
+    let dsn = pooler.dsn("postgres");
+    let (database, pair) = with_friends(&dsn, PATIENT).await;
+    migrate_online(&database).await;
+    let (store, reader) = limited_node(&dsn, PATIENT);
+    for version in 2..6 {
+        let before = state_of(&reader, &pair).await;
+        pair.send(&database, version).await.unwrap();
+        assert_ne!(state_of(&reader, &pair).await, before);
+        reader.probe().await.unwrap();
+    }
+    let (snapshot, _) = store.backup_snapshot().await.unwrap();
+    assert!(!crate::backup::read_all(snapshot).await.is_empty());
+
+    let ignores_hints = Pgpool::start(&primary, &standby, "allow_sql_comments = on").unwrap();
+    let refused = limited(&ignores_hints.dsn("postgres"), PATIENT);
+    let error = refused.prepare().await.unwrap_err();
+    assert!(error.to_string().contains("load_balance_mode"), "{error}");
 }

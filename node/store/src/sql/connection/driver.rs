@@ -11,7 +11,7 @@ use sqlx::mysql::MySqlQueryResult;
 use sqlx::postgres::PgQueryResult;
 use sqlx::{AssertSqlSafe, Connection as _, Either, Executor as _, MySqlConnection, PgConnection};
 
-use super::within;
+use super::{routing, within};
 
 /// Longest wait for sending the goodbye message before the socket is closed anyway.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
@@ -83,9 +83,9 @@ impl Driver {
         values: Option<Values>,
         cache: bool,
     ) -> Result<Response, sqlx::Error> {
-        let text = AssertSqlSafe(text);
         match self {
             Self::Postgres(connection) => {
+                let text = AssertSqlSafe(routing::for_primary(text));
                 let results = match values {
                     Some(values) => {
                         connection.fetch_many(sqlx::query_with(text, SqlxValues(values)).persistent(cache))
@@ -95,6 +95,7 @@ impl Driver {
                 collect(results, PgQueryResult::rows_affected).await
             }
             Self::MySql(connection) => {
+                let text = AssertSqlSafe(text);
                 let results = match values {
                     Some(values) => {
                         connection.fetch_many(sqlx::query_with(text, SqlxValues(values)).persistent(cache))

@@ -11,7 +11,7 @@ use sqlx::ConnectOptions as _;
 use super::batch::Prepared;
 use super::hosts::{Lineage, Standing};
 use super::pool::close_later;
-use super::{Driver, Isolation, Limits, compatible, galera, within};
+use super::{Driver, Isolation, Limits, compatible, galera, routing, within};
 use crate::dsn::{Host, Options, Role, Server};
 use crate::error::{DriverError, Fault};
 
@@ -308,6 +308,9 @@ impl Connector {
             text += &self.postgres_settings(false);
         }
         driver.plain(text).await.map_err(DriverError::of_handshake)?;
+        if self.purpose == Purpose::Partition && !facts.is_on() {
+            routing::check_reads_reach_primary(driver).await?;
+        }
         Ok(Facts {
             is_read_only: facts.is_on() && self.purpose == Purpose::Partition,
             stateless,
