@@ -1,10 +1,14 @@
 //! Decodes text files as editors and shells save them: UTF-8 or UTF-16, with or without a byte order mark.
 
-use std::io::{Error, ErrorKind};
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read as _};
 use std::path::Path;
 
 /// The byte order mark in UTF-8.
 pub const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
+
+/// The largest manifest, configuration, key or certificate file. Kubernetes itself stores no object over a few MiB.
+const FILE_MIB_MAX: u64 = 16;
 
 /// An encoding with more than one byte per ASCII character.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,9 +47,18 @@ impl WideEncoding {
 /// Reads a text file without its byte order mark.
 ///
 /// # Errors
-/// The file cannot be read, or has another encoding ([`ErrorKind::InvalidData`]).
+/// The file cannot be read, is too large ([`ErrorKind::FileTooLarge`]), or has another encoding ([`ErrorKind::InvalidData`]).
 pub fn read(file: &Path) -> Result<String, Error> {
-    decode(std::fs::read(file)?).map_err(|reason| Error::new(ErrorKind::InvalidData, reason))
+    let file = File::open(file)?;
+    // A pipe has no size, so the read itself has the limit.
+    let limit = (FILE_MIB_MAX << 20) + 1;
+    // A buffer that grows would leave copies of a key behind.
+    let mut bytes = Vec::with_capacity(file.metadata()?.len().min(limit) as usize);
+    if file.take(limit).read_to_end(&mut bytes)? as u64 == limit {
+        let reason = format!("the file is larger than {FILE_MIB_MAX} MiB");
+        return Err(Error::new(ErrorKind::FileTooLarge, reason));
+    }
+    decode(bytes).map_err(|reason| Error::new(ErrorKind::InvalidData, reason))
 }
 
 /// Returns advice for an error of [`read`].
@@ -53,6 +66,7 @@ pub fn read(file: &Path) -> Result<String, Error> {
 pub fn remedy(error: &Error) -> &'static str {
     match error.kind() {
         ErrorKind::InvalidData => "save the file as UTF-8",
+        ErrorKind::FileTooLarge => "check that this is the intended file",
         _ => "check the file's path and permissions",
     }
 }
@@ -98,6 +112,15 @@ mod tests {
             for bytes in [little, big, written.into_bytes()] {
                 assert_eq!(decode(bytes).as_deref(), Ok(TEXT));
             }
+        }
+    }
+
+    #[test]
+    fn oversized_file_is_refused_by_its_size() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (excess, kind) in [(0, ErrorKind::InvalidData), (1, ErrorKind::FileTooLarge)] {
+            file.as_file().set_len((FILE_MIB_MAX << 20) + excess).unwrap();
+            assert_eq!(read(file.path()).unwrap_err().kind(), kind);
         }
     }
 
