@@ -9,6 +9,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use std::time::Duration;
 use tim_catalogue::{administration as causes, node as node_causes};
+use tim_node_runtime::listener::read_body;
 
 /// Serves a request within the timeout, or rejects it if no permit is free.
 pub(super) async fn within(State(state): State<AdminState>, request: Request, next: Next) -> Response {
@@ -67,7 +68,7 @@ fn too_many() -> Problem {
 /// Reads a request body, up to `admin.body_bytes_max`.
 pub(super) async fn body(body: Body, state: &AdminState) -> Result<Bytes, Problem> {
     let most = state.access.config().body_bytes_max as usize;
-    axum::body::to_bytes(body, most).await.map_err(|_| {
+    read_body(body, most).await.ok_or_else(|| {
         let observed = format!("the body exceeds {most} bytes or is truncated");
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)
     })

@@ -17,7 +17,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::OVERLOADED;
 use tim_catalogue::protocol::{FRAME_TOO_LARGE, REQUEST_TOO_SLOW};
-use tim_node_runtime::listener::Arrival;
+use tim_node_runtime::listener::{Arrival, read_body};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tower_http::cors::{Any, CorsLayer};
 
@@ -134,10 +134,10 @@ async fn request(
     body: Body,
 ) -> Response {
     let bytes_max = edge.runtime.config.limits.login_frame_bytes_max as usize;
-    let read = axum::body::to_bytes(body, bytes_max);
+    let read = read_body(body, bytes_max);
     let body = match tokio::time::timeout(BODY_LIMIT, read).await {
-        Ok(Ok(body)) => body,
-        Ok(Err(_)) => {
+        Ok(Some(body)) => body,
+        Ok(None) => {
             edge.runtime.metrics.limit_reached(LOGIN_FRAME_BYTES_MAX);
             let observed =
                 format!("{LOGIN_FRAME_BYTES_MAX} is {bytes_max}; the request exceeds it or is truncated");

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_node_runtime::listener::Arrival;
+use tim_node_runtime::listener::{Arrival, read_body};
 use tim_node_service::accounts::Requester;
 use tim_node_service::accounts::sign_on::{Failure, Kind};
 use tower_http::cors::CorsLayer;
@@ -105,8 +105,8 @@ fn respond(body: impl Serialize) -> Response {
 }
 
 async fn read(body: Body) -> Result<Bytes, Failure> {
-    match tokio::time::timeout(BODY_TIMEOUT, axum::body::to_bytes(body, BODY_BYTES_MAX)).await {
-        Ok(Ok(bytes)) => Ok(bytes),
+    match tokio::time::timeout(BODY_TIMEOUT, read_body(body, BODY_BYTES_MAX)).await {
+        Ok(Some(bytes)) => Ok(bytes),
         _ => Err(Failure::new(
             Kind::Invalid,
             format!("the request is incomplete, or exceeds {BODY_BYTES_MAX} bytes"),

@@ -11,8 +11,9 @@ use futures::stream::{self, StreamExt as _};
 use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::administration as causes;
+use tim_catalogue::{Report, administration as causes};
 use tim_import_format::{BatchResult, LINE_BYTES_MAX, Late, Lookup, LookupResult, Mode, Options};
+use tim_node_runtime::listener::read_body;
 use tim_node_runtime::metrics::Metrics;
 use tim_node_service::Error;
 use tim_node_service::attachments::UploadBody;
@@ -112,10 +113,11 @@ fn measure(metrics: &Metrics, mode: Mode, took: Duration, result: &Result<BatchR
 }
 
 async fn whole(body: Body) -> Result<Bytes, Problem> {
-    axum::body::to_bytes(body, LINE_BYTES_MAX).await.map_err(|_| {
-        let observed =
-            format!("the batch exceeds {LINE_BYTES_MAX} bytes or is truncated; send fewer records");
-        Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)
+    read_body(body, LINE_BYTES_MAX).await.ok_or_else(|| {
+        let observed = format!("the batch exceeds {LINE_BYTES_MAX} bytes or is truncated");
+        let report =
+            Report::new(&causes::BODY_TOO_LARGE, observed).with_remedy("send fewer records per batch");
+        Problem::of(StatusCode::PAYLOAD_TOO_LARGE, report)
     })
 }
 

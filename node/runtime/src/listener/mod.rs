@@ -3,6 +3,7 @@
 //! A plain HTTP request to a TLS port gets an HTTP error that explains the mistake, instead of a closed socket.
 
 mod admission;
+mod body;
 mod certificate;
 mod flow;
 mod parts;
@@ -10,6 +11,7 @@ mod proxies;
 mod read_ahead;
 
 pub use admission::{Admission, Constraint, EvictionSignal, Permit, UnauthenticatedPermit};
+pub use body::read_body;
 pub use certificate::{ListenerTls, ListenersTls};
 pub use flow::{Flow, LARGE_BYTES};
 pub use proxies::Proxies;

@@ -77,7 +77,7 @@ causes! {
         name: "body_too_large",
         reason: "BodyTooLarge",
         what: "The admin API request body is too large.",
-        why: "It exceeds admin.body_bytes_max.",
+        why: "It exceeds admin.body_bytes_max, or the fixed limit of a bulk import's batch.",
         meaning: "Nothing was changed.",
         remedy: "split the request, or raise admin.body_bytes_max",
         severity: Stays,

@@ -187,6 +187,35 @@ async fn wrong_tokens_roles_fields_and_sizes_get_specific_errors() {
     assert_eq!(code, 200, "failed guesses block no valid token");
 }
 
+#[tim_macros::scenario]
+async fn oversized_body_is_refused_from_its_header() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    let it = Administered::start(1, "").await;
+    let node = &it.cluster.nodes[0];
+    for (port, path, advice) in [
+        (node.admin_port, "/api/v1/accounts", "raise admin.body_bytes_max"),
+        (
+            node.admin_port,
+            "/api/v1/import",
+            r#""remedy":"send fewer records"#,
+        ),
+        (node.client_port, "/tim2", "login_frame_bytes_max"),
+    ] {
+        let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+        let head = format!(
+            "POST {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\nAuthorization: Bearer {}\r\n\
+             Content-Length: 10737418240\r\n\r\n",
+            it.admin
+        );
+        stream.write_all(head.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 413"), "{path}: {response}");
+        assert!(response.contains(advice), "{path}: {response}");
+    }
+}
+
 /// The log identifies accounts and rooms by a hash.
 #[tim_macros::scenario]
 async fn audit_log_names_subjects_and_refused_callers() {
