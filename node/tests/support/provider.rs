@@ -3,8 +3,10 @@
 //! It requires PKCE, rotates refresh tokens, and ends a session whose refresh token is used twice.
 
 use super::http;
-use axum::extract::{Query, State};
+use axum::extract::{Query, Request, State};
 use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use base64::Engine as _;
@@ -35,6 +37,15 @@ pub struct Records {
     pub without_group: BTreeSet<String>,
     /// The status of the token endpoint, whose body then claims that the grant is invalid.
     pub outage: Option<u16>,
+    /// Users whose refreshes fail as those of a deleted user do in Dex: with status 500, and without using up the token.
+    pub failing: BTreeSet<String>,
+    /// The path, status and body with which a firewall responds in place of the provider.
+    pub firewall: Option<(&'static str, u16, &'static str)>,
+    pub blocked_requests: usize,
+    /// Whether only the user info has the groups.
+    pub has_minimal_tokens: bool,
+    /// Runs during the next token request.
+    pub on_request: Option<Box<dyn FnOnce() + Send>>,
     pub secret: Option<&'static str>,
     /// Replace those of each token.
     pub claims: BTreeMap<&'static str, Value>,
@@ -98,6 +109,14 @@ pub fn with_credential(credential: &str, device: &str) -> TimAuth {
 }
 
 impl Records {
+    fn group_of(&self, user: &str) -> &'static str {
+        if self.without_group.contains(user) {
+            "other"
+        } else {
+            "chat"
+        }
+    }
+
     fn unique(&mut self) -> String {
         self.counter += 1;
         format!("n{}", self.counter)
@@ -142,7 +161,17 @@ async fn token(
     if basic.as_deref() != headers.get("authorization").map(|value| value.to_str().unwrap()) {
         return error(401, "invalid_client");
     }
-    let redeemed = records.redeem(&query(&body));
+    if let Some(hook) = records.on_request.take() {
+        hook();
+    }
+    let form = query(&body);
+    let refreshed = form
+        .get("refresh_token")
+        .and_then(|token| records.refresh_tokens.get(token));
+    if refreshed.is_some_and(|cookie| records.failing.contains(&cookie.user)) {
+        return error(500, "invalid_request");
+    }
+    let redeemed = records.redeem(&form);
     let Some((cookie, nonce)) = redeemed.filter(|(cookie, _)| !records.disabled.contains(&cookie.user))
     else {
         return error(400, "invalid_grant");
@@ -158,8 +187,35 @@ async fn token(
         .insert(refresh_token.clone(), cookie.clone());
     drop(records);
     let id_token = provider.token(&cookie, json!({"nonce": nonce}));
-    let tokens = json!({"token_type": "Bearer", "access_token": "opaque", "refresh_token": refresh_token, "id_token": id_token});
+    let tokens = json!({"token_type": "Bearer", "access_token": cookie.user, "refresh_token": refresh_token, "id_token": id_token});
     (StatusCode::OK, Json(tokens))
+}
+
+async fn user_info(State(provider): State<Provider>, headers: HeaderMap) -> Json<Value> {
+    let user = headers["authorization"]
+        .to_str()
+        .unwrap()
+        .trim_start_matches("Bearer ");
+    Json(json!({"sub": user, "groups": [provider.records().group_of(user)]}))
+}
+
+async fn firewall(State(provider): State<Provider>, request: Request, next: Next) -> Response {
+    let rule = provider.records().firewall;
+    let Some((_, status, body)) = rule.filter(|(path, ..)| *path == request.uri().path()) else {
+        return next.run(request).await;
+    };
+    provider.records().blocked_requests += 1;
+    let media_type = if body.starts_with('{') {
+        "application/json"
+    } else {
+        "text/html"
+    };
+    (
+        StatusCode::from_u16(status).unwrap(),
+        [("content-type", media_type)],
+        body,
+    )
+        .into_response()
 }
 
 async fn revoke(State(provider): State<Provider>, body: String) {
@@ -177,7 +233,7 @@ impl Provider {
         let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&pair.public_key_raw()[part]));
         let keys = json!({"keys": [{"kty": "EC", "crv": "P-256", "x": x, "y": y}]});
         let mut metadata = json!({"issuer": issuer, "jwks_uri": format!("{issuer}/jwks"), "claims_supported": ["auth_time"]});
-        for name in ["authorization", "token", "revocation", "end_session"] {
+        for name in ["authorization", "token", "userinfo", "revocation", "end_session"] {
             metadata[format!("{name}_endpoint")] = json!(format!("{issuer}/{name}"));
         }
         let provider = Self {
@@ -193,6 +249,8 @@ impl Provider {
             .route("/jwks", get(move || async move { Json(keys) }))
             .route("/token", post(token))
             .route("/revocation", post(revoke))
+            .route("/userinfo", get(user_info))
+            .layer(middleware::from_fn_with_state(provider.clone(), firewall))
             .with_state(provider.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         provider
@@ -228,14 +286,12 @@ impl Provider {
     /// Returns an ID token with further claims.
     pub fn token(&self, cookie: &Cookie, more: Value) -> String {
         let records = self.records();
-        let group = if records.without_group.contains(&cookie.user) {
-            "other"
-        } else {
-            "chat"
-        };
         let mut claims = json!({"iss": self.issuer, "aud": "chat", "sub": cookie.user, "oid": format!("oid-{}", cookie.user),
-            "sid": cookie.sid, "auth_time": cookie.auth_time, "iat": now(), "exp": now() + 3_600, "groups": [group],
+            "sid": cookie.sid, "auth_time": cookie.auth_time, "iat": now(), "exp": now() + 3_600,
             "name": cookie.user.to_uppercase()});
+        if !records.has_minimal_tokens {
+            claims["groups"] = json!([records.group_of(&cookie.user)]);
+        }
         for (name, value) in more.as_object().unwrap() {
             claims[name] = value.clone();
         }

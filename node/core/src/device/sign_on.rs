@@ -2,6 +2,7 @@
 //!
 //! They are stored and replicated with the device list. All types are stored with postcard, so their fields are fixed.
 
+mod evidence;
 mod grant;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use sha2::{Digest as _, Sha256};
 use super::DeviceList;
 use super::credential::{Credential, TokenDigest};
 use crate::id::DeviceClass;
+pub use evidence::Evidence;
 pub use grant::{Grant, LEASE_MS, Turn};
 
 /// The most identities that can be linked to an account, including those that were unlinked.
@@ -168,6 +170,14 @@ impl SignOns {
         let login = self.logins.get(credential)?;
         self.link_of(&login.identity)?;
         Some((login, self.grants.get(&login.grant)?))
+    }
+
+    /// Returns the credentials and grants of a provider's sign-ons that have a refresh token.
+    pub fn refreshable(&self, provider: &Key) -> impl Iterator<Item = (&TokenDigest, &Grant)> {
+        self.logins.keys().filter_map(move |digest| {
+            let (login, grant) = self.login(digest)?;
+            (login.provider == *provider && grant.refresh_token.is_some()).then_some((digest, grant))
+        })
     }
 
     /// Returns a grant that some login still uses.

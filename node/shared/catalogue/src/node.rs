@@ -792,4 +792,24 @@ causes! {
         remedy: "correct the named entry of directory.default_rooms or directory.default_room_ids, or reopen the room",
         severity: Retried,
     }
+
+    REFRESH_TOKEN_LOST = "TIM-N257" {
+        name: "refresh_token_lost",
+        reason: "RefreshTokenLost",
+        what: "A sign-on's new refresh token could not be stored.",
+        why: "The account's database refused every write after the provider had replaced the token.",
+        meaning: "The provider may refuse the old token at the next check. The user must then sign on again.",
+        remedy: "fix the database error that the message names",
+        severity: Stays,
+    }
+
+    SIGN_ON_KEEPS_FAILING = "TIM-N258" {
+        name: "sign_on_keeps_failing",
+        reason: "SignOnKeepsFailing",
+        what: "A sign-on has ended, because its checks kept failing while the provider confirmed other users.",
+        why: "Some providers, such as Dex, respond with a server error for a user who was deleted.",
+        meaning: "The device is logged out. The user can sign on again if the provider allows it.",
+        remedy: "if no user was removed, look for failed token or user info requests in the provider's log",
+        severity: Stays,
+    }
 }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+mod checks;
+
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::request;

@@ -61,7 +61,7 @@ impl Grant {
         let is_implausible = due_ms.saturating_sub(now_ms) > interval_ms + 2 * LEASE_MS;
         if self.refresh_token.is_none() || interval_ms == 0 {
             Turn::At(i64::MAX)
-        } else if self.steps % 2 == 1 && (1..=2 * LEASE_MS).contains(&(self.wait_until_ms - now_ms)) {
+        } else if self.is_taken(now_ms) {
             Turn::Taken
         } else if now_ms >= due_ms || is_implausible {
             Turn::Now
@@ -73,10 +73,27 @@ impl Grant {
     /// Takes the lease if a check is due. `holder` is a random number.
     pub fn take(&mut self, holder: u64, interval_ms: i64, now_ms: i64) {
         if self.turn(interval_ms, now_ms) == Turn::Now {
+            self.take_early(holder, now_ms);
+        }
+    }
+
+    /// Takes the lease if it is free, even if no check is due.
+    pub fn take_early(&mut self, holder: u64, now_ms: i64) {
+        if self.refresh_token.is_some() && !self.is_taken(now_ms) {
             self.steps = self.steps.saturating_add(1) | 1;
             self.wait_until_ms = now_ms + LEASE_MS;
             self.holder = Some(holder);
         }
+    }
+
+    fn is_taken(&self, now_ms: i64) -> bool {
+        self.steps % 2 == 1 && (1..=2 * LEASE_MS).contains(&(self.wait_until_ms - now_ms))
+    }
+
+    /// Returns the end of the last lease or backoff, or 0 after a confirmation.
+    #[must_use]
+    pub fn wait_until_ms(&self) -> i64 {
+        self.wait_until_ms
     }
 
     /// Returns whether no other node has taken the lease too, or since.

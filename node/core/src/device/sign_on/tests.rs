@@ -29,7 +29,11 @@ proptest! {
                 None if nodes.iter().all(|node| matches!(node, Node::Idle)) => now_ms += INTERVAL_MS,
                 None => {}
                 Some(Node::Idle) => {
-                    own.take(holder, INTERVAL_MS, now_ms);
+                    if responds {
+                        own.take(holder, INTERVAL_MS, now_ms);
+                    } else {
+                        own.take_early(holder, now_ms);
+                    }
                     if own.is_held_by(holder) {
                         nodes[actor] = Node::Leased(holder);
                     }

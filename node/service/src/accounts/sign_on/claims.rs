@@ -6,7 +6,7 @@ use super::{Failure, Kind};
 use crate::accounts::jwt::{self, Claims, Denied, claim_text, missing_claim};
 use crate::accounts::{Accounts, Requester};
 use crate::error::Error;
-use tim_core::device::sign_on::Identity;
+use tim_core::device::sign_on::{Identity, Key};
 use tim_node_runtime::clock;
 use tim_wire::{TimAuth, Token};
 
@@ -43,7 +43,8 @@ async fn complete(
     provider: &Provider,
     granted: &Granted,
     claims: &mut Claims,
-    wants_name: bool,
+    sub: &str,
+    is_new: bool,
 ) -> Result<(), Failure> {
     let config = &provider.config;
     let has_required = config
@@ -52,12 +53,15 @@ async fn complete(
         .all(|claim| jwt::claim(claims, claim).is_some());
     let is_needed =
         config.jwt_section.is_none() && !(has_required && claims.contains_key(&config.account_claim));
-    let lacks_name = wants_name && !config.name_claim.is_empty() && !claims.contains_key(&config.name_claim);
+    let lacks_name = is_new && !config.name_claim.is_empty() && !claims.contains_key(&config.name_claim);
     if !is_needed && !lacks_name {
         return Ok(());
     }
-    match provider.user_info(&granted.access_token).await {
-        Ok(info) if info.get("sub") == claims.get("sub") => {
+    match provider
+        .user_info(&granted.access_token, &provider.subject_key(sub), is_new)
+        .await
+    {
+        Ok(info) => {
             for (name, value) in info {
                 claims.entry(name).or_insert(value);
             }
@@ -112,7 +116,7 @@ impl Accounts {
         };
         let mut claims = provider.verify(id_token).await?;
         let sub = check_id_token(provider, &claims, nonce)?;
-        complete(provider, granted, &mut claims, nonce.is_some()).await?;
+        complete(provider, granted, &mut claims, &sub, nonce.is_some()).await?;
         let (named, token) = match provider.config.jwt_section {
             Some(_) => self.named_by_section(provider, granted).await?,
             None => (named_by(provider, &claims)?, id_token.clone()),
@@ -139,14 +143,25 @@ impl Accounts {
 
     /// Applies the rules that can change after a sign-on to the result of a refresh, which need not have an ID token.
     #[crate::boxed]
-    pub(super) async fn admit_again(&self, provider: &Provider, granted: &Granted) -> Result<(), Failure> {
+    pub(super) async fn admit_again(
+        &self,
+        provider: &Provider,
+        granted: &Granted,
+        subject: &Key,
+    ) -> Result<(), Failure> {
         if provider.config.required_claims.is_empty() && self.callback.is_none() {
             return Ok(());
         }
         if granted.id_token.is_some() {
             return self.admitted_user(provider, granted, None).await.map(drop);
         }
-        require_claims(provider, &provider.user_info(&granted.access_token).await?)
+        if provider.config.required_claims.is_empty() {
+            return Ok(());
+        }
+        require_claims(
+            provider,
+            &provider.user_info(&granted.access_token, subject, false).await?,
+        )
     }
 
     /// A `sign_on` table names the user as a JWT login does, by whichever token has its section's audience.

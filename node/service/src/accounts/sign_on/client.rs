@@ -4,7 +4,7 @@ use super::discovery::Metadata;
 use super::flow::Flow;
 use super::provider::{Provider, RESPONSE_BYTES_MAX};
 use super::{Failure, Kind};
-use crate::accounts::jwt::Claims;
+use crate::accounts::jwt::{Claims, claim_text};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::header::{AUTHORIZATION, HeaderValue, ORIGIN};
@@ -22,6 +22,7 @@ use oauth2::{
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_config::reloaded::Trial;
+use tim_core::device::sign_on::Key;
 use tokio::time::Instant;
 
 /// Each of an account's devices stores one.
@@ -171,8 +172,11 @@ impl Provider {
         *self.silent_at.lock() = sent.is_err().then(Instant::now);
         let received = sent.map_err(|reason| outage(&reason))?;
         // The status decides, because providers use any error name in an outage.
-        if !matches!(received.status().as_u16(), 200 | 400 | 401 | 403) {
-            return Err(outage(&format!("status {}", received.status().as_u16())));
+        match received.status().as_u16() {
+            200 | 400 | 401 | 403 => {}
+            status @ (408 | 429 | 502..) => return Err(outage(&format!("status {status}"))),
+            // Dex responds with 500 both for a deleted user and when its storage fails.
+            status => return Err(outage(&format!("status {status}")).ambiguous()),
         }
         let mut response = HttpResponse::new(Vec::new());
         *response.status_mut() = received.status();
@@ -182,9 +186,14 @@ impl Provider {
         Ok(response)
     }
 
-    /// Returns the claims of the user info endpoint, or none if there is no such endpoint.
+    /// Returns the user info of the user with this [`Self::subject_key`], or no claims if there is no such endpoint.
     #[crate::boxed]
-    pub(super) async fn user_info(&self, access_token: &str) -> Result<Claims, Failure> {
+    pub(super) async fn user_info(
+        &self,
+        access_token: &str,
+        subject: &Key,
+        is_new: bool,
+    ) -> Result<Claims, Failure> {
         let discovered = self.discover().await?;
         let Some(endpoint) = &discovered.metadata.userinfo_endpoint else {
             return Ok(Claims::new());
@@ -194,11 +203,17 @@ impl Provider {
             .body(Vec::new());
         let request = request.map_err(|_| outage("invalid access token"))?;
         let response = self.send(endpoint, request).await?;
-        // An access token for another API is refused there.
-        if !response.status().is_success() {
-            return Ok(Claims::new());
+        match response.status().as_u16() {
+            200 => {}
+            // An access token for another API is refused there. The ID token alone then decides about a new sign-on.
+            401 if is_new => return Ok(Claims::new()),
+            status => return Err(outage(&format!("status {status} for the user info")).ambiguous()),
         }
-        serde_json::from_slice(response.body()).map_err(|_| outage("the user info is not JSON"))
+        let info: Claims = serde_json::from_slice(response.body()).unwrap_or_default();
+        if claim_text(&info, "sub").is_none_or(|sub| self.subject_key(&sub) != *subject) {
+            return Err(outage("the user info is not JSON with the user's sub").ambiguous());
+        }
+        Ok(info)
     }
 }
 
@@ -208,7 +223,7 @@ pub(super) async fn request_tokens(
     provider: &Arc<Provider>,
     request: TokenRequest,
 ) -> Result<Granted, Failure> {
-    let result = match &provider.secret {
+    match &provider.secret {
         None => request_with(Arc::clone(provider), request, None).await,
         Some(secret) => {
             let shared = Arc::clone(provider);
@@ -221,9 +236,7 @@ pub(super) async fn request_tokens(
                 Err(provider.misconfigured("client_secret_file", "the client's secret is unreadable"))
             })
         }
-    };
-    provider.observe(result.as_ref().err());
-    result
+    }
 }
 
 #[crate::boxed]
@@ -241,6 +254,7 @@ async fn request_with(
         provider: Arc::clone(&provider),
         endpoint,
     };
+    let is_refresh = matches!(request, TokenRequest::Refresh(_));
     let result = match request {
         TokenRequest::Code {
             code,
@@ -263,7 +277,7 @@ async fn request_with(
             request.request_async(&transport).await
         }
     };
-    let response: Response = result.map_err(|error| interpret(&provider, error))?;
+    let response: Response = result.map_err(|error| interpret(&provider, error, is_refresh))?;
     let refresh_token = response.refresh_token().map(|token| token.secret().clone());
     if refresh_token
         .as_ref()
@@ -281,15 +295,26 @@ async fn request_with(
     })
 }
 
-fn interpret(provider: &Provider, error: RequestTokenError<Failure, BasicErrorResponse>) -> Failure {
+fn interpret(
+    provider: &Provider,
+    error: RequestTokenError<Failure, BasicErrorResponse>,
+    is_refresh: bool,
+) -> Failure {
     match error {
         RequestTokenError::ServerResponse(response) => {
             let description = response.error_description().map_or("", String::as_str);
-            Failure::of_oauth(&provider.config, response.error().as_ref(), description)
+            let interpret = if is_refresh {
+                Failure::of_refresh
+            } else {
+                Failure::of_oauth
+            };
+            interpret(&provider.config, response.error().as_ref(), description)
         }
         RequestTokenError::Request(failure) => failure,
         // The body may hold tokens, so it is not quoted.
-        RequestTokenError::Parse(..) | RequestTokenError::Other(_) => outage("not an OAuth response"),
+        RequestTokenError::Parse(..) | RequestTokenError::Other(_) => {
+            outage("not an OAuth response").ambiguous()
+        }
     }
 }
 

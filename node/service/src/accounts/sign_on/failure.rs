@@ -50,6 +50,8 @@ pub struct Failure {
     pub(super) detail: String,
     /// The key that an administrator should check.
     pub setting: Option<String>,
+    /// Whether only a comparison with other users can tell if it concerns one user or all.
+    pub(super) is_ambiguous: bool,
 }
 
 impl Failure {
@@ -63,6 +65,15 @@ impl Failure {
             cause,
             detail: detail.into(),
             setting: None,
+            is_ambiguous: matches!(kind, Kind::Invalid | Kind::Misconfigured),
+        }
+    }
+
+    /// Turns it into a response that states neither a decision nor an outage.
+    pub(super) fn ambiguous(self) -> Self {
+        Self {
+            is_ambiguous: true,
+            ..Self::new(Kind::Unavailable, self.detail)
         }
     }
 
@@ -82,7 +93,8 @@ impl Failure {
         let detail = detail.trim_end().replace(char::is_control, " ");
         let mentions = |word: &str| description.to_lowercase().contains(word);
         let key = match code {
-            "server_error" | "temporarily_unavailable" | "slow_down" => {
+            "server_error" => return Self::new(Kind::Unavailable, detail).ambiguous(),
+            "temporarily_unavailable" | "slow_down" => {
                 return Self::new(Kind::Unavailable, detail);
             }
             "login_required" | "interaction_required" | "consent_required" | "account_selection_required" => {
@@ -100,10 +112,21 @@ impl Failure {
             "invalid_scope" | "not_allowed" => "scope",
             "invalid_target" => "parameters",
             "invalid_redirect_uri" | "redirect_uri_mismatch" => "redirect_url",
-            // Dex refuses a refresh token with `invalid_request`.
             _ => return Self::new(Kind::Denied, detail),
         };
         Self::of_setting(Kind::Misconfigured, config, key, &detail)
+    }
+
+    /// Interprets the OAuth error of a refresh. A gateway's JSON can look like one, so only known errors are decisions.
+    pub(super) fn of_refresh(config: &tim_config::Provider, code: &str, description: &str) -> Self {
+        let failure = Self::of_oauth(config, code, description);
+        // Dex refuses a refresh token with `invalid_request`.
+        let is_about_grant = code == "invalid_grant" || description.to_lowercase().contains("refresh token");
+        if failure.kind == Kind::Denied && !is_about_grant {
+            failure.ambiguous()
+        } else {
+            failure
+        }
     }
 
     /// Returns whether it is a decision about the user, and not an outage or a wrong setting.

@@ -241,7 +241,9 @@ async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -
         .requests
         .try_acquire()
         .map_err(|_| Error::overloaded("too many sign-ons are in progress; try again later"))?;
-    let mut granted = match client::request_tokens(provider, wanted).await {
+    let granted = client::request_tokens(provider, wanted).await;
+    provider.observe(granted.as_ref().err());
+    let mut granted = match granted {
         Err(failure) if failure.kind == Kind::Denied => {
             accounts.count_failed_login(requester);
             return Err(invalid(&failure.detail));

@@ -10,6 +10,7 @@ mod discovery;
 mod failure;
 mod finish;
 mod flow;
+mod inquiry;
 mod links;
 mod logout;
 mod provider;

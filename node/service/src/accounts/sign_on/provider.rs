@@ -1,6 +1,7 @@
 //! One provider: its cached endpoints and keys, its limits and its health.
 
 use super::discovery::Metadata;
+use super::inquiry::Inquiries;
 use super::{Failure, Kind};
 use crate::accounts::jwt::{Claims, Denied, Tokens};
 use crate::outgoing::{Outgoing, signing};
@@ -44,6 +45,7 @@ pub(super) struct Provider {
     /// Separate from `checks`, so that unauthenticated clients cannot delay those.
     pub(super) requests: Semaphore,
     pub(super) checks: Arc<Semaphore>,
+    pub(super) inquiries: Inquiries,
     /// When a request last got no response.
     pub(super) silent_at: Mutex<Option<Instant>>,
     /// The last result, and when it is due again.
@@ -64,6 +66,7 @@ impl Provider {
             outgoing: Outgoing::new(TIMEOUT),
             requests: Semaphore::new(REQUESTS_MAX),
             checks: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            inquiries: Inquiries::default(),
             silent_at: Mutex::default(),
             discovery: tokio::sync::Mutex::default(),
             revocations: runtime.config.accounts.jwt.revocations.clone(),
@@ -85,6 +88,10 @@ impl Provider {
 
     pub(super) fn has_domain_claim(&self) -> bool {
         self.jwt.as_ref().is_some_and(|jwt| !jwt.domain_claim.is_empty())
+    }
+
+    pub(super) fn interval(&self) -> Duration {
+        Duration::from_secs(self.config.recheck_seconds)
     }
 
     pub(super) fn interval_ms(&self) -> i64 {

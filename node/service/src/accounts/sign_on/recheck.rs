@@ -1,6 +1,7 @@
 //! Asks the provider whether a user may stay, by refreshing the sign-on's token.
 
 use super::client::{self, TokenRequest};
+use super::inquiry::Inquiry;
 use super::provider::Provider;
 use super::{Failure, Kind, SignedOn, observed};
 use crate::accounts::credentials::Holder;
@@ -10,6 +11,8 @@ use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::node::REFRESH_TOKEN_LOST;
 use tim_core::device::DeviceList;
 use tim_core::device::credential::{Lookup, Purpose, TokenDigest};
 use tim_core::device::sign_on::{Grant, Key, Login, Turn};
@@ -26,6 +29,21 @@ const SILENCE: Duration = Duration::from_secs(5);
 const CLAIMS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Attempts to store a rotated refresh token, a second apart.
 const WRITE_ATTEMPTS: u32 = 15;
+
+#[derive(Clone, Copy)]
+pub(super) enum Timing {
+    WhenDue,
+    Early,
+}
+
+/// The result of one check.
+pub(super) enum Checked {
+    /// The provider was not asked.
+    Skipped,
+    Confirmed,
+    Ended,
+    Failed(Failure),
+}
 
 /// A sign-on that has not ended.
 pub(super) struct State {
@@ -49,6 +67,14 @@ impl State {
                 .saturating_add_unsigned(self.provider.config.outage_seconds * 1_000),
         }
     }
+}
+
+fn report_lost_token(provider: &Provider, error: &Error) {
+    let (cause, section) = (&REFRESH_TOKEN_LOST, provider.config.section());
+    let observed =
+        format!("a new refresh token of {section} is lost after {WRITE_ATTEMPTS} failed writes: {error}");
+    let report = Report::new(cause, observed);
+    tracing::warn!(code = cause.code, error.type = cause.name, "{report}");
 }
 
 impl Accounts {
@@ -126,30 +152,71 @@ impl Accounts {
             account,
             digest,
             provider,
+            ..
         } = signed_on;
-        let is_silent = provider.silent_at.lock().is_some_and(|at| at.elapsed() < SILENCE);
         let state = match self.sign_on_state(account, digest).await? {
-            Some(state) if state.turn() == Turn::Now && !is_silent => state,
+            Some(state) if state.turn() == Turn::Now => state,
             other => return Ok(other),
         };
-        // A database that takes no writes counts like an outage of the provider.
-        if let Ok(Some(token)) = self.take_lease(signed_on, &state.login.grant).await {
-            let asked = self.ask_provider(signed_on, &state.login.grant, &token);
-            if observed(&self.runtime, "recheck", asked)
-                .await
-                .is_err_and(|failure| failure.is_refusal())
-            {
-                self.end_grant(account, &state.login.grant, &token).await?;
-            }
+        if let Checked::Failed(failure) = self.check_sign_on(signed_on, &state, Timing::WhenDue).await?
+            && failure.is_ambiguous
+        {
+            provider.inquiries.add(Inquiry {
+                signed_on: signed_on.clone(),
+                grant: state.login.grant,
+                confirmed_ms: state.grant.confirmed_ms,
+                failure,
+            });
         }
         self.sign_on_state(account, digest).await
     }
 
+    /// Asks the provider once, and ends the sign-on if it is refused.
+    #[crate::boxed]
+    pub(super) async fn check_sign_on(
+        &self,
+        signed_on: &SignedOn,
+        state: &State,
+        timing: Timing,
+    ) -> Result<Checked, Error> {
+        if state
+            .provider
+            .silent_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < SILENCE)
+        {
+            return Ok(Checked::Skipped);
+        }
+        // A database that takes no writes counts like an outage of the provider.
+        let Ok(Some(token)) = self.take_lease(signed_on, &state.login.grant, timing).await else {
+            return Ok(Checked::Skipped);
+        };
+        let asked = self.ask_provider(signed_on, &state.login, &token);
+        match observed(&self.runtime, "recheck", asked).await {
+            Ok(()) => Ok(Checked::Confirmed),
+            Err(failure) if failure.is_refusal() => {
+                let is_refused = |grant: &Grant| grant.refresh_token.as_ref() == Some(&token);
+                self.end_grant(&signed_on.account, &state.login.grant, &is_refused)
+                    .await?;
+                Ok(Checked::Ended)
+            }
+            Err(failure) => Ok(Checked::Failed(failure)),
+        }
+    }
+
     /// Returns the refresh token if this node may use it.
     #[crate::boxed]
-    async fn take_lease(&self, signed_on: &SignedOn, key: &Key) -> Result<Option<String>, Error> {
+    async fn take_lease(
+        &self,
+        signed_on: &SignedOn,
+        key: &Key,
+        timing: Timing,
+    ) -> Result<Option<String>, Error> {
         let (account, holder) = (&signed_on.account, random::number());
-        let take = |grant: &mut Grant| grant.take(holder, signed_on.provider.interval_ms(), clock::wall_ms());
+        let take = |grant: &mut Grant| match timing {
+            Timing::WhenDue => grant.take(holder, signed_on.provider.interval_ms(), clock::wall_ms()),
+            Timing::Early => grant.take_early(holder, clock::wall_ms()),
+        };
         let mut grant = self.change_grant(account, key, &take).await?;
         if self.replicates() && grant.as_ref().is_some_and(|grant| grant.is_held_by(holder)) {
             // Waiting for an unreachable data centre would let a disabled user stay.
@@ -166,21 +233,27 @@ impl Accounts {
 
     /// Refreshes the token, and stores any result but a refusal.
     #[crate::boxed]
-    async fn ask_provider(&self, signed_on: &SignedOn, key: &Key, token: &str) -> Result<(), Failure> {
+    async fn ask_provider(&self, signed_on: &SignedOn, login: &Login, token: &str) -> Result<(), Failure> {
         let provider = &signed_on.provider;
         let granted = client::request_tokens(provider, TokenRequest::Refresh(token.to_owned())).await;
         let result = match &granted {
-            Ok(granted) => tokio::time::timeout(CLAIMS_TIMEOUT, self.admit_again(provider, granted))
-                .await
-                .unwrap_or_else(|_| {
-                    Err(Failure::new(
-                        Kind::Unavailable,
-                        "the user's claims cannot be checked in time",
-                    ))
-                }),
+            Ok(granted) => tokio::time::timeout(
+                CLAIMS_TIMEOUT,
+                self.admit_again(provider, granted, &login.subject),
+            )
+            .await
+            .unwrap_or_else(|_| {
+                Err(Failure::new(
+                    Kind::Unavailable,
+                    "the user's claims cannot be checked in time",
+                ))
+            }),
             Err(failure) => Err(failure.clone()),
         };
-        provider.observe(result.as_ref().err());
+        // An inquiry reports an ambiguous failure, unless that concerns only this user.
+        if !result.as_ref().is_err_and(|failure| failure.is_ambiguous) {
+            provider.observe(result.as_ref().err());
+        }
         if result.as_ref().is_err_and(Failure::is_refusal) {
             return result;
         }
@@ -196,21 +269,34 @@ impl Accounts {
             }
             grant.postpone(now_ms + RETRY_MS.min(provider.interval_ms()));
         };
-        for _ in 0..WRITE_ATTEMPTS {
-            if self.change_grant(&signed_on.account, key, &store).await.is_ok() {
-                break;
+        let mut attempts = 1;
+        while let Err(error) = self.change_grant(&signed_on.account, &login.grant, &store).await {
+            if attempts == WRITE_ATTEMPTS {
+                let new_token = granted
+                    .as_ref()
+                    .ok()
+                    .and_then(|granted| granted.refresh_token.as_deref());
+                if new_token.is_some_and(|new_token| new_token != token) {
+                    report_lost_token(provider, &error);
+                }
+                return Err(Failure::new(Kind::Unavailable, error.to_string()));
             }
+            attempts += 1;
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         result
     }
 
-    /// Ends the sign-ons of a grant, unless another device's sign-on has replaced the refused token.
+    /// Ends the sign-ons of a grant if the reason still `applies`: another device's sign-on may have replaced its token.
     #[crate::boxed]
-    async fn end_grant(&self, account: &AccountId, key: &Key, refused: &str) -> Result<(), Error> {
+    pub(super) async fn end_grant(
+        &self,
+        account: &AccountId,
+        key: &Key,
+        applies: &(dyn Fn(&Grant) -> bool + Send + Sync),
+    ) -> Result<(), Error> {
         let remove = |list: &mut DeviceList| {
-            let grant = list.sign_ons.grant_mut(key);
-            let is_current = grant.is_some_and(|grant| grant.refresh_token.as_deref() == Some(refused));
+            let is_current = list.sign_ons.grant_mut(key).is_some_and(|grant| applies(grant));
             list.end_sign_ons(|login| is_current && login.grant == *key, clock::wall_ms())
         };
         self.remove_signed_on(account, &remove).await?;

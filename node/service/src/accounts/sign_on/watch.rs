@@ -1,5 +1,6 @@
 //! Schedules the checks of sign-ons: at each login, and for as long as its session is open.
 
+use super::inquiry;
 use super::provider::Provider;
 use super::recheck::{RETRY_MS, State};
 use crate::accounts::Accounts;
@@ -25,7 +26,9 @@ const READ_INTERVAL_MS: i64 = 240_000;
 /// A login treats a longer check as an outage.
 const LOGIN_WAIT: Duration = Duration::from_secs(5);
 /// How often a login looks for the result of another node's check.
-const POLL: Duration = Duration::from_millis(250);
+pub(super) const POLL: Duration = Duration::from_millis(250);
+/// A check that starts at a session's deadline has this long to read a later confirmation.
+const LAST_READ_MS: i64 = 3_000;
 
 /// The sign-on on which a session depends.
 #[derive(Debug, Clone)]
@@ -33,6 +36,26 @@ pub(crate) struct SignedOn {
     pub(super) account: AccountId,
     pub(super) digest: TokenDigest,
     pub(super) provider: Arc<Provider>,
+    /// When the session closes unless its sign-on is read again, in Unix milliseconds.
+    deadline_ms: i64,
+}
+
+impl SignedOn {
+    pub(super) fn new(account: AccountId, digest: TokenDigest, provider: &Arc<Provider>) -> Self {
+        Self {
+            account,
+            digest,
+            provider: Arc::clone(provider),
+            deadline_ms: 0,
+        }
+    }
+
+    fn record_read(&mut self, state: &State) {
+        // This also limits a sign-on whose provider is never asked.
+        let unread_ms = (clock::wall_ms() + READ_INTERVAL_MS)
+            .saturating_add_unsigned(self.provider.config.outage_seconds * 1_000);
+        self.deadline_ms = state.trusted_until_ms().min(state.expires_ms).min(unread_ms);
+    }
 }
 
 /// A login's check. It runs as a task, because the login ends if its client disconnects.
@@ -72,6 +95,18 @@ impl Watch {
             .insert((Instant::now() + wait, session), signed_on);
     }
 
+    /// Returns up to `limit` matching sign-ons. Those with the latest next check, and so the latest confirmation, come first.
+    pub(super) fn find(&self, limit: usize, matches: &dyn Fn(&SignedOn) -> bool) -> Vec<SignedOn> {
+        let sessions = self.sessions.lock();
+        sessions
+            .values()
+            .rev()
+            .filter(|one| matches(one))
+            .take(limit)
+            .cloned()
+            .collect()
+    }
+
     fn take_due(&self) -> Option<(SessionId, SignedOn)> {
         let mut sessions = self.sessions.lock();
         let first = sessions
@@ -95,11 +130,7 @@ impl Accounts {
             .sign_on_state(account, &digest)
             .await?
             .ok_or(Error::WrongToken)?;
-        let signed_on = SignedOn {
-            account: account.clone(),
-            digest,
-            provider: Arc::clone(&state.provider),
-        };
+        let mut signed_on = SignedOn::new(account.clone(), digest, &state.provider);
         let deadline = Instant::now() + LOGIN_WAIT;
         // The first check may only find that another data centre has a newer refresh token.
         let mut checks_left = 2;
@@ -121,6 +152,7 @@ impl Accounts {
             let detail = "the sign-on provider cannot confirm the user now; try again later";
             return Err(Error::Unavailable(&PROVIDER_FAILS, detail.to_owned()));
         }
+        signed_on.record_read(&state);
         Ok(signed_on)
     }
 
@@ -160,6 +192,11 @@ pub async fn follow(accounts: Arc<Accounts>) {
                 while let Some((session, signed_on)) = watch.take_due() {
                     tasks.spawn(check_session(Arc::clone(&accounts), session, signed_on));
                 }
+                for provider in &accounts.sign_on.providers {
+                    for queued in provider.inquiries.take_queued() {
+                        tasks.spawn(inquiry::run(Arc::clone(&accounts), queued));
+                    }
+                }
             }
             Some(_) = tasks.join_next() => {}
         }
@@ -180,23 +217,39 @@ async fn check_login(accounts: Arc<Accounts>, check: Check) {
 }
 
 #[crate::boxed]
-async fn check_session(accounts: Arc<Accounts>, session: SessionId, signed_on: SignedOn) {
-    let _permit = Arc::clone(&signed_on.provider.checks).acquire_owned().await;
+async fn check_session(accounts: Arc<Accounts>, session: SessionId, mut signed_on: SignedOn) {
     if accounts.grants.stamp(session).is_none() {
         return;
     }
-    let checked = accounts.recheck(&signed_on).await;
-    let mut wait_ms = random::jittered_ms(RETRY_MS.cast_unsigned() / 2).cast_signed();
-    match checked {
-        Ok(None) => _ = accounts.runtime.sessions.post(session, Input::LogOut),
-        Ok(Some(state)) if state.trusted_until_ms() <= clock::wall_ms() => {
-            _ = accounts
-                .runtime
-                .sessions
-                .post(session, Input::Close(CloseReason::TryLater));
+    let post = |input: Input| _ = accounts.runtime.sessions.post(session, input);
+    let checked = {
+        let mut check = std::pin::pin!(async {
+            let _permit = signed_on.provider.checks.acquire().await;
+            accounts.recheck(&signed_on).await
+        });
+        let left_ms = (signed_on.deadline_ms - clock::wall_ms()).max(LAST_READ_MS);
+        match tokio::time::timeout(Duration::from_millis(left_ms.cast_unsigned()), &mut check).await {
+            Ok(checked) => checked,
+            // A stalled check must not keep the session open, but may still have a refresh token to store.
+            Err(_) => {
+                post(Input::Close(CloseReason::TryLater));
+                check.await
+            }
         }
-        Ok(Some(state)) => wait_ms = next_ms(&state, wait_ms) - clock::wall_ms(),
+    };
+    let mut wait_ms = random::jittered_ms(RETRY_MS.cast_unsigned() / 2).cast_signed();
+    match &checked {
+        Ok(None) => {}
+        Ok(Some(state)) => {
+            signed_on.record_read(state);
+            wait_ms = next_ms(state, wait_ms) - clock::wall_ms();
+        }
         Err(error) => tracing::debug!(%error, "the check of a sign-on is postponed"),
+    }
+    match (checked, signed_on.deadline_ms - clock::wall_ms()) {
+        (Ok(None), _) => post(Input::LogOut),
+        (_, ..=0) => post(Input::Close(CloseReason::TryLater)),
+        (_, left_ms) => wait_ms = wait_ms.min(left_ms),
     }
     // Also after a logout, which a session that is still opening would miss.
     let wait = Duration::from_millis(wait_ms.clamp(1, READ_INTERVAL_MS).cast_unsigned());
@@ -204,9 +257,8 @@ async fn check_session(accounts: Arc<Accounts>, session: SessionId, signed_on: S
 }
 
 fn next_ms(state: &State, retry_ms: i64) -> i64 {
-    let due_ms = match state.turn() {
+    match state.turn() {
         Turn::At(due_ms) => due_ms,
         Turn::Now | Turn::Taken => clock::wall_ms() + retry_ms.min(state.provider.interval_ms()),
-    };
-    due_ms.min(state.expires_ms).min(state.trusted_until_ms())
+    }
 }

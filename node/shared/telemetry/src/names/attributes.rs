@@ -163,7 +163,7 @@ attributes! {
     }
 
     SIGN_ON_STEP = "tim.sign_on.step" {
-        description: "`begin`, `finish`, `recheck`, `end`, `back_channel_logout`",
+        description: "`begin`, `finish`, `recheck`, `inquiry`, `end`, `back_channel_logout`",
     }
 
     PASSWORD_SOURCE = "tim.password.source" {

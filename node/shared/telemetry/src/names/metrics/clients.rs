@@ -36,7 +36,7 @@ metrics! {
 
     SIGN_ON_STEPS: Counter = "tim.sign_on.steps" {
         unit: "{step}",
-        description: "steps of single sign-on; a `recheck` fails with `denied` or `notAllowed` if the provider has ended the sign-on",
+        description: "steps of single sign-on; a `recheck` or `inquiry` fails with `denied` or `notAllowed` if the provider has ended the sign-on",
         attributes: [SIGN_ON_STEP, ERROR_TYPE],
     }
 
