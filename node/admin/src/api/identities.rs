@@ -28,6 +28,8 @@ pub(super) struct LinkedIdentity {
     id: String,
     /// The provider's issuer.
     issuer: String,
+    /// The claim that must have this value.
+    claim: String,
     /// Value of the provider's `account_claim`.
     subject: String,
 }
@@ -37,6 +39,7 @@ impl From<&Identity> for LinkedIdentity {
         Self {
             id: identity.key().iter().map(|byte| format!("{byte:02x}")).collect(),
             issuer: identity.issuer.clone(),
+            claim: identity.claim.clone(),
             subject: identity.subject.clone(),
         }
     }
@@ -48,8 +51,10 @@ impl From<&Identity> for LinkedIdentity {
 pub(super) struct NewIdentity {
     /// ID of a provider of the account's tenant. The default is the first.
     provider: Option<String>,
-    /// In place of `provider`: an issuer that is not configured yet, and whose `account_claim` will be `sub`.
+    /// In place of `provider`: an issuer, which need not be configured yet.
     issuer: Option<String>,
+    /// With `issuer`: its `account_claim`. The default is the configured one, or `sub` if the issuer is not configured yet.
+    claim: Option<String>,
     /// Value of the provider's `account_claim`, which is usually the user's ID there.
     subject: String,
 }
@@ -88,6 +93,7 @@ pub(super) async fn list(
 /// Links a provider's user to an account.
 ///
 /// The user's next sign-on opens this account. Another account that had the identity loses it, and its sign-ons with it end.
+/// An identity that this account already has stays bound to its user's `sub`. Unlink it first to admit another `sub`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/identities", tag = "accounts",
     operation_id = "linkIdentity", params(("account" = String, Path, description = "Account ID.")), request_body = NewIdentity,
     responses((status = 200, description = "The identity is linked.", body = LinkedIdentity), OrProblem))]
@@ -102,7 +108,7 @@ pub(super) async fn link(
         let (provider, issuer) = (given.provider.as_deref(), given.issuer.as_deref());
         let identity = service
             .accounts
-            .link_subject(&owner, provider, issuer, &given.subject)
+            .link_subject(&owner, provider, issuer, given.claim.as_deref(), &given.subject)
             .await?;
         Ok(Json(LinkedIdentity::from(&identity)))
     };

@@ -2,6 +2,7 @@
 //!
 //! They are stored and replicated with the device list. All types are stored with postcard, so their fields are fixed.
 
+mod binding;
 mod evidence;
 mod grant;
 #[cfg(test)]
@@ -15,11 +16,15 @@ use sha2::{Digest as _, Sha256};
 use super::DeviceList;
 use super::credential::{Credential, TokenDigest};
 use crate::id::DeviceClass;
+pub use binding::{Owner, Person, Scope};
 pub use evidence::Evidence;
 pub use grant::{Grant, LEASE_MS, Turn};
 
 /// The most identities that can be linked to an account, including those that were unlinked.
 pub const LINKS_MAX: usize = 64;
+
+/// The most bindings of an account, including removed ones.
+pub const BINDINGS_MAX: usize = 4 * LINKS_MAX;
 
 /// The hash that stands for an identity, a provider or a provider's session.
 pub type Key = [u8; 32];
@@ -79,6 +84,13 @@ pub struct Link {
     pub identity: Identity,
 }
 
+impl Link {
+    fn remove(&mut self, now_ms: i64) {
+        self.is_removed = true;
+        self.changed_ms = now_ms.max(self.changed_ms.saturating_add(1));
+    }
+}
+
 /// The sign-on behind a credential. It never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
@@ -122,9 +134,11 @@ impl SignOns {
         self.not_before_ms = self.not_before_ms.max(now_ms);
     }
 
-    /// Returns the links that are in effect.
+    /// Returns the links that are in effect, without the bindings.
     pub fn links(&self) -> impl Iterator<Item = &Link> {
-        self.links.values().filter(|link| !link.is_removed)
+        self.links
+            .values()
+            .filter(|link| !link.is_removed && !link.identity.is_binding())
     }
 
     /// Returns an identity's link, if it is in effect.
@@ -141,8 +155,18 @@ impl SignOns {
 
     /// Links an identity. Returns false, with nothing changed, at [`LINKS_MAX`].
     pub fn link(&mut self, identity: &Identity, origin: Origin, now_ms: i64) -> bool {
+        let limit = if identity.is_binding() {
+            BINDINGS_MAX
+        } else {
+            LINKS_MAX
+        };
+        let alike = self
+            .links
+            .values()
+            .filter(|link| link.identity.is_binding() == identity.is_binding())
+            .count();
         let changed_ms = match self.links.get(&identity.key()) {
-            None if self.links.len() >= LINKS_MAX => return false,
+            None if alike >= limit => return false,
             // It loses to every deliberate link, of which this data centre may not have heard yet.
             None if origin == Origin::Derived => 0,
             None => now_ms,
@@ -210,9 +234,7 @@ impl DeviceList {
             return false;
         }
         let all = &mut self.sign_ons;
-        if all.subjects.len() < LINKS_MAX {
-            all.subjects.insert(login.subject);
-        }
+        all.add_subject(login.subject);
         all.logins.insert(credential.digest, login.clone());
         let grant = all.grants.entry(login.grant).or_default();
         grant.confirm(refresh_token, credential.issued_ms);
@@ -241,15 +263,17 @@ impl DeviceList {
 
     /// Unlinks identities, removes the devices that have signed on with them, and returns their classes.
     pub fn unlink(&mut self, is_chosen: impl Fn(&Link) -> bool, now_ms: i64) -> Vec<DeviceClass> {
-        let mut unlinked = BTreeSet::new();
+        let mut unlinked = BTreeMap::new();
         for (key, link) in &mut self.sign_ons.links {
             if !link.is_removed && is_chosen(link) {
-                link.is_removed = true;
-                link.changed_ms = now_ms.max(link.changed_ms.saturating_add(1));
-                unlinked.insert(*key);
+                link.remove(now_ms);
+                unlinked.insert(*key, link.identity.clone());
             }
         }
-        self.end_sign_ons(|login| unlinked.contains(&login.identity), now_ms)
+        for identity in unlinked.values() {
+            self.sign_ons.unbind(identity, now_ms);
+        }
+        self.end_sign_ons(|login| unlinked.contains_key(&login.identity), now_ms)
     }
 
     /// Erases the sign-ons and refresh tokens of revoked or replaced credentials.

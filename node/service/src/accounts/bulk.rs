@@ -5,7 +5,7 @@
 use super::{CREDENTIAL_BYTES_MAX, LoginName, imported, passwords};
 use bytes::Bytes;
 use tim_core::border::account::profile::{MAX_BYTES, is_unlisted, unlisted};
-use tim_core::device::sign_on::{Identity, LINKS_MAX};
+use tim_core::device::sign_on::{BINDINGS_MAX, Identity, LINKS_MAX};
 use tim_core::placement;
 use tim_import_format::{self as format, Profile};
 use tim_store::{Account, BOT_CREDENTIAL};
@@ -69,21 +69,27 @@ pub(crate) fn identities(record: &format::Account, domain: &str) -> Result<Vec<I
         .identities
         .iter()
         .flat_map(|one| [&one.issuer, &one.claim, &one.subject]);
-    let count_max = if record.bot { 0 } else { LINKS_MAX };
-    if record.identities.len() > count_max
-        || texts.any(|text| !(1..=CREDENTIAL_BYTES_MAX).contains(&text.len()))
-    {
-        return Err(format!(
-            "identities: this account can have {count_max}, whose fields must have 1 to {CREDENTIAL_BYTES_MAX} bytes"
-        ));
-    }
-    let identities = record.identities.iter().map(|one| Identity {
+    let identities = Vec::from_iter(record.identities.iter().map(|one| Identity {
         issuer: one.issuer.clone(),
         claim: one.claim.clone(),
         subject: one.subject.clone(),
         domain: domain.to_owned(),
-    });
-    Ok(identities.collect())
+    }));
+    let (count_max, bindings_max) = if record.bot {
+        (0, 0)
+    } else {
+        (LINKS_MAX, BINDINGS_MAX)
+    };
+    let bindings = identities.iter().filter(|one| one.is_binding()).count();
+    if identities.len() - bindings > count_max
+        || bindings > bindings_max
+        || texts.any(|text| !(1..=CREDENTIAL_BYTES_MAX).contains(&text.len()))
+    {
+        return Err(format!(
+            "identities: this account can have {count_max} and {bindings_max} bindings, whose fields must have 1 to {CREDENTIAL_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(identities)
 }
 
 fn marked(mut profile: TimUserBean) -> TimUserBean {

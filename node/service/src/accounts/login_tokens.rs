@@ -100,7 +100,7 @@ impl Accounts {
             return Err(Error::RejectedByCallback);
         }
         let account = self
-            .account_of_jwt(tokens, &identity, name)
+            .account_of_jwt(tokens, token, &identity, name)
             .await?
             .ok_or_else(wrong)?;
         if self.is_jwt_revoked(tokens, token, &account).await? {

@@ -64,7 +64,10 @@ impl Accounts {
                 if let Some(linkable) = self.linkable(tokens, &identity)
                     && let Some(account) = self.linked_account(&linkable).await?
                 {
-                    return Ok(Some(account.into()));
+                    let is_owner = self
+                        .admit_person(&account, &linkable, &tokens.person(text))
+                        .await?;
+                    return Ok(is_owner.then(|| account.into()));
                 }
                 Ok(identity.account(&self.runtime.ids, &TimAuth::default()))
             }

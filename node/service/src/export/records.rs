@@ -63,11 +63,14 @@ pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool, si
         extend: without(shown.extend, &[BOT]),
         extra: binaries(shown.extra),
     };
-    let identities = sign_ons.links().map(|link| format::Identity {
-        issuer: link.identity.issuer.clone(),
-        claim: link.identity.claim.clone(),
-        subject: link.identity.subject.clone(),
-    });
+    let identities = sign_ons
+        .links()
+        .chain(sign_ons.bindings())
+        .map(|link| format::Identity {
+            issuer: link.identity.issuer.clone(),
+            claim: link.identity.claim.clone(),
+            subject: link.identity.subject.clone(),
+        });
     let is_deactivated = listed.blocked_until_ms >= Some(DEACTIVATED_UNTIL_MS);
     Record::Account(Box::new(format::Account {
         account: id(account.id.as_str()),

@@ -582,4 +582,14 @@ causes! {
         remedy: "sign on again, or ask an administrator for access",
         severity: Stays,
     }
+
+    IDENTITY_OF_ANOTHER_USER = "TIM-P211" {
+        name: "identity_of_another_user",
+        reason: "IdentityOfAnotherUser",
+        what: "A sign-on or JWT login was refused, because its account belongs to another user of the provider.",
+        why: "The value of account_claim, such as an email address, has passed to a user with another sub.",
+        meaning: "The account stays with its previous user.",
+        remedy: "as an administrator, unlink the identity from that account; if both are the same person, then link it again",
+        severity: Stays,
+    }
 }

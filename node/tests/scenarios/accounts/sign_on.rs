@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod checks;
+mod owners;
 
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};

@@ -1,7 +1,8 @@
 //! The account of a verified token: its ID, and its protection against passwords chosen by someone else.
 
-use super::{Identity, Tokens, claim_time, refused, verify};
+use super::{Identity, Tokens, claim_text, claim_time, refused, verify};
 use crate::accounts::passwords::flags;
+use crate::accounts::sign_on::is_reassignable;
 use crate::accounts::{Accounts, LoginName, bots, online};
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
@@ -48,12 +49,31 @@ fn looks_hashed(id: &str) -> bool {
     digits.len() == 2 * HASHED_BYTES && digits.bytes().all(is_digit)
 }
 
+impl Tokens {
+    /// Returns the user behind a verified token.
+    pub(in crate::accounts) fn person(&self, token: &str) -> sign_on::Person {
+        let claims = verify::unverified_claims(token);
+        let name = claim_text(&claims, &self.config.account_claim);
+        sign_on::Person {
+            // Some access tokens repeat the name there, which says nothing about the person.
+            sub: claim_text(&claims, "sub").filter(|sub| Some(sub) != name.as_ref()),
+            client: self.config.audience.clone(),
+            tenant: self
+                .tenant
+                .as_ref()
+                .map_or("", |tenant| tenant.as_str())
+                .to_owned(),
+        }
+    }
+}
+
 impl Accounts {
     /// Returns the account to which a verified token logs in. `name` is the one that its claims derive.
     #[crate::boxed]
     pub(in crate::accounts) async fn account_of_jwt(
         &self,
         tokens: &Tokens,
+        token: &str,
         identity: &Identity,
         name: LoginName,
     ) -> Result<Option<AccountId>, Error> {
@@ -64,22 +84,34 @@ impl Accounts {
                 .await?
                 .then_some(name.id));
         };
-        let linked = self.linked_account(&linkable).await?;
-        let is_linked = linked.is_some();
-        let name = linked.map_or(name, LoginName::from);
+        let person = tokens.person(token);
+        let linked = match self.linked_account(&linkable).await? {
+            None => self.follow_person(&linkable, &person).await?,
+            linked => linked,
+        };
+        if let Some(account) = linked {
+            let is_usable = self.admit_person(&account, &linkable, &person).await?
+                && self
+                    .open_for_jwt(tokens, &account.clone().into(), creates)
+                    .await?;
+            return Ok(is_usable.then_some(account));
+        }
         let is_usable = self.open_for_jwt(tokens, &name, creates).await?
-            && (is_linked || self.adopt(&name.id, &linkable).await?);
+            && self.adopt(&name.id, &linkable).await?
+            && self.admit_person(&name.id, &linkable, &person).await?;
         Ok(is_usable.then_some(name.id))
     }
 
-    /// Returns a token's user as links name it, if the user's tenant has single sign-on.
+    /// Returns a token's user as links name it, if the user's tenant has single sign-on or the name can pass to another person.
     pub(in crate::accounts) fn linkable(
         &self,
         tokens: &Tokens,
         identity: &Identity,
     ) -> Option<sign_on::Identity> {
         let domain = identity.domain.clone().unwrap_or_default();
-        (!self.sign_on_providers(&domain).is_empty()).then(|| sign_on::Identity {
+        let has_links =
+            is_reassignable(&tokens.config.account_claim) || !self.sign_on_providers(&domain).is_empty();
+        has_links.then(|| sign_on::Identity {
             issuer: tokens.config.issuer.clone(),
             claim: tokens.config.account_claim.clone(),
             subject: identity.name.clone(),
@@ -138,11 +170,13 @@ impl Accounts {
 
     /// Returns whether a domain's passwords stay valid after a JWT login or a sign-on.
     pub(in crate::accounts) fn keeps_passwords(&self, domain: &str) -> bool {
+        self.jwt_section(domain).keep_passwords
+    }
+
+    /// Returns the JWT section that applies to a domain.
+    pub(in crate::accounts) fn jwt_section(&self, domain: &str) -> &tim_config::JsonWebTokens {
         let config = &self.runtime.config;
-        config
-            .own_issuer(domain)
-            .unwrap_or(&config.accounts.jwt)
-            .keep_passwords
+        config.own_issuer(domain).unwrap_or(&config.accounts.jwt)
     }
 
     fn has_issuer_or_provider(&self, tenant: &str) -> bool {

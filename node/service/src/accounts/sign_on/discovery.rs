@@ -16,9 +16,16 @@ pub(super) struct Metadata {
     token_endpoint_auth_methods_supported: Vec<String>,
     #[serde(default)]
     claims_supported: Vec<String>,
+    #[serde(default)]
+    subject_types_supported: Vec<String>,
 }
 
 impl Metadata {
+    /// Returns whether a user's `sub` always depends on the client.
+    pub(super) fn has_only_pairwise_subjects(&self) -> bool {
+        self.subject_types_supported == ["pairwise"]
+    }
+
     /// Decodes and validates the document of `issuer`.
     pub(super) fn parse(issuer: &str, json: &[u8]) -> Result<Self, String> {
         let found: Self = serde_json::from_slice(json)

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use tim_catalogue::node::PROVIDER_FAILS;
-use tim_catalogue::protocol::SIGN_ON_REFUSED;
+use tim_catalogue::protocol::{IDENTITY_OF_ANOTHER_USER, SIGN_ON_REFUSED};
 use tim_catalogue::{Cause, Report};
 
 /// Decides what the client does next.
@@ -84,6 +84,17 @@ impl Failure {
         Self {
             setting: Some(setting),
             ..Self::new(kind, detail)
+        }
+    }
+
+    /// The refusal of a user whose value of `claim` is bound to another `sub`.
+    pub(super) fn of_another_user(claim: &str) -> Self {
+        let detail = format!(
+            "the account with this {claim} belongs to another user of the provider; ask an administrator to unlink it"
+        );
+        Self {
+            cause: &IDENTITY_OF_ANOTHER_USER,
+            ..Self::new(Kind::NotAllowed, detail)
         }
     }
 

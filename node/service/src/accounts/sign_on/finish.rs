@@ -140,6 +140,7 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
     let Completed {
         provider, flow, user, ..
     } = &completed;
+    let person = provider.person(&user.sub);
     if let Some((account, version)) = &flow.link {
         let access = accounts.runtime.databases.device_access(account).await?;
         if access.is_none_or(|now| {
@@ -149,6 +150,12 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
                 Kind::WrongPassword,
                 "link: the account's access was revoked meanwhile; begin again",
             ));
+        }
+        // The link takes the identity from its account, and ends that account's sign-ons.
+        if let Some(current) = accounts.linked_account(&user.identity).await?
+            && !accounts.admit_person(&current, &user.identity, &person).await?
+        {
+            return Err(Failure::of_another_user(&user.identity.claim));
         }
         accounts
             .link_identity(account, &user.identity, sign_on::Origin::User)
@@ -161,7 +168,7 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
     {
         return Err(reauthenticate());
     }
-    let (account, created) = accounts.account_for(provider, &user.identity).await?;
+    let (account, created) = accounts.account_for(provider, &user.identity, &person).await?;
     login::check_access(accounts, &account).await?;
     let mut finished = Finished {
         account: account.as_str().to_owned(),

@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use std::collections::BTreeSet;
 use tim_core::device::DeviceList;
-use tim_core::device::sign_on::{Identity, Key, LINKS_MAX, Link, Origin};
+use tim_core::device::sign_on::{Identity, Key, LINKS_MAX, Link, Origin, Person};
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::clock;
 
@@ -20,6 +20,15 @@ struct Linked {
     /// The accounts with the time of their link, latest last. Only concurrent links leave more than one.
     accounts: Vec<(i64, AccountId)>,
     was_deleted: bool,
+}
+
+fn no_account(provider: &Provider) -> Failure {
+    Failure::of_setting(
+        Kind::NotAllowed,
+        &provider.config,
+        "create_accounts",
+        "the user has no account here",
+    )
 }
 
 impl Accounts {
@@ -72,23 +81,8 @@ impl Accounts {
         &self,
         provider: &Provider,
         identity: &Identity,
+        person: &Person,
     ) -> Result<(AccountId, bool), Failure> {
-        let (config, databases) = (&provider.config, &self.runtime.databases);
-        let refused = |kind: Kind, key: &str, detail: &str| Failure::of_setting(kind, config, key, detail);
-        let deleted = || {
-            refused(
-                Kind::Deleted,
-                "return_after_deletion",
-                "the user's account was deleted",
-            )
-        };
-        let missing = || {
-            refused(
-                Kind::NotAllowed,
-                "create_accounts",
-                "the user has no account here",
-            )
-        };
         if !self
             .providers_of(&identity.domain)
             .iter()
@@ -99,15 +93,54 @@ impl Accounts {
                 "the user's tenant does not use this provider",
             ));
         }
-        let keeps_passwords = self.keeps_passwords(&identity.domain);
         let mut linked = self.linked(identity).await?;
-        if let Some((_, account)) = linked.accounts.pop() {
-            let is_usable = self
-                .open_account(&account.clone().into(), config.create_accounts, keeps_passwords)
-                .await?;
-            return is_usable.then_some((account, false)).ok_or_else(missing);
+        let known = match linked.accounts.pop() {
+            Some((_, account)) => Some(account),
+            None => self.follow_person(identity, person).await?,
+        };
+        let (account, is_new) = match &known {
+            Some(account) => (account.clone(), false),
+            None => {
+                self.derived_account(provider, identity, linked.was_deleted)
+                    .await?
+            }
+        };
+        if !self.admit_person(&account, identity, person).await? {
+            return Err(Failure::of_another_user(&identity.claim));
         }
-        if linked.was_deleted && !config.return_after_deletion && !self.users.are_external() {
+        let (creates, keeps_passwords) = (
+            provider.config.create_accounts,
+            self.keeps_passwords(&identity.domain),
+        );
+        if known.is_some()
+            && !self
+                .open_account(&account.clone().into(), creates, keeps_passwords)
+                .await?
+        {
+            return Err(no_account(provider));
+        }
+        Ok((account, is_new))
+    }
+
+    /// Opens and links the account whose name derives from an identity. Returns it, and whether it is new.
+    #[crate::boxed]
+    async fn derived_account(
+        &self,
+        provider: &Provider,
+        identity: &Identity,
+        was_deleted: bool,
+    ) -> Result<(AccountId, bool), Failure> {
+        let (config, databases) = (&provider.config, &self.runtime.databases);
+        let deleted = || {
+            Failure::of_setting(
+                Kind::Deleted,
+                config,
+                "return_after_deletion",
+                "the user's account was deleted",
+            )
+        };
+        let keeps_passwords = self.keeps_passwords(&identity.domain);
+        if was_deleted && !config.return_after_deletion && !self.users.are_external() {
             return Err(deleted());
         }
         for name in self.candidates(provider, identity) {
@@ -132,7 +165,7 @@ impl Accounts {
                 }
             };
             if !is_usable || !self.adopt(&name.id, identity).await? {
-                return Err(missing());
+                return Err(no_account(provider));
             }
             return Ok((name.id, access.is_none()));
         }
@@ -181,12 +214,13 @@ impl Accounts {
             self.unlink_where(account, &|link: &Link| link.origin == Origin::User)
                 .await?;
         }
+        self.introduce(account).await?;
         self.store_link(account, identity, Origin::Derived).await?;
         Ok(true)
     }
 
     #[crate::boxed]
-    async fn store_link(
+    pub(super) async fn store_link(
         &self,
         account: &AccountId,
         identity: &Identity,
@@ -195,7 +229,7 @@ impl Accounts {
         let databases = &self.runtime.databases;
         databases.index_identity(&identity.key(), account).await?;
         let link = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
-            list.sign_ons.link(identity, origin, clock::wall_ms())
+            list.sign_ons.link_unbound(identity, origin, clock::wall_ms())
         };
         if !databases
             .change_devices(account, &link)
@@ -218,7 +252,13 @@ impl Accounts {
         origin: Origin,
     ) -> Result<(), Error> {
         require_level(&self.runtime)?;
-        self.users.refuse_changes()?;
+        // An external user system decides which account an identity has, so its link can only be restored.
+        if let Err(refusal) = self.users.refuse_changes() {
+            let known = self.runtime.databases.device_list(account).await?.sign_ons;
+            if !known.was_unlinked(&identity.key()) {
+                return Err(refusal);
+            }
+        }
         self.refuse_address(account, "single sign-on")?;
         self.refuse_bot(account, "single sign-on").await?;
         if !self.is_in_tenant_of(account, identity).await? {
@@ -243,6 +283,7 @@ impl Accounts {
         account: &AccountId,
         provider: Option<&str>,
         issuer: Option<&str>,
+        claim: Option<&str>,
         subject: &str,
     ) -> Result<Identity, Error> {
         if !(1..=CREDENTIAL_BYTES_MAX).contains(&subject.len()) {
@@ -256,29 +297,54 @@ impl Accounts {
             .ok_or(Error::NoSuchAccount)?
             .domain
             .unwrap_or_default();
-        let identity = match issuer {
-            None => self
+        let identity = match (provider, issuer) {
+            (None, Some(issuer)) => Identity {
+                issuer: issuer.to_owned(),
+                claim: self.claim_of_issuer(&domain, issuer, claim)?,
+                subject: subject.to_owned(),
+                domain,
+            },
+            (_, None) if claim.is_none() => self
                 .named_provider(&domain, provider.unwrap_or_default())?
                 .identity(subject, &domain),
-            Some(issuer)
-                if provider.is_none() && issuer.len() <= CREDENTIAL_BYTES_MAX && issuer.contains("://") =>
-            {
-                Identity {
-                    issuer: issuer.to_owned(),
-                    claim: "sub".to_owned(),
-                    subject: subject.to_owned(),
-                    domain,
-                }
-            }
-            Some(_) => {
-                return Err(parameters(&format!(
-                    "issuer: must be a URL of up to {CREDENTIAL_BYTES_MAX} bytes, without provider"
-                )));
+            _ => {
+                return Err(parameters(
+                    "issuer: give either provider, or issuer with an optional claim",
+                ));
             }
         };
+        if identity.is_binding() || !(1..=CREDENTIAL_BYTES_MAX).contains(&identity.claim.len()) {
+            return Err(parameters(&format!(
+                "claim: must be 1 to {CREDENTIAL_BYTES_MAX} bytes, and not begin with \"sub:\""
+            )));
+        }
         self.link_identity(account, &identity, Origin::Administrator)
             .await?;
         Ok(identity)
+    }
+
+    /// Returns the claim by which an issuer's users are found. It refuses a `wanted` one that no login would use.
+    fn claim_of_issuer(&self, domain: &str, issuer: &str, wanted: Option<&str>) -> Result<String, Error> {
+        let (providers, jwt) = (self.sign_on_providers(domain), self.jwt_section(domain));
+        let configured: BTreeSet<&str> = providers
+            .iter()
+            .map(|provider| (&provider.issuer, &provider.account_claim))
+            .chain([(&jwt.issuer, &jwt.account_claim)])
+            .filter(|(own, _)| !own.is_empty() && *own == issuer)
+            .map(|(_, claim)| claim.as_str())
+            .collect();
+        match (Vec::from_iter(configured).as_slice(), wanted) {
+            ([], _) if issuer.len() > CREDENTIAL_BYTES_MAX || !issuer.contains("://") => Err(parameters(
+                &format!("issuer: must be a URL of up to {CREDENTIAL_BYTES_MAX} bytes"),
+            )),
+            ([], wanted) => Ok(wanted.unwrap_or("sub").to_owned()),
+            ([only], None) => Ok((*only).to_owned()),
+            (all, Some(wanted)) if all.contains(&wanted) => Ok(wanted.to_owned()),
+            (all, _) => Err(parameters(&format!(
+                "claim: must be this issuer's account_claim, which is {}",
+                all.join(" or ")
+            ))),
+        }
     }
 
     /// Links an imported identity, unless it was linked or unlinked in this cluster.
@@ -291,6 +357,16 @@ impl Accounts {
         let known = self.runtime.databases.device_list(account).await?.sign_ons;
         if known.was_unlinked(&identity.key()) || self.linked_account(identity).await?.is_some() {
             return Ok(());
+        }
+        if identity.is_binding() {
+            let (databases, subject) = (
+                &self.runtime.databases,
+                identity.subject_key(&identity.subject, &identity.domain),
+            );
+            require_level(&self.runtime)?;
+            databases.index_identity(&subject, account).await?;
+            let add = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| list.sign_ons.add_subject(subject);
+            databases.change_devices(account, &add).await?;
         }
         self.link_identity(account, identity, Origin::Administrator).await
     }

@@ -13,6 +13,7 @@ mod flow;
 mod inquiry;
 mod links;
 mod logout;
+mod owners;
 mod provider;
 mod recheck;
 mod watch;
@@ -24,6 +25,7 @@ pub use begin::{Begin, Begun};
 pub use failure::{Failure, Kind};
 pub use finish::{Finish, Finished};
 pub use logout::{End, Ended};
+pub(super) use owners::is_reassignable;
 use provider::Provider;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,6 +34,7 @@ use tim_core::device::sign_on::Key;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::Runtime;
+use tim_node_runtime::log_limit::LogLimit;
 use tim_telemetry::{Span, attribute, names};
 pub(super) use watch::SignedOn;
 pub use watch::follow;
@@ -41,6 +44,7 @@ pub use watch::follow;
 pub(super) struct SignOn {
     providers: Vec<Arc<Provider>>,
     secrets: flow::Secrets,
+    refusals: LogLimit,
     pub(super) watch: watch::Watch,
 }
 
@@ -53,6 +57,7 @@ impl SignOn {
                 .map(|config| Arc::new(Provider::new(runtime, config)))
                 .collect(),
             secrets: flow::Secrets::new(shared),
+            refusals: LogLimit::default(),
             watch: watch::Watch::new(),
         }
     }

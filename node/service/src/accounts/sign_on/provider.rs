@@ -12,7 +12,7 @@ use tim_catalogue::Report;
 use tim_catalogue::node::PROVIDER_FAILS;
 use tim_config::JsonWebTokens;
 use tim_config::secrets::{Grant, Revocations};
-use tim_core::device::sign_on::{self, Identity, Key};
+use tim_core::device::sign_on::{self, Identity, Key, Person};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tokio::sync::Semaphore;
@@ -104,6 +104,14 @@ impl Provider {
             claim: self.config.account_claim.clone(),
             subject: subject.to_owned(),
             domain: domain.to_owned(),
+        }
+    }
+
+    pub(super) fn person(&self, sub: &str) -> Person {
+        Person {
+            sub: Some(sub.to_owned()),
+            client: self.config.client_id.clone(),
+            tenant: self.config.tenant.clone(),
         }
     }
 
