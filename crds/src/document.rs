@@ -22,7 +22,7 @@ pub use node::Origin;
 pub use problem::{Problem, Problems, did_you_mean};
 pub use secret::Secret;
 
-use crate::{API_VERSION, GROUP, TimCluster, TimRepartition, yaml};
+use crate::{API_VERSION, GROUP, TimCluster, TimRepartition, restrictions, yaml};
 use node::{Content, Node};
 
 /// Maximum size of a manifest file, in bytes. Kubernetes accepts objects of up to 1.5 MiB.
@@ -171,6 +171,11 @@ fn wrong_version(origin: &Origin, api_version: &str) -> Problem {
 fn typed<T: DeserializeOwned>(root: &Node, origin: &Origin, kind: &str) -> Result<T, Problems> {
     let schema = schema_of(kind, origin)?;
     structure::check(&schema, root, origin)?;
+    if let Some(path) = restrictions::blanks("spec", &root.to_unpruned_json()["spec"]).first() {
+        let report = restrictions::refusal(path);
+        let message = format!("{}. try: {}", report.observed(), report.remedy());
+        return Err(origin.problem(report.cause(), path, message).into());
+    }
     let value = cel::apply_defaults(&schema, &root.to_json());
     rules::check(&schema, &value, None, origin)?;
     serde_json::from_value(value).map_err(|error| {

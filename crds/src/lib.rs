@@ -21,6 +21,7 @@ pub mod labels;
     reason = "the derive of schemas repeats each struct inside a function"
 )]
 pub mod repartition;
+pub mod restrictions;
 mod schema;
 #[cfg(feature = "testing")]
 pub mod testing;

@@ -133,6 +133,18 @@ impl Node {
         }
     }
 
+    /// Converts to JSON with its null fields.
+    pub(super) fn to_unpruned_json(&self) -> Value {
+        match &self.value {
+            Content::List(items) => items.iter().map(Self::to_unpruned_json).collect(),
+            Content::Fields(fields) => fields
+                .iter()
+                .map(|field| (field.name.clone(), field.node.to_unpruned_json()))
+                .collect(),
+            _ => self.to_json(),
+        }
+    }
+
     /// Converts to JSON. Null fields are pruned, as the API server does.
     pub(super) fn to_json(&self) -> Value {
         match &self.value {

@@ -132,6 +132,7 @@ impl Source {
         let with_related = |(mut cluster, origin): (TimCluster, Origin)| {
             let backup = crate::backup_fields::remove(&mut cluster, &origin).map_err(Problems::from)?;
             crate::inline::check(&cluster, &origin).map_err(Problems::from)?;
+            crate::inline::check_secrets(&cluster, &shared.secrets).map_err(SourceError::Refused)?;
             let mut repartitions = shared.repartitions.clone();
             // Each supervisor applies only its own cluster's repartitions.
             repartitions.retain(|(repartition, _)| {

@@ -4,7 +4,7 @@ use crate::launch::configuration_problem;
 use serde_json::{Value, json};
 use tim_catalogue::Report;
 use tim_crds::TimCluster;
-use tim_crds::document::{Origin, Problem};
+use tim_crds::document::{Origin, Problem, Secret};
 
 const INLINE: &str = "spec.config.inline";
 
@@ -30,6 +30,17 @@ pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem
         format!("{INLINE}: {keys}: {reason}. try: {}", report.remedy())
     };
     Err(origin.problem(report.cause(), &format!("{INLINE}.{keys}"), message))
+}
+
+/// Refuses a Secret of `config.secretRefs` with an empty restriction, which the nodes would accept.
+pub(crate) fn check_secrets(cluster: &TimCluster, secrets: &[Secret]) -> Result<(), Report> {
+    for reference in &cluster.spec.config.secret_refs {
+        let secret = secrets.iter().find(|secret| secret.name == reference.name);
+        if let Some(text) = secret.and_then(|secret| secret.data.get(&reference.key)) {
+            tim_plan::restrictions::check_secret(&reference.name, &String::from_utf8_lossy(text))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the path of the innermost key that causes the same report on its own.

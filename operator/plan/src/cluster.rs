@@ -31,7 +31,7 @@ use crate::{
     action::{Action, SecretKind},
     intent::Intent,
     observed::Observed,
-    steps,
+    restrictions, steps,
 };
 pub use data_intact::further_rewind;
 pub use disruption::DisruptedNode;
@@ -96,13 +96,19 @@ pub fn plan(observed: &Observed) -> Plan {
         // First, because `tim replace` looks for it in the conditions.
         Err(refusal) => problems.insert(0, stalling(refusal)),
     }
-    let actions = if intent.deleting {
+    let mut actions = if intent.deleting {
         deletion::plan(observed)
     } else if intent.paused || crate::adoption::other_cluster_id(observed).is_some() {
         Vec::new()
     } else {
         wanted(observed, &intent, &problems, &mut work)
     };
+    actions.retain(|action| match action {
+        Action::ApplyObject(id) | Action::RemoveObject(id) => {
+            !restrictions::holds_back(&observed.cluster, id)
+        }
+        _ => true,
+    });
     let feasible: Vec<Action> = actions
         .iter()
         .enumerate()

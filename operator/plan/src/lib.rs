@@ -38,6 +38,7 @@ pub mod provided_key;
 pub mod quantity;
 pub mod repartition;
 pub mod replace_request;
+pub mod restrictions;
 pub mod steps;
 pub mod trust;
 

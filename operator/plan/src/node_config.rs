@@ -13,7 +13,7 @@ use tim_crds::{
 };
 use toml::{Table, Value, value::Array};
 
-use crate::{attachments, federation, names, trust};
+use crate::{attachments, federation, names, restrictions, trust};
 
 /// The addresses and paths that the driver chooses.
 #[derive(Debug, Clone)]
@@ -119,9 +119,10 @@ pub fn databases(cluster: &TimCluster) -> Vec<String> {
 /// Renders `node.toml`. The caller first fills in the members' addresses with [`crate::data_centers::with_endpoints`].
 ///
 /// # Errors
-/// `config.inline` has an unknown key (`TIM-C101`), or an invalid value or reserved key (`TIM-C102`). The error lasts
-/// until the spec is fixed.
+/// `config.inline` has an unknown key (`TIM-C101`), or an invalid value or reserved key (`TIM-C102`), or a restriction has
+/// no value (`TIM-C124`). The error lasts until the spec is fixed.
 pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<String, Report> {
+    restrictions::check(cluster)?;
     let mut table = own(cluster, surroundings);
     if cluster.spec.presence.redis.is_some() {
         let file = surroundings.redis_url_file.display().to_string();
@@ -242,6 +243,7 @@ pub fn check_secrets(
                 return Err(report(&configuration::INVALID_VALUE, &error, "invalid value"));
             }
         }
+        restrictions::check_secret(name, text)?;
         merge(&mut whole, table);
     }
     if secrets.is_empty() || environment_sets_keys(cluster) {
@@ -464,7 +466,7 @@ fn placed(key: &str, value: Value) -> Table {
         .rfold(innermost, |inner, section| table([(section, inner.into())]))
 }
 
-/// TOML has no null: a null key counts as absent.
+/// TOML has no null: a null key counts as absent, unless [`restrictions::check`] refuses it.
 fn to_toml(value: &Json) -> Result<Option<Value>, &'static str> {
     Ok(Some(match value {
         Json::Null => return Ok(None),

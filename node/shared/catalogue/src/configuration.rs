@@ -112,6 +112,16 @@ causes! {
         remedy: "correct the file or its Secret, or make the server accept the new value; nodes retry it without a restart",
         severity: Stays,
     }
+
+    BLANK_RESTRICTION = "TIM-C124" {
+        name: "blank_restriction",
+        reason: "BlankRestriction",
+        what: "A setting that restricts access is present but has no value.",
+        why: "A template variable is unset, or the lines below the key are commented out.",
+        meaning: "The change is not applied, because the default could let more people in.",
+        remedy: "give the key a value, or remove the key to accept its default",
+        severity: Stays,
+    }
 }
 
 /// Returns advice if a syntax error on `line` (from 1) may come from a character that is pasted from web pages and
