@@ -12,13 +12,14 @@ use tim_telemetry::names::{self, Metric};
 use tim_telemetry::{KeyValue, attribute};
 
 /// The conditions that describe a cluster's health as a whole.
-const EXPORTED_CONDITIONS: [&str; 6] = [
+const EXPORTED_CONDITIONS: [&str; 7] = [
     "Ready",
     "Available",
     "Degraded",
     "Stalled",
     "Reconciled",
     "Paused",
+    tim_plan::access::CONDITION,
 ];
 /// A count that is not updated for this long belongs to a deleted cluster.
 const EXPIRY: Duration = Duration::from_secs(3_600);
@@ -199,14 +200,14 @@ mod tests {
         }
         fallback.set("0", 1);
         fallback.set("1", 2);
-        assert_eq!(sums(), [6 * CLUSTERS, 0, 3 * CLUSTERS, 2 * CLUSTERS, 3]);
+        assert_eq!(sums(), [7 * CLUSTERS, 0, 3 * CLUSTERS, 2 * CLUSTERS, 3]);
 
         writer.apply_watcher_event(&Event::Apply(cluster(0, "New")));
         fallback.set("0", 0);
         for number in 1..CLUSTERS {
             writer.apply_watcher_event(&Event::Delete(cluster(number, "Old")));
         }
-        assert_eq!(sums(), [0, 6, 3, 2, 0]);
+        assert_eq!(sums(), [0, 7, 3, 2, 0]);
 
         // The alert TimDatabaseFillingUp uses these names.
         let text = telemetry.prometheus_text();

@@ -94,6 +94,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
             .cloned()
             .collect(),
         federation,
+        access: Default::default(),
         kubernetes: kubernetes(cluster, &snapshot, &desired),
         cluster: cluster.clone(),
     };
@@ -145,6 +146,10 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
     Kubernetes {
         failed: Vec::new(),
         fallback: None,
+        template_revision: set.and_then(|set| {
+            let metadata = set.spec.as_ref()?.template.metadata.as_ref()?;
+            metadata.labels.as_ref()?.get(labels::LABEL_REVISION).cloned()
+        }),
         adoption: origins::adoption(cluster, snapshot),
         backups: snapshot.backups.clone(),
         restore_report: snapshot.pods.values().find_map(pods::restore_report),

@@ -42,7 +42,7 @@ clusters:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [httproutes]
   verbs: [get, create, patch, delete]
-# Removes the ConfigMap of earlier releases once no pod mounts it.
+# Reads the ConfigMaps from which nodes get variables. Removes the ConfigMap of earlier releases once no pod mounts it.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, delete]

@@ -89,6 +89,11 @@ impl ClusterDirectory {
         self.root.join("keys")
     }
 
+    /// Returns the directory of the revocations for outdated nodes.
+    pub fn access(&self) -> PathBuf {
+        self.root().join("access")
+    }
+
     pub fn administrator_token(&self) -> PathBuf {
         self.keys().join("administrator.token")
     }

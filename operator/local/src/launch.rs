@@ -5,15 +5,16 @@ use crate::exposure::Exposure;
 use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Ports, ProcessInstance};
 use crate::port;
-use crate::process::{ProcessId, start_detached};
+use crate::process::{ProcessId, spawn_detached};
 use crate::reservations::Placement;
 use crate::trust::TrustFiles;
 use jiff::Timestamp;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Child;
+use std::process::{Child, Command};
 use tim_catalogue::Report;
+use tim_config::secrets::REVOCATIONS_VARIABLE;
 use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
 use tim_plan::data_centers::{Endpoints, with_endpoints};
@@ -173,7 +174,15 @@ impl Launcher {
             .chain(&self.further_configuration);
         let files = files.flat_map(|file| ["--config".to_owned(), file.display().to_string()]);
         let arguments: Vec<String> = std::iter::once("run".to_owned()).chain(files).collect();
-        let child = start_detached(&self.program, &arguments, &log)?;
+        let revocations = self
+            .directory
+            .access()
+            .join(tim_plan::access::file_name(revision));
+        let mut command = Command::new(&self.program);
+        let child = spawn_detached(
+            command.args(arguments).env(REVOCATIONS_VARIABLE, revocations),
+            &log,
+        )?;
         // A process that has already exited may have no start time. Its exit is detected through `child`.
         let process = ProcessId::of(child.id()).unwrap_or(ProcessId {
             pid: child.id(),

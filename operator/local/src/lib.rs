@@ -5,6 +5,7 @@
 
 #![allow(missing_docs, reason = "internal crate")]
 
+mod access;
 mod assignment;
 mod attachments;
 mod backup_fields;

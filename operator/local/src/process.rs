@@ -103,20 +103,24 @@ impl ProcessId {
 /// # Errors
 /// The log cannot be opened, or the binary cannot be executed.
 pub fn start_detached(program: &Path, arguments: &[String], log: &Path) -> Result<Child, FileError> {
+    spawn_detached(Command::new(program).args(arguments), log)
+}
+
+/// As [`start_detached`], for a prepared command.
+pub(crate) fn spawn_detached(command: &mut Command, log: &Path) -> Result<Child, FileError> {
     let output = OpenOptions::new()
         .create(true)
         .append(true)
         .open(log)
         .map_err(FileError::at(log))?;
     let errors = output.try_clone().map_err(FileError::at(log))?;
-    Command::new(program)
-        .args(arguments)
+    command
         .stdin(Stdio::null())
         .stdout(output)
         .stderr(errors)
         .process_group(0)
         .spawn()
-        .map_err(FileError::at(program))
+        .map_err(FileError::at(Path::new(command.get_program())))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod federation;
 mod layout;
 mod problems;
 mod replacement;
+mod revocation;
 mod rollout;
 mod status;
 mod storage_key;
@@ -37,7 +38,7 @@ pub use data_intact::further_rewind;
 pub use disruption::DisruptedNode;
 pub(crate) use facts::is_healthy;
 use problems::{Area, Problem};
-pub(crate) use trial::{fallback_reason, is_held_up, is_rolled_out};
+pub(crate) use trial::{FallbackReason, fallback_reason, is_rolled_out};
 
 /// Requeue interval while a change is in progress.
 const REQUEUE_BUSY: Duration = Duration::from_secs(1);
@@ -103,6 +104,7 @@ pub fn plan(observed: &Observed) -> Plan {
     } else {
         wanted(observed, &intent, &problems, &mut work)
     };
+    revocation::plan(observed, &intent, &mut actions);
     actions.retain(|action| match action {
         Action::ApplyObject(id) | Action::RemoveObject(id) => {
             !restrictions::holds_back(&observed.cluster, id)
@@ -122,11 +124,15 @@ pub fn plan(observed: &Observed) -> Plan {
         ..status::build(observed, &intent, &problems, &work, &feasible)
     };
     status.conditions.extend(data_intact::condition(observed));
+    let unrevoked = revocation::pending(observed, &intent, &feasible);
+    status
+        .conditions
+        .extend(revocation::condition(observed, unrevoked.as_ref()));
     let busy = !actions.is_empty() || status::is_busy(&status);
     // An untested canary and a rewind do not degrade the cluster.
     let rewind = data_intact::problem(&status.conditions);
     let reports = problems.into_iter().map(|problem| problem.report);
-    let reports = reports.chain(work.layout.uneven);
+    let reports = reports.chain(work.layout.uneven).chain(unrevoked);
     Plan {
         actions,
         status,

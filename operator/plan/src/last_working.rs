@@ -4,11 +4,11 @@
 //! two for each setting. Only Kubernetes has it, because only there do others create nodes.
 
 mod copies;
+mod grants;
 mod inputs;
 mod legacy;
 mod mounts;
 mod proof;
-mod revocations;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,10 +18,11 @@ use serde_json::Value;
 use tim_crds::{TimCluster, labels};
 
 use crate::{
+    access::{self, Delivery, Ledger},
     action::{ObjectId, SecretKind},
     backup::unfinished_restore,
     cluster, fields,
-    intent::{Intent, hash},
+    intent::{Intent, hash, with_current_revisions},
     names,
     objects::{self, Desired, SecretData},
     observed::{Fallback, Node, Observed},
@@ -29,10 +30,11 @@ use crate::{
 use copies::Copies;
 pub(crate) use inputs::Inputs;
 use proof::Candidate;
-use revocations::Access;
 
 /// Key of the [`Record`]. The other keys are copies and lists of revocations.
 const RECORD_KEY: &str = "record.json";
+/// Marks a ConfigMap among the [`secret_names`].
+pub const CONFIG_MAP_PREFIX: &str = "configmap/";
 
 /// The Secrets that [`apply`] reads. Not `Debug`, because they hold keys and passwords.
 #[derive(Clone, Default)]
@@ -57,12 +59,17 @@ struct Record {
     origins: Option<Value>,
     /// By the key of the copy.
     candidates: BTreeMap<String, Candidate>,
-    access: Access,
+    access: Ledger,
 }
 
 impl Record {
+    /// Returns the stored record, which has no template before the first revision has served.
+    fn parse(current: &SecretData) -> Option<Self> {
+        serde_json::from_slice(current.get(RECORD_KEY)?).ok()
+    }
+
     fn read(current: &SecretData) -> Option<Self> {
-        let record: Self = serde_json::from_slice(current.get(RECORD_KEY)?).ok()?;
+        let record = Self::parse(current)?;
         record.template["metadata"]["labels"]
             .is_object()
             .then_some(record)
@@ -70,7 +77,7 @@ impl Record {
 
     /// Returns the stored record, with the spec's template once that is rolled out.
     fn next(observed: &Observed, desired: &Desired, current: &SecretData) -> Option<Self> {
-        let (stored, cluster) = (Self::read(current), &observed.cluster);
+        let cluster = &observed.cluster;
         let written = observed
             .workload
             .as_ref()
@@ -84,10 +91,10 @@ impl Record {
                 revision: Some(Intent::of(observed).revision),
                 template: desired.template().clone(),
                 spec: fields::of_pods(observed),
-                ..stored.unwrap_or_default()
+                ..Self::parse(current).unwrap_or_default()
             });
         }
-        let mut record = stored?;
+        let mut record = Self::read(current)?;
         // A cluster may be stopped for a change that must not run beside the previous revision.
         if is_stopped(observed) && record.revision != Some(Intent::of(observed).revision)
             || record.cluster_uid != cluster.metadata.uid
@@ -165,6 +172,8 @@ pub fn secret_names(cluster: &TimCluster, current: &SecretData) -> BTreeSet<Stri
         .chain(desired.inputs().mounts.clone());
     all.map(|mount| mount.secret)
         .filter(|secret| is_provided(cluster, secret))
+        .chain(grants::variable_sources(&record.template))
+        .chain(grants::variable_sources(&desired.inputs().template))
         .chain(record.config_secret(cluster.metadata.name.as_deref().unwrap_or_default()))
         .collect()
 }
@@ -172,7 +181,7 @@ pub fn secret_names(cluster: &TimCluster, current: &SecretData) -> BTreeSet<Stri
 /// Completes an observation and its desired objects: adds the Secret, and gives the workload the last working template if
 /// new pods need it.
 pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) {
-    let Intent { name, revision, .. } = Intent::of(observed);
+    let name = Intent::of(observed).name;
     let store = names::last_working_secret(&name);
     // Even without a readable record, it may hold the only copy of a key.
     observed
@@ -180,6 +189,13 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
         .mounted
         .insert(ObjectId::new("Secret", &store));
     let Some(mut record) = Record::next(observed, desired, &sources.current) else {
+        if observed.workload.is_some() || !observed.nodes.is_empty() {
+            let mut record = Record::parse(&sources.current).unwrap_or_default();
+            let mut data = sources.current.clone();
+            data.retain(|key, _| !key.starts_with(access::FILE_PREFIX));
+            data.extend(follow_access(observed, desired, sources, &mut record, None));
+            write(observed, desired, &store, &record, data);
+        }
         return;
     };
     let inputs = record.inputs(&name, desired, sources);
@@ -207,30 +223,28 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
         pod_revision,
         changed,
         faults,
-        active: false,
+        ..Fallback::default()
     };
 
-    let mut data = record.access.update(
-        &observed.nodes,
-        (&revision, &desired.inputs().grants),
-        record
-            .revision
-            .as_deref()
-            .map(|working| (working, &inputs.grants)),
-        cluster::is_held_up(observed, &fallback),
+    let is_readable = record
+        .config_secret(&name)
+        .is_some_and(|secret| sources.mounted.contains_key(&secret));
+    let mut data = follow_access(
+        observed,
+        desired,
+        &sources,
+        &mut record,
+        is_readable.then_some(&*inputs),
     );
     if observed.nodes.iter().any(legacy::mounts_copy) {
         data.extend(legacy::mounted(&inputs, &sources));
     }
     data.extend(copies.data());
     record.candidates = copies.candidates();
-    data.insert(
-        RECORD_KEY.to_owned(),
-        serde_json::to_vec(&record).unwrap_or_default(),
-    );
-    desired.add_secret(&observed.cluster, &store, &data);
-    observed.desired = desired.hashes();
-    fallback.active = cluster::fallback_reason(observed, &fallback).is_some();
+    let reason = cluster::fallback_reason(observed, &fallback);
+    fallback.active = reason.is_some();
+    fallback.is_for_fault = reason.is_some_and(cluster::FallbackReason::is_fault);
+    write(observed, desired, &store, &record, data);
     if fallback.active {
         desired.set_template(template);
         observed.desired_workload = desired.workload_hash();
@@ -238,19 +252,68 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
     observed.kubernetes.fallback = Some(fallback);
 }
 
+fn write(observed: &mut Observed, desired: &mut Desired, store: &str, record: &Record, mut data: SecretData) {
+    data.insert(
+        RECORD_KEY.to_owned(),
+        serde_json::to_vec(record).unwrap_or_default(),
+    );
+    desired.add_secret(&observed.cluster, store, &data);
+    observed.desired = desired.hashes();
+}
+
+/// Updates the record's ledger, and returns its files. `working` are the inputs of the record's template.
+fn follow_access(
+    observed: &mut Observed,
+    desired: &Desired,
+    sources: &Sources,
+    record: &mut Record,
+    working: Option<&Inputs>,
+) -> SecretData {
+    let intent = Intent::of(observed);
+    let current = with_current_revisions(observed, &intent);
+    let (nodes, ledger) = (&current.nodes, &mut record.access);
+    let templates = record
+        .revision
+        .iter()
+        .chain(&observed.kubernetes.template_revision);
+    ledger.follow(nodes, &Vec::from_iter(templates.map(String::as_str)));
+    if let Some((revision, inputs)) = record.revision.as_ref().zip(working)
+        && *revision != intent.revision
+    {
+        ledger.record(nodes, revision, &grants::of(inputs, &sources.mounted));
+    }
+    let is_valid = desired.problem().is_none() && observed.config_secrets.values().all(Option::is_some);
+    ledger.want(
+        nodes,
+        &intent.revision,
+        grants::of(desired.inputs(), &sources.mounted),
+        is_valid,
+    );
+    let files = ledger.files();
+    let written = sources
+        .current
+        .iter()
+        .filter(|(key, _)| key.starts_with(access::FILE_PREFIX));
+    observed.access = Delivery {
+        is_due: !written.eq(&files),
+        pending: ledger.pending(nodes),
+    };
+    files
+}
+
 /// Counts the nodes that use the previous value of a setting, or that a fault keeps on an earlier revision.
 pub fn nodes_on_fallback(observed: &Observed) -> usize {
     let revision = Intent::of(observed).revision;
-    let is_held_up = observed
+    let has_fault = observed
         .kubernetes
         .fallback
         .iter()
-        .any(|fallback| fallback.active && cluster::is_held_up(observed, fallback));
+        .any(|fallback| fallback.is_for_fault);
     let falls_back = |node: &&Node| {
         let mut inputs = node.report.iter().flat_map(|report| &report.inputs);
         inputs.any(|input| input.previous_in_use)
             || legacy::mounts_copy(node)
-            || is_held_up && !node.revision.starts_with(&revision)
+            || has_fault && !node.revision.starts_with(&revision)
     };
     observed.nodes.iter().filter(falls_back).count()
 }

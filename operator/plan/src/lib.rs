@@ -12,6 +12,7 @@
 
 #![allow(missing_docs, reason = "internal crate")]
 
+pub mod access;
 pub mod action;
 pub mod adoption;
 pub mod attachments;

@@ -309,6 +309,11 @@ fn environment_sets_keys(cluster: &TimCluster) -> bool {
     })
 }
 
+/// Returns whether a node can parse the text.
+pub fn is_toml(text: &str) -> bool {
+    text.parse::<Table>().is_ok()
+}
+
 fn first_line(text: &str) -> &str {
     text.lines().next().unwrap_or_default()
 }
@@ -444,7 +449,10 @@ fn table<const N: usize>(entries: [(&str, Value); N]) -> Table {
 }
 
 /// Returns `config.inline` as TOML.
-pub(crate) fn inline(cluster: &TimCluster) -> Result<Table, Report> {
+///
+/// # Errors
+/// A number is too large.
+pub fn inline(cluster: &TimCluster) -> Result<Table, Report> {
     let mut table = Table::new();
     for (key, value) in &cluster.spec.config.inline {
         if let Some(value) = to_toml(value).map_err(|reason| invalid(&format!("{key}: {reason}")))? {

@@ -59,6 +59,8 @@ pub struct Observed {
     pub layout_steps: Vec<TimRepartition>,
     /// `spec.federation` with its defaults; empty without that field.
     pub federation: crate::federation::Resolved,
+    /// The state of the revocations for outdated nodes.
+    pub access: crate::access::Delivery,
     /// Observations that have no counterpart in a local cluster.
     pub kubernetes: Kubernetes,
 }
@@ -89,6 +91,8 @@ pub struct Kubernetes {
     pub pending: BTreeMap<String, String>,
     /// The pods that are Terminating, by name.
     pub terminating: BTreeMap<String, Termination>,
+    /// The revision in the StatefulSet's pod template.
+    pub template_revision: Option<String>,
     /// Set by [`crate::last_working::apply`] once nodes have served.
     pub fallback: Option<Fallback>,
 }
@@ -109,6 +113,8 @@ pub struct Fallback {
     pub has_sqlite: bool,
     /// Whether the desired workload has this template instead of the spec's.
     pub active: bool,
+    /// Whether the reason for that is a fault, rather than a planned wait.
+    pub is_for_fault: bool,
 }
 
 /// A mounted Secret that is missing, malformed or refused.

@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::failure::Failure;
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ pub(crate) async fn databases(context: &Context, cluster: &TimCluster) -> Result
     })
 }
 
-/// Reads the Secrets that pods mount, and their last working copies.
+/// Reads the Secrets that pods mount, the sources of their variables, and the last working copies.
 pub(crate) async fn mounted(
     context: &Context,
     cluster: &TimCluster,
@@ -48,7 +48,24 @@ pub(crate) async fn mounted(
                 .all(|letter| letter.is_ascii_alphanumeric() || "-.".contains(letter))
     };
     for name in last_working::secret_names(cluster, &current) {
-        if is_name(&name)
+        if let Some(map) = name
+            .strip_prefix(last_working::CONFIG_MAP_PREFIX)
+            .filter(|map| is_name(map))
+        {
+            let api = Api::<ConfigMap>::namespaced(
+                context.client.clone(),
+                &cluster.namespace().unwrap_or_default(),
+            );
+            let found = api
+                .get_opt(map)
+                .await
+                .map_err(Failure::api(format!("read ConfigMap {map}")))?;
+            let entries = found.and_then(|found| found.data).into_iter().flatten();
+            mounted.insert(
+                name,
+                entries.map(|(key, text)| (key, text.into_bytes())).collect(),
+            );
+        } else if is_name(&name)
             && let Some(secret) = secret(context, cluster, &name).await?
         {
             mounted.insert(name, data(secret));

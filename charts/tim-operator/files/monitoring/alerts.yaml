@@ -517,6 +517,15 @@ groups:
       description: '{{ $value }} nodes of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} use an earlier revision or Secret because the current one does not work.'
       runbook: docs/how-to/alerts.md#timclusteronfallback
 
+  - alert: TimRevocationPending
+    expr: max by (k8s_namespace_name, tim_cluster_name) (tim_operator_cluster_condition{job="tim-operator", tim_condition_type="RevocationPending", tim_condition_status="True"})
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A removed credential still works.
+      description: A node of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} gives access that was removed. The RevocationPending condition names the setting.
+      runbook: docs/how-to/alerts.md#timrevocationpending
+
   - alert: TimBackupFailedOrOverdue
     expr: min by (k8s_namespace_name, tim_cluster_name) (tim_operator_backup_healthy_ratio{job="tim-operator"}) == 0
     for: 5m

@@ -836,6 +836,23 @@ tests:
     eval_time: 20m
     exp_samples: []
 
+- name: a token is removed from a variable, and the pods restart after 10 minutes
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_cluster_condition{job="tim-operator", namespace="ops", k8s_namespace_name="n", tim_cluster_name="chat", tim_condition_type="RevocationPending", tim_condition_status="True", tim_condition_reason="RevocationPending"}'
+    values: 1x9 stale
+  promql_expr_test:
+  - expr: *node
+    eval_time: 4m
+    exp_samples: []
+  - expr: *node
+    eval_time: 5m
+    exp_samples:
+    - {labels: '{alertname="TimRevocationPending", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+  - expr: *node
+    eval_time: 10m
+    exp_samples: []
+
 - name: no pod can be scheduled, beside a stopped cluster
   interval: 1m
   input_series:

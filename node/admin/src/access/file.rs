@@ -21,20 +21,13 @@ const FIRST_TOKEN_LENGTH: RangeInclusive<usize> = 20..=1_024;
 
 /// Reads all credentials from the configuration and the files. An unusable file contributes none.
 pub fn known(config: &tim_config::Admin) -> Credentials {
-    let is_revoked = |grant: Grant<'_>| config.revocations.contains(grant);
-    let mut configured = Administrators {
+    let configured = config.revocations.administrators(Administrators {
         tokens: config.tokens.clone(),
         users: config.users.clone(),
-    };
-    configured
-        .tokens
-        .retain(|token| !is_revoked(Grant::AdminToken(&token.sha256)));
-    configured
-        .users
-        .retain(|user| !is_revoked(Grant::ConsoleUser(&user.name)));
+    });
     let read = if config.tokens_file.as_os_str().is_empty() {
         Ok(Administrators::default())
-    } else if is_revoked(Grant::TokensFile) {
+    } else if config.revocations.contains(Grant::TokensFile) {
         Err(Report::new(
             &configuration::INVALID_VALUE,
             Grant::TokensFile.refusal(),

@@ -32,4 +32,24 @@ causes! {
         remedy: "correct the Secret or the field that the message names",
         severity: Stays,
     }
+
+    REVOCATION_PENDING = "TIM-K162" {
+        name: "revocation_pending",
+        reason: "RevocationPending",
+        what: "Access that was removed or changed may still work on a running node.",
+        why: "The node reads that setting only when it starts, as with an environment variable, a subPath mount or required_claims. Or it is older than 0.6.0, or the operator cannot write the Secret NAME-last-working.",
+        meaning: "The old credential works on that node until the node is replaced.",
+        remedy: "end whatever delays the rolling update; if none is due, start one with the annotation timcluster.io/restart",
+        severity: Stays,
+    }
+
+    POD_UNCHANGED = "TIM-K163" {
+        name: "pod_unchanged",
+        reason: "PodUnchanged",
+        what: "A pod has returned with its old revision three times in a row.",
+        why: "An admission webhook or another controller changes the pod or the StatefulSet's template, or a fault comes and goes.",
+        meaning: "The operator waits before it deletes the pod again: 1 minute at first, and up to 16 minutes.",
+        remedy: "compare the pod's revision label with that of the StatefulSet's template, and stop whatever changes them",
+        severity: Stays,
+    }
 }

@@ -138,7 +138,7 @@ causes! {
         reason: "WaitingForRepartition",
         what: "The rolling update is waiting for a repartition.",
         why: "Nodes are not restarted while data moves between databases.",
-        meaning: "The update continues when the repartition ends. Nodes that crash or cannot start are still replaced.",
+        meaning: "The update continues when the repartition ends. Nodes that crash or cannot start are still replaced. Removed credentials do not wait.",
         remedy: "wait for the repartition, or cancel or delete it",
         severity: Retried,
     }

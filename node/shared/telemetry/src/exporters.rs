@@ -12,8 +12,8 @@ use opentelemetry_sdk::logs::SdkLoggerProvider;
 use opentelemetry_sdk::metrics::{Instrument, SdkMeterProvider, Stream};
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
-/// Six conditions for each of 2,000 clusters. The SDK limits every other metric to 2,000 series.
-const CONDITION_SERIES_MAX: usize = 12_000;
+/// Seven conditions for each of 2,000 clusters. The SDK limits every other metric to 2,000 series.
+const CONDITION_SERIES_MAX: usize = 14_000;
 
 /// Builds a signal's exporter. Evaluates to `None` if the signal is not exported or its settings are unusable.
 macro_rules! exporter {

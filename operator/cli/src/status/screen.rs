@@ -5,7 +5,10 @@ use crate::quantity::{bytes, count, long_duration, milliseconds, rate};
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted};
 use jiff::Timestamp;
-use tim_catalogue::{kubernetes::CANARY_FAILED, kubernetes_rollout::CANARY_UNTESTED};
+use tim_catalogue::{
+    kubernetes::CANARY_FAILED,
+    kubernetes_rollout::{CANARY_UNTESTED, REVOCATION_PENDING},
+};
 
 /// How much to show.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -27,7 +30,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.extend(super::data_centers::lines(&status.data_centers));
     lines.extend(status.federation.iter().flat_map(super::federation::lines));
     lines.extend(footer(status, now));
-    lines.extend(canary(status));
+    lines.extend(rollout(status));
     lines.extend(layout(status));
     if let Some(rewind) = &status.rewind {
         lines.extend(super::rewind::lines(rewind, detail.verbose, now));
@@ -314,14 +317,18 @@ fn layout(status: &StatusDocument) -> Vec<String> {
     })
 }
 
-/// Shows a failed or untested canary, which the nodes do not know of.
-fn canary(status: &StatusDocument) -> Vec<String> {
-    let reasons = [CANARY_FAILED.reason, CANARY_UNTESTED.reason];
-    let mut conditions = status.conditions.iter();
-    let found = conditions.find(|condition| reasons.contains(&condition.reason.as_str()));
-    found.map_or_else(Vec::new, |condition| {
-        wrap(&format!("Rollout: {}.", condition.message), WIDTH_MAX)
-    })
+/// Shows a failed or untested canary and a pending revocation, which the nodes do not know of.
+fn rollout(status: &StatusDocument) -> Vec<String> {
+    [&CANARY_FAILED, &CANARY_UNTESTED, &REVOCATION_PENDING]
+        .iter()
+        .filter_map(|cause| {
+            status
+                .conditions
+                .iter()
+                .find(|condition| condition.reason == cause.reason)
+        })
+        .flat_map(|condition| wrap(&format!("Rollout: {}.", condition.message), WIDTH_MAX))
+        .collect()
 }
 
 fn conditions(status: &StatusDocument) -> Vec<String> {

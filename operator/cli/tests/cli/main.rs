@@ -1,5 +1,6 @@
 //! Runs the real `tim` binary.
 
+mod access;
 mod accounts;
 mod admin_api;
 mod another_server;

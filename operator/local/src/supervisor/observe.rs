@@ -31,7 +31,7 @@ impl Supervisor {
         let settings = cluster.spec.federation.iter();
         let settings = settings.map(|_| self.directory.federation_settings());
         self.runner
-            .use_further_configuration(settings.chain(further.files).collect());
+            .use_further_configuration(settings.chain(further.files.clone()).collect());
         crate::presence::write(&self.store, &self.directory, &cluster)?;
         crate::calls::write(&self.store, &self.directory, &cluster)?;
         crate::attachments::write_credentials(&self.store, &self.directory, &cluster)?;
@@ -54,7 +54,7 @@ impl Supervisor {
         };
         self.places = databases::write(&self.store, &self.directory, &usage)?;
         let workload = WorkloadRecord::load(&self.directory)?;
-        Ok(Observed {
+        let mut observed = Observed {
             now: Timestamp::now(),
             default_image: self.image.clone(),
             shared_disk: true,
@@ -79,8 +79,11 @@ impl Supervisor {
             layout_steps: self.layout_steps()?,
             federation,
             kubernetes: Default::default(),
+            access: Default::default(),
             cluster,
-        })
+        };
+        crate::access::write(&self.directory, &mut observed, &further.files)?;
+        Ok(observed)
     }
 
     /// Reserves ports and writes the federation settings. Fills addresses and ports into the spec, so that the revision

@@ -5,7 +5,6 @@ use tim_catalogue::kubernetes::POD_REFUSED;
 use super::{facts, problems, rollout};
 use crate::{
     action::{Action, DeleteReason},
-    condition::is_true,
     intent::{Intent, with_current_revisions},
     observed::{Fallback, Node, NodePhase, Observed, RESTART_SUFFIX},
 };
@@ -47,9 +46,20 @@ pub(crate) enum FallbackReason {
     OldPodStarting,
     /// No pod of the spec's revision is healthy yet.
     NewPodUnproven,
+    /// None is healthy, and one has had its time to start.
+    NewPodFailing,
     CanaryRunning,
     /// An input fails only on updated nodes.
     NewInputProblem,
+}
+
+impl FallbackReason {
+    pub(crate) fn is_fault(self) -> bool {
+        !matches!(
+            self,
+            Self::OldPodStarting | Self::NewPodUnproven | Self::CanaryRunning
+        )
+    }
 }
 
 /// Returns `None` if a pod that is created now gets the spec's template.
@@ -86,28 +96,6 @@ pub(crate) fn fallback_reason(observed: &Observed, fallback: &Fallback) -> Optio
     trial_reason(observed, &intent, working)
 }
 
-/// Returns whether a fault keeps the spec's revision from reaching all nodes.
-pub(crate) fn is_held_up(observed: &Observed, fallback: &Fallback) -> bool {
-    let intent = Intent::of(observed);
-    let (updated, outdated): (Vec<&Node>, Vec<&Node>) = observed
-        .nodes
-        .iter()
-        .partition(|node| node.revision == intent.revision);
-    !fallback.faults.is_empty()
-        || observed
-            .cluster
-            .status
-            .iter()
-            .any(|status| is_true(&status.conditions, "Stalled"))
-        || problems::find(observed, &intent)
-            .iter()
-            .any(|problem| problem.blocks)
-        || updated.iter().any(|node| {
-            facts::is_failing(observed, node)
-                || facts::is_healthy(node) && has_new_input_problem(node, &outdated)
-        })
-}
-
 /// Returns why no further pod may get the spec's revision yet.
 fn trial_reason(observed: &Observed, intent: &Intent, working: &str) -> Option<FallbackReason> {
     let pace = rollout::assess(observed, intent);
@@ -132,7 +120,11 @@ fn trial_reason(observed: &Observed, intent: &Intent, working: &str) -> Option<F
         // If no node works, the new one may need its peers to become ready.
         let waits =
             updated().any(|node| node.start_failure.is_some()) || old().next().is_none() || !old().all(fails);
-        return waits.then_some(FallbackReason::NewPodUnproven);
+        return waits.then_some(if updated().any(fails) {
+            FallbackReason::NewPodFailing
+        } else {
+            FallbackReason::NewPodUnproven
+        });
     }
     if old().any(fails) {
         return None;

@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use serde_json::{Value, json};
+use tim_config::NodeConfig;
 use tim_config::secrets::{COPIES_VARIABLE, REVOCATIONS_VARIABLE, SecretFile, copy_name};
 use tim_crds::labels;
 
-use super::{
-    mounts::{self, Mount},
-    revocations::{self, Grants},
-};
+use super::mounts::{self, Mount};
 use crate::{
-    names,
+    access, names,
     objects::{CONTAINER, SECRET_MODE, SecretData, paths},
 };
 
@@ -26,7 +25,9 @@ pub(crate) struct Inputs {
     pub(super) mounts: Vec<Mount>,
     /// Without the databases' files, which are not part of a revision.
     pub(super) files: Vec<File>,
-    pub(super) grants: Grants,
+    /// The valid part of the configuration.
+    pub(super) config: Arc<NodeConfig>,
+    pub(super) template: Arc<Value>,
 }
 
 /// A file that comes from a Secret.
@@ -61,7 +62,8 @@ impl Inputs {
             }
         }
         Self {
-            grants: revocations::grants(&config, template, &mounts),
+            config: Arc::new(config),
+            template: Arc::new(template.clone()),
             files: files.into_values().collect(),
             mounts,
         }
@@ -85,7 +87,7 @@ impl Inputs {
         let revision = template["metadata"]["labels"][labels::LABEL_REVISION]
             .as_str()
             .unwrap_or_default();
-        let revocations = format!("{}/{}", paths::LAST_WORKING, revocations::key(revision));
+        let revocations = format!("{}/{}", paths::LAST_WORKING, access::file_name(revision));
         let secret = json!({"secretName": names::last_working_secret(cluster), "defaultMode": SECRET_MODE, "optional": true});
         push(
             &mut template["spec"]["volumes"],

@@ -26,11 +26,19 @@ pub fn salvage(texts: &[String], environment: &BTreeMap<String, String>) -> Node
     for _ in 0..=MISTAKES_MAX {
         match tree.deserialize() {
             Ok(config) => return config,
-            Err(error) if remove(&mut tree, &error.path).is_some() => {}
+            Err(error) if remove(&mut tree, spoiled_by(&error.path)).is_some() => {}
             Err(_) => break,
         }
     }
     NodeConfig::default()
+}
+
+/// A mistake spoils a whole admin token, which would have more permissions without its `tenant`.
+fn spoiled_by(path: &[String]) -> &[String] {
+    match path {
+        [section, list, _, ..] if section == "admin" && list == "tokens" => &path[..3],
+        _ => path,
+    }
 }
 
 /// Removes the innermost value on `path` that exists.
@@ -55,7 +63,8 @@ mod tests {
         let texts = [
             "typo = 1\nsessions.per_account_max = -1\naccounts.jwt = {issuer = 'idp', typo = 1}",
             "[",
-            "admin.tokens = [{name = 'a', role = 'root', sha256 = ''}, {name = 'b', role = 'read', sha256 = ''}]",
+            "admin.tokens = [{name = 'a', role = 'root', sha256 = ''}, {name = 'b', role = 'read', sha256 = ''}, \
+             {name = 'c', role = 'read', sha256 = '', tennant = 'shop'}]",
         ];
         let variable = ("TIM_ADMIN__TOKENS_FILE".to_owned(), "/tokens".to_owned());
         let config = salvage(&texts.map(str::to_owned), &[variable].into());

@@ -1,7 +1,9 @@
 //! Access that a node's configuration grants, and that a newer configuration has revoked. The operator lists it for the
-//! nodes that it cannot update.
+//! nodes that it has not updated yet.
 
+use crate::Administrators;
 use std::fmt;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 /// A part of the configuration that gives access. It is displayed as its line in the list of revocations.
@@ -45,7 +47,7 @@ impl Grant<'_> {
     /// Explains why a revoked grant is not in effect.
     pub fn refusal(self) -> String {
         format!(
-            "{self} is disabled, because the TimCluster has changed it and a fault holds up the update; correct the fault that its status names"
+            "{self} is disabled, because the TimCluster has changed it and this node is not updated yet; its status says what the update waits for"
         )
     }
 }
@@ -62,6 +64,9 @@ impl PartialEq for Revocations {
 }
 
 impl Revocations {
+    /// Extension of the file beside it whose [`Administrators`] replace `admin.tokens` and `admin.users`.
+    pub const ADMINISTRATORS_EXTENSION: &str = "toml";
+
     pub(super) fn new(file: Option<PathBuf>) -> Self {
         Self(file)
     }
@@ -74,5 +79,50 @@ impl Revocations {
         let grant = grant.to_string();
         // A failed read, as at the limit of open files, must not restore access.
         std::fs::read_to_string(file).map_or(true, |list| list.lines().any(|line| line == grant))
+    }
+
+    /// Returns the administrators of the newer configuration, or else those of `configured` that are not revoked.
+    pub fn administrators(&self, mut configured: Administrators) -> Administrators {
+        let Some(file) = &self.0 else {
+            return configured;
+        };
+        match std::fs::read_to_string(file.with_extension(Self::ADMINISTRATORS_EXTENSION)) {
+            Ok(text) => Administrators::parse(&text, "").unwrap_or_default(),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                configured
+                    .tokens
+                    .retain(|token| !self.contains(Grant::AdminToken(&token.sha256)));
+                configured
+                    .users
+                    .retain(|user| !self.contains(Grant::ConsoleUser(&user.name)));
+                configured
+            }
+            Err(_) => Administrators::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn newer_administrators_replace_the_configured_ones_even_if_their_file_is_damaged() {
+        let directory = tempfile::tempdir().unwrap();
+        let revocations = Revocations::new(Some(directory.path().join("revoked")));
+        let user = |name: &str| format!("[[users]]\nname = '{name}'\npassword_hash = '$argon2id$1'\n");
+        let configured = Administrators::parse(&(user("a") + &user("b")), "").unwrap();
+        for (file, text, expected) in [
+            ("revoked", Grant::ConsoleUser("a").to_string(), "b"),
+            ("revoked.toml", user("c"), "c"),
+            ("revoked.toml", "[".to_owned(), ""),
+        ] {
+            std::fs::write(directory.path().join(file), text).unwrap();
+            let users = revocations.administrators(configured.clone()).users;
+            assert_eq!(
+                String::from_iter(users.into_iter().map(|user| user.name)),
+                expected
+            );
+        }
     }
 }

@@ -259,7 +259,7 @@ attributes! {
     }
 
     CONDITION_TYPE = "tim.condition.type" {
-        description: "`Ready`, `Available`, `Degraded`, `Stalled`, `Reconciled`, `Paused`",
+        description: "`Ready`, `Available`, `Degraded`, `Stalled`, `Reconciled`, `Paused`, `RevocationPending`",
     }
 
     CONDITION_STATUS = "tim.condition.status" {

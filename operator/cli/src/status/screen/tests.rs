@@ -197,7 +197,7 @@ fn conditions_are_shown_only_when_verbose() {
 
 #[test]
 fn failed_or_untested_canary_is_shown_without_verbose() {
-    for cause in [&CANARY_FAILED, &CANARY_UNTESTED] {
+    for cause in [&CANARY_FAILED, &CANARY_UNTESTED, &REVOCATION_PENDING] {
         let mut document = document();
         document.conditions[0].reason = cause.reason.into();
         document.conditions[0].message = format!("{} details", cause.code);

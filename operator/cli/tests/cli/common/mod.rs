@@ -290,7 +290,7 @@ pub(crate) fn http(url: &str, method: &str, path: &str) -> String {
     )
 }
 
-fn request(url: &str, what: &str, headers: &str) -> String {
+pub(crate) fn request(url: &str, what: &str, headers: &str) -> String {
     let authority = url.split("//").nth(1).unwrap().split('/').next().unwrap();
     let mut stream = TcpStream::connect(authority).unwrap();
     stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();

@@ -142,21 +142,14 @@ fn a_refusal_names_only_its_secret_and_ends_when_the_server_accepts_the_value() 
 }
 
 #[test]
-fn revocations_begin_with_a_fault_and_last_until_the_update_ends() {
+fn only_a_fault_counts_as_a_fallback_but_revocations_need_none() {
     let mut world = Table::read().world(false);
     edit(&mut world, "rollout.canary.soakSeconds", json!(600));
     remove_carol(&mut world);
-    for (limit, is_revoked, on_fallback) in [
-        (json!(null), false, 0),
-        (json!(-1), true, 3),
-        (json!(null), true, 0),
-    ] {
+    for (limit, on_fallback) in [(json!(null), 0), (json!(-1), 3), (json!(null), 0)] {
         edit(&mut world, "config.inline.sessions.per_account_max", limit);
         world.rest();
-        assert_eq!(
-            world.revocations(&world.model.nodes[0]).contains("carol"),
-            is_revoked
-        );
+        assert!(world.revocations(&world.model.nodes[0]).contains("carol"));
         assert_eq!(nodes_on_fallback(&world.observe().0), on_fallback);
     }
 }

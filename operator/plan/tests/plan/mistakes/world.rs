@@ -387,6 +387,8 @@ impl World {
         if let Some(workload) = &mut observed.workload {
             workload.claim_template_differs = self.class != cluster.spec.storage.storage_class_name;
         }
+        let revision = self.template["metadata"]["labels"][LABEL_REVISION].as_str();
+        observed.kubernetes.template_revision = revision.map(str::to_owned);
         self.observe_keys(&mut observed);
         self.observe_objections(&mut observed);
         let current = secret(&names::last_working_secret("chat")).unwrap_or_default();

@@ -202,6 +202,7 @@ impl Model {
             repartitions: self.repartitions.clone(),
             layout_steps: Vec::new(),
             federation: Default::default(),
+            access: Default::default(),
             kubernetes: Default::default(),
         };
         for node in self.nodes.iter().filter(|node| node.terminating) {
