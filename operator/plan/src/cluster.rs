@@ -14,6 +14,7 @@ mod federation;
 mod layout;
 mod problems;
 mod replacement;
+mod returns;
 mod revocation;
 mod rollout;
 mod status;
@@ -38,6 +39,7 @@ pub use data_intact::further_rewind;
 pub use disruption::DisruptedNode;
 pub(crate) use facts::is_healthy;
 use problems::{Area, Problem};
+pub use returns::Returns;
 pub(crate) use trial::{FallbackReason, fallback_reason, is_rolled_out};
 
 /// Requeue interval while a change is in progress.
@@ -92,6 +94,7 @@ pub fn plan(observed: &Observed) -> Plan {
     let stalling = |report| Problem::stalling(Area::Nodes, report);
     let failure = work.rollout.failure.clone();
     problems.extend(failure.map(|report| stalling(problems::with_changes(observed, report))));
+    problems.extend(returns::problem(observed, &intent).map(stalling));
     match replacement::assess(observed, &intent, blocked) {
         Ok(replacement) => work.replacement = replacement,
         // First, because `tim replace` looks for it in the conditions.

@@ -60,6 +60,7 @@ struct Record {
     /// By the key of the copy.
     candidates: BTreeMap<String, Candidate>,
     access: Ledger,
+    returns: cluster::Returns,
 }
 
 impl Record {
@@ -244,6 +245,8 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
     let reason = cluster::fallback_reason(observed, &fallback);
     fallback.active = reason.is_some();
     fallback.is_for_fault = reason.is_some_and(cluster::FallbackReason::is_fault);
+    record.returns.follow(observed, fallback.active);
+    fallback.returns = record.returns.clone();
     write(observed, desired, &store, &record, data);
     if fallback.active {
         desired.set_template(template);

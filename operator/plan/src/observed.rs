@@ -115,6 +115,8 @@ pub struct Fallback {
     pub active: bool,
     /// Whether the reason for that is a fault, rather than a planned wait.
     pub is_for_fault: bool,
+    /// How often each outdated pod has returned unchanged.
+    pub returns: crate::cluster::Returns,
 }
 
 /// A mounted Secret that is missing, malformed or refused.

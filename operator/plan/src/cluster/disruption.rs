@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, repartition::ROLLOUT_DEFERRED};
 use tim_crds::cluster::DrainTimeout;
 
-use super::{Work, facts, replacement::Stage};
+use super::{Work, facts, replacement::Stage, returns};
 use crate::{
     action::{Action, DeleteReason},
     condition::whole_seconds,
@@ -119,7 +119,7 @@ fn delete_broken(observed: &Observed, intent: &Intent, blocked: bool, actions: &
     }
     for node in &observed.nodes {
         let stale = facts::is_wanted(intent, node) && node.revision != intent.revision;
-        if stale && facts::is_broken(observed, node) {
+        if stale && facts::is_broken(observed, node) && !returns::backs_off(observed, node) {
             let (node, uid) = (node.name.clone(), node.uid.clone());
             actions.push(Action::DeleteNode {
                 node,
@@ -169,7 +169,7 @@ fn choose<'a>(observed: &'a Observed, intent: &Intent, blocked: bool, work: &Wor
         .iter()
         .filter(|node| node.revision != intent.revision && !facts::is_broken(observed, node));
     stale
-        .filter(|node| may_go(observed, intent, node))
+        .filter(|node| may_go(observed, intent, node) && !returns::backs_off(observed, node))
         .filter(|node| work.rollout.hold.is_none() || is_unused(node))
         .max_by_key(|node| {
             let leads = node.report.as_ref().is_some_and(|report| report.leader);

@@ -2,7 +2,7 @@
 
 use tim_catalogue::kubernetes::POD_REFUSED;
 
-use super::{facts, problems, rollout};
+use super::{disruption, facts, problems, rollout};
 use crate::{
     action::{Action, DeleteReason},
     intent::{Intent, with_current_revisions},
@@ -42,6 +42,8 @@ pub(crate) enum FallbackReason {
     /// Kubernetes refuses several pods, and it is this template's turn.
     PodsRefused,
     RolloutFailed,
+    /// The update has not begun, and waits for a repartition or a maintenance window.
+    Waiting,
     /// A pod that has just returned would count as broken, and be replaced without regard for the others.
     OldPodStarting,
     /// No pod of the spec's revision is healthy yet.
@@ -57,7 +59,7 @@ impl FallbackReason {
     pub(crate) fn is_fault(self) -> bool {
         !matches!(
             self,
-            Self::OldPodStarting | Self::NewPodUnproven | Self::CanaryRunning
+            Self::Waiting | Self::OldPodStarting | Self::NewPodUnproven | Self::CanaryRunning
         )
     }
 }
@@ -76,14 +78,17 @@ pub(crate) fn fallback_reason(observed: &Observed, fallback: &Fallback) -> Optio
     if *working == intent.revision {
         return (!fallback.faults.is_empty()).then_some(FallbackReason::FaultyInput);
     }
+    let is_refused = problems
+        .iter()
+        .any(|problem| problem.report.cause() == &POD_REFUSED);
+    // The spec's template may be what ends the refusal.
+    if !is_refused && fallback.faults.is_empty() && is_waiting(observed, &intent) {
+        return Some(FallbackReason::Waiting);
+    }
     if rollout::is_promoted(observed, &intent) || is_rolled_out(observed) {
         return None;
     }
-    if problems
-        .iter()
-        .any(|problem| problem.report.cause() == &POD_REFUSED)
-        && facts::uncreated(observed, &intent).len() > 1
-    {
+    if is_refused && facts::uncreated(observed, &intent).len() > 1 {
         return (observed.now.as_second() / TURN_SECONDS % 2 == 0).then_some(FallbackReason::PodsRefused);
     }
     let any_works = observed
@@ -94,6 +99,36 @@ pub(crate) fn fallback_reason(observed: &Observed, fallback: &Fallback) -> Optio
         return Some(FallbackReason::FaultyInput);
     }
     trial_reason(observed, &intent, working)
+}
+
+/// Returns whether the workload has the spec's template at present.
+fn is_offered(observed: &Observed, intent: &Intent) -> bool {
+    observed.kubernetes.template_revision.as_ref() == Some(&intent.revision)
+}
+
+/// Returns whether the first pod of the spec's revision must wait. It does not if it replaces a node that is out of service.
+fn is_waiting(observed: &Observed, intent: &Intent) -> bool {
+    let hold = rollout::assess(observed, intent).hold;
+    let is_delayed = hold.is_some() || disruption::deferred(observed, intent).is_some();
+    let wanted = || {
+        observed
+            .nodes
+            .iter()
+            .filter(|node| facts::is_wanted(intent, node))
+    };
+    if !is_delayed || wanted().any(|node| node.revision == intent.revision) {
+        return false;
+    }
+    if facts::kept_ordinals(observed) < intent.replicas {
+        return true;
+    }
+    let is_creating = !facts::uncreated(observed, intent).is_empty();
+    if is_offered(observed, intent) {
+        // A pod that is being replaced must not return unchanged.
+        !is_creating && wanted().all(facts::is_healthy)
+    } else {
+        is_creating || !wanted().any(|node| facts::is_failing(observed, node))
+    }
 }
 
 /// Returns why no further pod may get the spec's revision yet.
@@ -136,8 +171,12 @@ fn trial_reason(observed: &Observed, intent: &Intent, working: &str) -> Option<F
     if observed.cluster.spec.rollout.canary.is_some() && !has_passed {
         return Some(FallbackReason::CanaryRunning);
     }
-    let outdated: Vec<&Node> = old().collect();
-    let loses_input = updated().any(|node| has_new_input_problem(node, &outdated));
+    // A node that starts or stops does not report its inputs reliably. Without any other, the last decision stands.
+    let witnesses: Vec<&Node> = old().filter(|node| facts::is_healthy(node)).collect();
+    if witnesses.is_empty() && is_offered(observed, intent) {
+        return None;
+    }
+    let loses_input = updated().any(|node| has_new_input_problem(node, &witnesses));
     loses_input.then_some(FallbackReason::NewInputProblem)
 }
 

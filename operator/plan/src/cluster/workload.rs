@@ -36,6 +36,15 @@ pub(super) fn shape(
     let fallback = trial::active(observed);
     let may_add = match fallback {
         Some(fallback) => !blocked || !fallback.has_sqlite,
+        // The trial has chosen the spec's template over the last working one.
+        None if observed
+            .kubernetes
+            .fallback
+            .iter()
+            .any(|fallback| fallback.revision.is_some()) =>
+        {
+            true
+        }
         // Added nodes would run the new revision. The template is still written, so that a broken node can be replaced.
         None => work.deferred.is_none() && work.rollout.failure.is_none(),
     };
