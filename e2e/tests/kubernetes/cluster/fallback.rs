@@ -1,4 +1,4 @@
-//! One input is wrong while access is revoked, a DSN begins to work, or the cluster is scaled.
+//! One input is wrong, or an update waits, while access is revoked, a DSN begins to work, or the cluster is scaled.
 
 use std::time::Duration;
 
@@ -112,6 +112,84 @@ async fn full_a_refused_dsn_is_adopted_once_it_works_and_scaling_continues() -> 
         Ok(())
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn full_revocation_and_scaling_do_not_wait_for_a_repartition() -> anyhow::Result<()> {
+    Sandbox::run("deferred", async |sandbox| {
+        let [alice, bob] = ["alice", "bob"].map(|name| new_token(name, Role::Read));
+        let tokens = |lines: &str| json!({"tim.toml": lines.replace("[[tokens", "[[admin.tokens")});
+        write(sandbox, "chat-tokens", tokens(&alice.lines)).await?;
+        write(
+            sandbox,
+            "chat-variables",
+            json!({"TIM_ACCOUNTS__JWT__AUDIENCE": "old"}),
+        )
+        .await?;
+        let node = json!({"name": "node", "envFrom": [{"secretRef": {"name": "chat-variables"}}]});
+        let spec = json!({
+            "config": {"secretRefs": [{"name": "chat-tokens"}]},
+            "pod": {"overlay": {"spec": {"containers": [node]}}},
+        });
+        let cluster = start(sandbox, spec).await?;
+        let until_status = async |token: &str, status: u16| {
+            until_all(&cluster, "/api/v1/sessions", token, &format!("HTTP/1.1 {status}")).await
+        };
+        until_status(&alice.token, 200).await?;
+        hold_split(sandbox, &cluster).await?;
+
+        write(sandbox, "chat-tokens", tokens(&bob.lines)).await?;
+        cluster.until_condition("Progressing", "True", "TIM-R114").await?;
+        cluster.patch(json!({"replicas": 3})).await?;
+        until_ready(&cluster, 3).await?;
+        until_status(&alice.token, 401).await?;
+        until_status(&bob.token, 200).await?;
+        let status = cluster.get().await?.status.unwrap_or_default();
+        anyhow::ensure!(status.updated_replicas == 0, "{status:?}");
+
+        write(
+            sandbox,
+            "chat-variables",
+            json!({"TIM_ACCOUNTS__JWT__AUDIENCE": "new"}),
+        )
+        .await?;
+        cluster
+            .until_condition("RevocationPending", "True", "TIM-K162")
+            .await?;
+
+        let approval = r#"--patch={"spec": {"cutover": {"approved": true}}}"#;
+        sandbox
+            .kubectl(&["patch", "timrepartition/split", "--type=merge", approval])
+            .await?;
+        cluster.until_condition("Ready", "True", "").await?;
+        let status = json!(cluster.get().await?.status).to_string();
+        anyhow::ensure!(!status.contains("RevocationPending"), "{status}");
+        until_status(&alice.token, 401).await
+    })
+    .await
+}
+
+/// Starts a split that waits for its approval.
+async fn hold_split(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {
+    let databases =
+        ["d0", "d1"].map(|name| json!({"name": name, "dsnSecretRef": {"name": format!("chat-{name}")}}));
+    cluster.patch(json!({"databases": databases})).await?;
+    let split = json!({
+        "apiVersion": tim_crds::API_VERSION,
+        "kind": "TimRepartition",
+        "metadata": {"name": "split"},
+        "spec": {
+            "clusterRef": {"name": "chat"},
+            "operation": {"split": {"from": 0, "at": [524_288], "targets": [{"database": "d1"}]}},
+            "cutover": {"policy": "Manual"},
+        },
+    });
+    sandbox.apply(&split.to_string()).await?;
+    cluster
+        .until_condition("Repartitioning", "True", "")
+        .await
+        .map(drop)
 }
 
 async fn start(sandbox: &Sandbox, mut spec: Value) -> anyhow::Result<Cluster> {

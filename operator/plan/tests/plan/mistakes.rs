@@ -5,7 +5,11 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, reason = "tests")]
 
+mod access;
+mod blanks;
 mod pairs;
+mod updates;
+mod walks;
 mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +18,7 @@ use jiff::SignedDuration;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tim_crds::{API_VERSION, document};
-use tim_plan::{last_working, objects::SecretData};
+use tim_plan::{last_working, objects::SecretData, observed::RepartitionSummary};
 
 use crate::model::serves;
 use world::World;
@@ -46,6 +50,44 @@ impl Table {
         });
         World::new(spec, secrets.collect())
     }
+}
+
+/// Returns a cluster of two nodes with few objects, and with `changes` to its spec.
+fn small_world(changes: Value) -> World {
+    let mut table = Table::read();
+    let kept = ["databases", "drain", "storage"];
+    table
+        .spec
+        .as_object_mut()
+        .unwrap()
+        .retain(|field, _| kept.contains(&field.as_str()));
+    table.spec["replicas"] = 2.into();
+    merge(&mut table.spec, changes);
+    table.world(false)
+}
+
+fn set_repartition(world: &mut World, runs: bool) {
+    world.model.repartitions = Vec::from_iter(runs.then(|| RepartitionSummary {
+        name: "split".into(),
+        created: world.model.now,
+        started: true,
+        blocked: false,
+        defers_rollout: true,
+        targets: Vec::new(),
+        awaits: None,
+    }));
+}
+
+fn set_closed_window(world: &mut World, is_closed: bool) {
+    let window = is_closed.then(|| json!({"start": "02:00", "durationMinutes": 60}));
+    edit(world, "rollout.maintenanceWindows", Value::from_iter(window));
+}
+
+/// Returns the message of a condition that is true, or else nothing.
+fn message_of(world: &World, type_: &str) -> String {
+    let mut conditions = world.status().conditions.into_iter();
+    let found = conditions.find(|condition| condition.type_ == type_ && condition.status == "True");
+    found.map(|condition| condition.message).unwrap_or_default()
 }
 
 fn leaves(schema: &Value, path: &str) -> BTreeSet<String> {

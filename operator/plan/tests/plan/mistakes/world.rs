@@ -18,7 +18,9 @@ use tim_plan::{
     last_working::{self, Sources},
     names,
     objects::{self, DatabaseSecrets, Desired, SecretData, paths::LAST_WORKING},
-    observed::{FailedAction, ListenerCertificate, Present, ReportedInput, UnboundClaim, Warning},
+    observed::{
+        FailedAction, ListenerCertificate, Present, ReportedInput, ReportedState, UnboundClaim, Warning,
+    },
     plan, provided_key, steps,
 };
 
@@ -122,6 +124,11 @@ impl World {
     }
 
     pub(super) fn revocations(&self, node: &ModelNode) -> String {
+        self.access_file(node, "")
+    }
+
+    /// Returns the node's file of revocations, or the one beside it with this suffix.
+    pub(super) fn access_file(&self, node: &ModelNode, suffix: &str) -> String {
         let variables = self.pods[&node.uid]["spec"]["containers"][0]["env"]
             .as_array()
             .unwrap();
@@ -129,7 +136,11 @@ impl World {
             .iter()
             .find(|variable| variable["name"] == REVOCATIONS_VARIABLE)
             .unwrap();
-        self.read(node, "tim-last-working", file["value"].as_str().unwrap())
+        self.read(
+            node,
+            "tim-last-working",
+            &format!("{}{suffix}", file["value"].as_str().unwrap()),
+        )
     }
 
     fn fails(&self, template: &Value) -> bool {
@@ -452,6 +463,17 @@ impl World {
                 at: observed.now,
                 message: "exceeded quota".into(),
             });
+        }
+        for report in observed.nodes.iter_mut().flat_map(|node| &mut node.report) {
+            if self.objector == "spare" && report.state == ReportedState::Serving {
+                report.inputs.push(ReportedInput {
+                    setting: "storage.databases.spare".into(),
+                    ..Default::default()
+                });
+            }
+            if let Some(version) = self.objector.strip_prefix("version ") {
+                report.version = version.into();
+            }
         }
         let Some(setting) = self.objector.strip_prefix("node ") else {
             return;
