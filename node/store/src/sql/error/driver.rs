@@ -18,6 +18,8 @@ pub struct DriverError {
     text: String,
     /// The SQLSTATE with which PostgreSQL has rejected a statement, in a session that goes on.
     rejection: Option<[u8; 5]>,
+    /// Whether the user is logged in, but lacks a privilege that the statement needs.
+    lacks_privilege: bool,
 }
 
 /// The class of a driver's error.
@@ -64,6 +66,7 @@ impl DriverError {
             fault,
             text: text.into(),
             rejection: None,
+            lacks_privilege: false,
         }
     }
 
@@ -108,6 +111,12 @@ impl DriverError {
 
     pub(crate) fn is_duplicate(&self) -> bool {
         self.rejection == Some(*b"23505")
+    }
+
+    /// Whether one statement was denied, as opposed to the login.
+    #[must_use]
+    pub fn lacks_privilege(&self) -> bool {
+        self.lacks_privilege
     }
 
     /// Whether a connection attempt timed out.
@@ -176,7 +185,10 @@ impl DriverError {
             1105 | 1235 if message.contains("GET_LOCK") => Fault::NoNamedLocks,
             _ => mysql_fault(number),
         };
-        Self::new(fault, format!("{message} (error {number})"))
+        Self {
+            lacks_privilege: matches!(number, 1142 | 1143),
+            ..Self::new(fault, format!("{message} (error {number})"))
+        }
     }
 
     fn of_database(error: &dyn DatabaseError) -> Self {
@@ -189,6 +201,7 @@ impl DriverError {
                 fault,
                 text: format!("{message} (SQLSTATE {code})"),
                 rejection: code.as_bytes().try_into().ok().filter(|_| goes_on),
+                lacks_privilege: goes_on && code == "42501",
             }
         } else if let Some(error) = source.downcast_ref::<MySqlDatabaseError>() {
             Self::of_mysql(error.number(), message)
