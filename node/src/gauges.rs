@@ -37,6 +37,26 @@ fn input_problems(node: &Layers) -> Readings {
     readings.collect()
 }
 
+fn failing_requests(node: &Layers) -> Readings {
+    let failing = node.health.failing_requests();
+    if failing.is_empty() {
+        return plain(0);
+    }
+    let readings = failing.into_iter().map(|failing| {
+        let mut attributes = vec![
+            attribute(&names::REQUEST_KIND, failing.kind.to_string()),
+            attribute(&names::ERROR_TYPE, failing.cause.cause().name),
+        ];
+        attributes.extend(
+            failing
+                .database
+                .map(|name| attribute(&names::DATABASE_NAME, name.to_string())),
+        );
+        (1, attributes)
+    });
+    readings.collect()
+}
+
 /// Registers the gauge of suspended relations. It reports for as long as their count is kept.
 pub(crate) fn register_crossings(count: &CrossingCount) {
     let count = Arc::downgrade(count);
@@ -86,6 +106,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
     observe_u64(&names::JOB_AGE, of(job_ages));
     observe_u64(&names::JOB_SKIPPED, of(skipped_items));
     observe_u64(&names::INPUT_PROBLEMS, of(input_problems));
+    observe_u64(&names::REQUEST_FAILING, of(failing_requests));
     observe_u64(&names::QUEUE_LENGTH, of(queues));
     observe_u64(&names::QUEUE_LIMIT, of(queue_limits));
     observe_u64(&names::PARTITION_EPOCH_METRIC, of(epochs));

@@ -268,10 +268,9 @@ async fn go(
         metrics: Arc::clone(&node.metrics),
     };
     let stop = supervisor.stop();
-    supervisor.run(
-        "clients",
-        listener::serve(client, tim_node_edge::router(Arc::clone(&node.edge)), door, stop),
-    );
+    let routes = tim_node_edge::router(Arc::clone(&node.edge));
+    let routes = tim_node_edge::watch_sign_ons(routes, Arc::clone(&node.edge));
+    supervisor.run("clients", listener::serve(client, routes, door, stop));
     tracing::info!(node = %node.name, "serving");
     ready.send_replace(Some(Arc::clone(&node.service)));
     let fault = supervisor.watch().await;

@@ -144,7 +144,7 @@ pub(crate) async fn control(node: Arc<Layers>) {
     }
 }
 
-/// Periodically checks the clock, the certificate, the commit latency and the control group.
+/// Periodically checks the clock, the certificate, the commit latency, the outcomes of requests and the control group.
 pub(crate) async fn environment(node: Arc<Layers>) {
     let mut jumps = JumpDetector::start();
     let mut jumped_at = None;
@@ -176,6 +176,7 @@ pub(crate) async fn environment(node: Arc<Layers>) {
         let databases = node.databases.declared().into_iter();
         let medians = databases.map(|name| (name.to_string(), node.metrics.commits(&name, now).median));
         slow.observe(&node.health, medians, now);
+        node.health.review_requests();
         let control = node.control.status().borrow().clone();
         node.health
             .observe(Component::Control, Effect::Told, outages.observe(&control, now));

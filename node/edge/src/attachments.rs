@@ -144,7 +144,10 @@ async fn upload(
         let mut span = Span::root(&names::ATTACHMENT_UPLOAD, Kind::Server);
         let busy = arrival.busy();
         let result = match step {
-            Ok(step) => receive(&edge, &ticket, step, length, &mut body).await,
+            Ok(step) => {
+                edge.watch("uploadFile", receive(&edge, &ticket, step, length, &mut body))
+                    .await
+            }
             Err((status, expected)) => {
                 let error = Error::Invalid(expected.to_owned());
                 span.fail(error.name());
@@ -189,7 +192,10 @@ async fn receive(
 }
 
 async fn cancel(edge: &Edge, ticket: &str) -> Response {
-    match edge.service.cancel_upload(ticket).await {
+    match edge
+        .watch("cancelUpload", edge.service.cancel_upload(ticket))
+        .await
+    {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(error) => error_response(&error),
     }
@@ -203,7 +209,9 @@ async fn download(
     request: &HeaderMap,
 ) -> Response {
     let mut span = Span::root(&names::ATTACHMENT_DOWNLOAD, Kind::Server);
-    let served = serve(edge, arrival, ticket, method, request).await;
+    let served = edge
+        .watch("downloadFile", serve(edge, arrival, ticket, method, request))
+        .await;
     count(edge, &served);
     served.unwrap_or_else(|error| {
         span.fail(error.name());

@@ -51,7 +51,7 @@ async fn run(edge: &Edge, fetch: Box<TimFetch>, encoding: Encoding, from: IpAddr
         return Err(Refusal::switched_off(COMMAND));
     }
     let principal = Priority::Interactive
-        .scope(edge.service.admit_fetch(&fetch, from))
+        .scope(edge.watch("fetchLogin", edge.service.admit_fetch(&fetch, from)))
         .await?;
     let tenant = edge.runtime.config.tenants.enabled.then(|| principal.tenant());
     let permit = edge
@@ -63,11 +63,12 @@ async fn run(edge: &Edge, fetch: Box<TimFetch>, encoding: Encoding, from: IpAddr
         frame_bytes_max: TimFetch::RESPONSE_BYTES_MAX,
         field_bytes_max: usize::MAX,
     };
+    let kind = messenger::policy(&fetch.request.op).name;
     let response = edge
         .service
         .extension(&principal, fetch.request, form.frame_bytes_max);
     let response = Priority::Interactive
-        .scope_for(&principal.account, response)
+        .scope_for(&principal.account, edge.watch(kind, response))
         .await?;
     Ok(Bytes::from_owner(Held {
         frame: frames::response(response, form)?,

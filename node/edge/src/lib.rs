@@ -13,6 +13,7 @@ mod fetch_limit;
 mod http;
 mod older_page;
 mod outbox;
+mod outcomes;
 mod pages;
 mod partial_frame;
 mod pool;
@@ -35,4 +36,5 @@ use tim_macros::boxed;
 
 pub use edge::Edge;
 pub use http::router;
+pub use outcomes::watch_sign_ons;
 pub use pages::page;

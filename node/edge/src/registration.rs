@@ -6,7 +6,7 @@ use crate::refusal::Refusal;
 use bytes::Bytes;
 use std::net::IpAddr;
 use tim_node_service::Error;
-use tim_node_service::accounts::{Accounts, Requester};
+use tim_node_service::accounts::Requester;
 use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 
 /// Handles `/tim2`. Commands other than register, token and 98 get an empty response, as in upstream tim.
@@ -29,9 +29,7 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
         }
         Ok(ClientRequest::Register(auth)) => {
             let registered = edge
-                .service
-                .accounts
-                .register(&auth, from)
+                .watch("register", edge.service.accounts.register(&auth, from))
                 .await
                 .map_err(Refusal::from);
             registered.map(|account| TimAck {
@@ -39,7 +37,7 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
                 ..TimAck::success(command)
             })
         }
-        Ok(ClientRequest::Token(auth)) => token(&edge.service.accounts, &auth, from).await,
+        Ok(ClientRequest::Token(auth)) => token(edge, &auth, from).await,
         Ok(_) => return Bytes::new(),
         Err(error) => Err(Error::Invalid(format!("cannot decode the request: {error}")).into()),
     };
@@ -49,8 +47,9 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
     encode(&ack, frame.encoding)
 }
 
-async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
-    let verified = accounts.verify(auth, Requester::client(from));
+async fn token(edge: &Edge, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
+    let accounts = &edge.service.accounts;
+    let verified = edge.watch("checkPassword", accounts.verify(auth, Requester::client(from)));
     let Some(verified) = verified.await? else {
         return Err(Refusal::plain(ErrorCode::NoPass, Error::WrongPassword.name()));
     };
@@ -59,7 +58,7 @@ async fn token(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<TimA
         extend: auth.extend.clone(),
         ..Tid::of(verified.account.as_str())
     };
-    let (token, _) = accounts.make_token(&verified, owner).await?;
+    let (token, _) = edge.watch("token", accounts.make_token(&verified, owner)).await?;
     // Set both forms, one for each generation of clients.
     Ok(TimAck {
         t: Some(token.number()),

@@ -2,6 +2,7 @@
 //! begins, changes and ends.
 
 mod inputs;
+pub mod requests;
 
 pub use inputs::{InputProblem, setting_of};
 
@@ -91,6 +92,8 @@ pub enum Component {
     Reachability,
     /// The members that this node cannot connect to.
     Links,
+    /// The kinds of request that keep failing. It is last, so that a problem that explains them is shown first.
+    Requests,
 }
 
 impl Component {
@@ -131,6 +134,7 @@ pub struct HealthRegistry {
     parts: AtomicUsize,
     /// The reloaded credentials, by setting.
     inputs: Mutex<BTreeMap<String, Weak<dyn Input>>>,
+    requests: requests::Requests,
 }
 
 impl fmt::Display for Component {
@@ -170,6 +174,7 @@ impl fmt::Display for Component {
             Self::StorageKey => formatter.write_str("storage key"),
             Self::Reachability => formatter.write_str("reachability"),
             Self::Links => formatter.write_str("peer links"),
+            Self::Requests => formatter.write_str("requests"),
             Self::Drain => formatter.write_str("drain"),
             Self::Commits(name) => write!(formatter, "commits of database {name}"),
             Self::Snapshot(name) => write!(formatter, "snapshots of database {name}"),

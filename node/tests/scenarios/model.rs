@@ -32,6 +32,7 @@ mod promises;
 mod reads;
 mod regressions;
 mod reports;
+mod request_health;
 mod retries;
 mod rewinds;
 mod round_trips;

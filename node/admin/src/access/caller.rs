@@ -14,6 +14,7 @@ use tim_catalogue::{administration as causes, node as node_causes};
 use tim_config::Role;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
+use tim_node_runtime::health::requests::{Outcome, RequestKind};
 use tim_node_runtime::listener::Arrival;
 use tim_node_service::{Principal, Service};
 use tokio::sync::oneshot;
@@ -294,11 +295,22 @@ fn observe<'a, T: 'a>(
 ) -> Call<'a, T> {
     Box::pin(async move {
         let observed = Observed::begin(interface, operation);
-        let outcome = work.await;
+        let outcome = watch(service, operation, work).await;
         observed.end(service, outcome.as_ref().err().map(Problem::name));
         count(service, outcome.as_ref().err());
         outcome
     })
+}
+
+/// Passes the outcome of a call to the node's health.
+fn watch<'a, T: 'a>(service: &Service, operation: &'static str, work: Call<'a, T>) -> Call<'a, T> {
+    let classify = |result: &Result<T, Problem>| match result {
+        Ok(_) => Outcome::Succeeded,
+        Err(problem) if problem.is_server_error() => Outcome::Failed(problem.report.cause()),
+        Err(_) => Outcome::Refused,
+    };
+    let health = &service.runtime.health;
+    Box::pin(health.watch_request(RequestKind::Admin(operation), work, classify))
 }
 
 fn count(service: &Service, problem: Option<&Problem>) {
@@ -315,6 +327,7 @@ async fn audit<T: Send + 'static>(
     name_it: fn(Concerned, &T) -> Concerned,
 ) -> Result<T, Problem> {
     let (sender, outcome) = oneshot::channel();
+    let work = watch(service, operation, work);
     let audited = Box::pin(async move {
         let outcome = work.await;
         let (concerned, cause) = match &outcome {

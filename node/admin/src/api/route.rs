@@ -1,6 +1,6 @@
 //! One route of the admin API.
 
-use crate::access::{Actor, AdminState, Bots, Caller, Needs, Scope};
+use crate::access::{Actor, AdminState, Bots, Caller, Needs, Scope, started};
 use crate::problem::Problem;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
@@ -11,6 +11,7 @@ use axum::{Extension, Router};
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use tim_config::Role;
+use tim_node_runtime::health::requests::{Outcome, RequestKind};
 use utoipa::openapi::{HttpMethod, PathItem, Paths, SecurityRequirement};
 
 /// The start of every path.
@@ -115,8 +116,20 @@ type AnyHandler = Arc<dyn Fn(Request, AdminState) -> BoxFuture<'static, Response
 fn serve(filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> {
     on(
         filter,
-        move |State(state): State<AdminState>, request: Request| handler(request, state),
+        move |State(state): State<AdminState>, request: Request| {
+            watch(&state.clone(), handler(request, state))
+        },
     )
+}
+
+/// Passes the lookups that precede a route's operation to the node's health, such as the check of a bot's credential.
+/// [`Caller`] does so for the operation itself.
+fn watch(state: &AdminState, call: BoxFuture<'static, Response>) -> BoxFuture<'static, Response> {
+    let Ok(service) = started(state) else { return call };
+    let (health, kind) = (&service.runtime.health, RequestKind::Admin("lookup"));
+    Box::pin(health.watch_request(kind, call, |response| {
+        Outcome::of_http(response.status().as_u16())
+    }))
 }
 
 fn only_method(methods: &[HttpMethod]) -> (Method, MethodFilter) {

@@ -5,7 +5,7 @@ use crate::refusal::Refusal;
 use crate::session::frames;
 use futures::FutureExt;
 use std::sync::Arc;
-use tim_node_service::{Principal, Service};
+use tim_node_service::{Error, Principal, Service};
 use tim_store::Priority;
 use tim_wire::{Encoding, TimAck};
 
@@ -28,15 +28,16 @@ impl Connection {
         })));
     }
 
-    /// Like [`Self::wait`], for a call to the service on behalf of the logged-in user.
-    pub(crate) fn call<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    /// Like [`Self::wait`], for a call to the service on behalf of the logged-in user. `kind` names it in the status.
+    pub(crate) fn call<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
         &mut self,
+        kind: &'static str,
         work: impl FnOnce(Arc<Service>, Principal) -> F,
-        then: impl FnOnce(&mut Self, T) + Send + 'static,
+        then: impl FnOnce(&mut Self, Result<T, Error>) + Send + 'static,
     ) {
         if let Some(live) = &self.live {
             let work = work(Arc::clone(&self.edge.service), live.principal());
-            let work = Priority::Interactive.scope_for(&live.account, work);
+            let work = Priority::Interactive.scope_for(&live.account, self.edge.watch(kind, work));
             self.wait(work, then);
         }
     }

@@ -43,7 +43,9 @@ impl Databases {
         let map = self.map();
         let with_epoch = |&(slot, key): &(Slot, [u8; 16])| (slot, key, map.range_of(slot).epoch);
         let rows: Vec<_> = rows.iter().map(with_epoch).collect();
-        let result = self.database(name)?.account_records(&rows).await;
+        let result = self
+            .timed(name, self.database(name)?.account_records(&rows))
+            .await;
         self.note(name, &result, false);
         let records = result.map_err(|error| error.report())?;
         if records

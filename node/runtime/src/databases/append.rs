@@ -52,8 +52,21 @@ impl Databases {
         name: &DatabaseName,
         conversations: Vec<(ConversationId, Epoch)>,
     ) -> Option<Vec<Load>> {
+        self.registry
+            .watch_batch("openConversation", self.read_versions(name, conversations))
+            .await
+    }
+
+    #[crate::boxed]
+    async fn read_versions(
+        &self,
+        name: &DatabaseName,
+        conversations: Vec<(ConversationId, Epoch)>,
+    ) -> Option<Vec<Load>> {
         let database = self.store.database(name).ok()?;
-        let result = database.open_conversations(&conversations).await;
+        let result = self
+            .timed(name, database.open_conversations(&conversations))
+            .await;
         self.note(name, &result, false);
         let mut loads = Vec::with_capacity(conversations.len());
         for ((conversation, epoch), state) in conversations.iter().zip(result.ok()?) {
@@ -87,8 +100,12 @@ impl Databases {
             wall_ns: crate::clock::wall_ns(),
             event_ns: self.event_clock.now_ns(),
         };
-        let mut result = database.append_at(&conversations, now).await;
-        self.note_append(name, &result);
+        let commit = async {
+            let result = self.timed(name, database.append_at(&conversations, now)).await;
+            self.note_append(name, &result);
+            result
+        };
+        let mut result = self.registry.watch_batch("commit", commit).await;
         let cause = result.as_ref().err().map(StoreError::cause);
         // A retry would keep the senders waiting until an administrator frees space.
         if matches!(result, Err(StoreError::DiskFull { .. }))

@@ -44,7 +44,7 @@ impl Databases {
             set_after_ms: 0,
             after: None,
         };
-        let page = self.database(name)?.list_blocks(query).await;
+        let page = self.timed(name, self.database(name)?.list_blocks(query)).await;
         self.note(name, &page, false);
         let (blocks, _) = page.map_err(|error| error.report())?;
         let is_duplicate = |block: &&Block| {

@@ -89,7 +89,8 @@ impl Databases {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move {
                 let is_full = jobs.len() == CURSORS_PER_TRANSACTION;
-                Priority::Cursor.scope(databases.move_cursors(&name, jobs)).await;
+                let batch = Priority::Cursor.scope(databases.move_cursors(&name, jobs));
+                databases.registry.watch_batch("confirm", batch).await;
                 // Lets confirmations accumulate for the next transaction.
                 let pause = databases.gather(last);
                 tokio::time::sleep(if is_full { pause.min(BUSY_GATHER) } else { pause }).await;
@@ -162,7 +163,9 @@ impl Databases {
             .collect();
         let answers = match self.store.database(name) {
             Ok(database) => {
-                let result = database.advance_cursors_as_of(rewind_epoch, &advances).await;
+                let result = self
+                    .timed(name, database.advance_cursors_as_of(rewind_epoch, &advances))
+                    .await;
                 self.note(name, &result, true);
                 result
             }

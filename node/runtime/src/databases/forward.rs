@@ -91,7 +91,9 @@ impl Databases {
         loop {
             attempt += 1;
             let (name, epoch) = self.place_slot(slot);
+            let call = self.begin_call(&name);
             let result = operation(self.database(&name)?, epoch).await;
+            call.end(result.is_ok());
             self.note(&name, &result, wrote);
             match result {
                 Err(StoreError::FenceRefused { .. }) if attempt < MAP_ATTEMPTS => wait_for_map().await,
@@ -110,7 +112,9 @@ impl Databases {
     where
         F: Future<Output = Result<T, StoreError>>,
     {
+        let call = self.begin_call(name);
         let result = Box::pin(operation(self.database(name)?)).await;
+        call.end(result.is_ok());
         // These writes may have nothing to do, so their success does not show that the database accepts writes.
         self.note(name, &result, writes && result.is_err());
         result.map_err(|error| error.report())
@@ -150,7 +154,9 @@ impl Databases {
             for (name, places) in pending.next_attempt(self) {
                 for places in places.chunks(keys_per_query) {
                     let asked = places.iter().map(|(place, epoch)| (keys[*place].clone(), *epoch));
+                    let call = self.begin_call(&name);
                     let result = query(self.database(&name)?, asked.collect()).await;
+                    call.end(result.is_ok());
                     self.note(&name, &result, false);
                     let found = result.map_err(|error| error.report())?;
                     for ((place, _), answer) in places.iter().zip(found) {

@@ -83,6 +83,10 @@ fn report_of(error: &StoreError) -> Report {
     }
 }
 
+fn warn(database: &DatabaseName, error: &StoreError) {
+    tracing::warn!(code = error.cause().code, database = %database, "{}", error.report());
+}
+
 /// How many operations on a database have succeeded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Successes {
@@ -156,13 +160,14 @@ impl DatabaseHealth {
     pub(super) fn failed(&self, database: &DatabaseName, error: &StoreError, wrote: bool, now: Moment) {
         let evidence = match (Evidence::of(error), error) {
             _ if error.is_closed() => return,
+            // It concerns one table. The probe covers the message tables, and the outcomes of requests cover the others.
+            (_, StoreError::AccessDenied { reason, .. }) if reason.lacks_privilege() => {
+                return warn(database, error);
+            }
             (Some(evidence), _) => evidence,
             // Every retry has failed: something holds a lock, such as a commit that hangs or another SQLite process.
             (None, StoreError::Contention { .. }) if wrote => Evidence::Rejected,
-            (None, _) => {
-                tracing::warn!(code = error.cause().code, database = %database, "{}", error.report());
-                return;
-            }
+            (None, _) => return warn(database, error),
         };
         let mut failures = self.failures.lock();
         let known = failures.get(database);
@@ -299,7 +304,14 @@ impl DatabaseHealth {
         }
         let mut failures = self.failures.lock();
         if failures.get(database).is_some_and(is_over) {
-            failures.remove(database);
+            // One failing table also causes rejections and brief failures, whose end does not show that it works again.
+            let was_outage = |failure: Failure| {
+                failure.evidence != Evidence::Rejected
+                    && crate::clock::now().since_ms(failure.since) >= REFUSE_AFTER_MS
+            };
+            if failures.remove(database).is_some_and(was_outage) {
+                self.registry.outage_ended(database);
+            }
             self.count.store(failures.len(), Ordering::Relaxed);
             self.registry
                 .clear(&Component::Database(database.as_str().to_owned()));

@@ -112,7 +112,8 @@ impl Databases {
             async move {
                 let changes: Vec<_> = jobs.iter().map(|job| job.input.0.clone()).collect();
                 if let Some(context) = jobs.last().map(|job| job.input.1) {
-                    reply(jobs, databases.change_mailboxes(&changes, &context, None).await);
+                    let batch = databases.change_mailboxes(&changes, &context, None);
+                    reply(jobs, databases.registry.watch_batch("changeMailbox", batch).await);
                 }
             }
         };
@@ -131,7 +132,8 @@ impl Databases {
             let databases = Arc::clone(&databases);
             async move {
                 let reads: Vec<_> = jobs.iter().map(|job| job.input.clone()).collect();
-                reply(jobs, databases.read_mailboxes(&reads).await);
+                let batch = databases.read_mailboxes(&reads);
+                reply(jobs, databases.registry.watch_batch("readMailbox", batch).await);
             }
         };
         if let Some(job) = job {

@@ -2,6 +2,7 @@
 
 use super::Databases;
 use super::forward::forward;
+use crate::health::requests;
 use std::sync::Arc;
 use tim_catalogue::{Report, storage};
 use tim_core::conversation::{MemberState, MemberStateChange};
@@ -68,7 +69,14 @@ impl Databases {
                 "the node stopped during the transaction",
             )
         };
-        outcome.await.unwrap_or_else(|_| Err(stopped()))
+        let call = self.begin_call(&name);
+        let result = outcome.await.unwrap_or_else(|_| Err(stopped()));
+        call.end(result.is_ok());
+        match &result {
+            Ok(_) => requests::note_result(&name, None),
+            Err(report) => requests::note_error(&name, report),
+        }
+        result
     }
 
     #[crate::boxed]

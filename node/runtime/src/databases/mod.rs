@@ -80,6 +80,7 @@ pub use waiting::Waiting;
 use crate::batcher::Batcher;
 use crate::coalescing::CoalescingQueue;
 use crate::health::HealthRegistry;
+use crate::health::requests::{self, Call, Callee};
 use crate::request_load::RequestLoad;
 use arc_swap::ArcSwap;
 use cursors::MoveJob;
@@ -260,7 +261,8 @@ impl Databases {
     fn database(&self, name: &DatabaseName) -> Result<Database, Report> {
         // A database that is refused is not in the store.
         let report = |error: StoreError| self.error_at(name).unwrap_or_else(|| error.report());
-        self.store.database(name).map_err(report)
+        let database = self.store.database(name).map_err(report);
+        database.inspect_err(|report| requests::note_error(name, report))
     }
 
     fn queues(&self, name: &DatabaseName) -> Arc<Queues> {
@@ -287,7 +289,8 @@ impl Databases {
             return None;
         }
         let (database, _) = self.place(&conversation.0);
-        self.health.refuses_writes(&database, crate::clock::now())
+        let refusal = self.health.refuses_writes(&database, crate::clock::now());
+        refusal.inspect(|report| requests::note_error(&database, report))
     }
 
     /// Returns whether the database that holds `id` is known to be down.
@@ -305,8 +308,23 @@ impl Databases {
         self.health.record_failure(database, report, evidence);
     }
 
+    /// Runs a call of the store. If it hangs, that counts against the current request.
+    fn timed<'a, T, E, F: Future<Output = Result<T, E>>>(
+        &'a self,
+        database: &DatabaseName,
+        operation: F,
+    ) -> impl Future<Output = Result<T, E>> + use<'a, T, E, F> {
+        let call = self.begin_call(database);
+        futures::FutureExt::inspect(operation, |result| call.end(result.is_ok()))
+    }
+
+    fn begin_call(&self, database: &DatabaseName) -> Call<'_> {
+        self.registry.begin_call(Callee::Database(database.clone()))
+    }
+
     /// Records an operation's outcome in the database's health. A refusal by a fence triggers a map refresh instead.
     fn note<T>(&self, database: &DatabaseName, result: &Result<T, StoreError>, wrote: bool) {
+        requests::note_result(database, result.as_ref().err());
         match result {
             Ok(_) => self.health.answered(database, wrote),
             Err(StoreError::FenceRefused { .. }) => self.need_map.notify_one(),

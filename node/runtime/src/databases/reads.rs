@@ -160,7 +160,8 @@ impl Databases {
             let (databases, name) = (Arc::clone(&databases), name.clone());
             async move {
                 if !jobs.is_empty() {
-                    priority.scope(databases.fetch_all(&name, &jobs)).await;
+                    let batch = priority.scope(databases.fetch_all(&name, &jobs));
+                    databases.registry.watch_batch("delivery", batch).await;
                 }
             }
         });
@@ -216,7 +217,7 @@ impl Databases {
             account: job.account.clone(),
         };
         let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
-        let result = database.reading_positions(&queries).await;
+        let result = self.timed(name, database.reading_positions(&queries)).await;
         self.note(name, &result, false);
         let positions = match result {
             Ok(positions) => positions,
@@ -232,7 +233,7 @@ impl Databases {
             let (after, count) = page.unwrap_or((Seq(0), 0));
             ranges.push((job.conversation, job.epoch, after, count.min(share)));
         }
-        let result = database.first_entries(&ranges).await;
+        let result = self.timed(name, database.first_entries(&ranges)).await;
         self.note(name, &result, false);
         Some(result.map(|pages| positions.into_iter().zip(pages).collect()))
     }
@@ -268,7 +269,7 @@ impl Databases {
             settled: position.settled(&job.account, job.class),
         };
         if let Some(end) = job.gap_end(&position, from) {
-            let result = reader.abridge(&database, from, end).await;
+            let result = self.timed(name, reader.abridge(&database, from, end)).await;
             self.note(name, &result, false);
             if let Some(entries) = result.ok()? {
                 return Some(Event::Abridged {
@@ -278,7 +279,9 @@ impl Databases {
                 });
             }
         }
-        let result = reader.read(&database, from, job.limit, prefetched).await;
+        let result = self
+            .timed(name, reader.read(&database, from, job.limit, prefetched))
+            .await;
         self.note(name, &result, false);
         let Next {
             nothing_until,

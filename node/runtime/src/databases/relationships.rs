@@ -155,7 +155,9 @@ impl Databases {
                 ((first.0.clone(), first.1.clone(), false), epoch),
                 ((second.0.clone(), second.1.clone(), true), second_epoch),
             ];
-            let result = self.shared_additions(self.database(&name)?, keys).await;
+            let result = self
+                .timed(&name, self.shared_additions(self.database(&name)?, keys))
+                .await;
             self.note(&name, &result, true);
             // After a fence's refusal, they may be in different databases.
             if let Some(Ok(listing)) = result.map_err(|error| error.report())?.pop() {

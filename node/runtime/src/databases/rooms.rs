@@ -37,9 +37,8 @@ impl Databases {
         conversation: &ConversationId,
         epoch: Epoch,
     ) -> Option<Vec<AccountId>> {
-        let result = database
-            .room_accounts(conversation, epoch, &[Standing::MEMBER])
-            .await;
+        let members = database.room_accounts(conversation, epoch, &[Standing::MEMBER]);
+        let result = self.timed(database.name(), members).await;
         self.note(database.name(), &result, false);
         result.ok()
     }

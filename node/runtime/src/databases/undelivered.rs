@@ -157,7 +157,10 @@ impl Databases {
         let databases = Arc::clone(self);
         queue.add(job, gather, SEARCHES_AT_ONCE, move |jobs| {
             let (databases, name) = (Arc::clone(&databases), name.clone());
-            async move { priority.scope(databases.undelivered(&name, priority, jobs)).await }
+            async move {
+                let batch = priority.scope(databases.undelivered(&name, priority, jobs));
+                databases.registry.watch_batch("offlineMessages", batch).await;
+            }
         });
     }
 
@@ -174,7 +177,7 @@ impl Databases {
                 break;
             };
             let rows_max = (count > 1).then_some(LIST_ROWS_MAX);
-            let result = database.lists_within(&accounts, rows_max).await;
+            let result = self.timed(name, database.lists_within(&accounts, rows_max)).await;
             self.note(name, &result, false);
             match result {
                 Ok(Some(lists)) => {
@@ -418,7 +421,7 @@ impl Databases {
         let database = self.store.database(name).ok()?;
         // The timeout is not recorded here. The probe reports an unresponsive database.
         let result = self
-            .while_responsive(name, POSITIONS_LIMIT, read(database))
+            .while_responsive(name, POSITIONS_LIMIT, self.timed(name, read(database)))
             .await?;
         self.note(name, &result, false);
         result.ok()

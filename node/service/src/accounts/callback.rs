@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::{LoginCallback, shown_address};
+use tim_node_runtime::health::requests::Callee;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_wire::{Encoding, TimAuth, WireStruct};
 use tokio::sync::Semaphore;
@@ -58,7 +59,12 @@ impl Callback {
         let _place = place.map_err(|_| {
             Error::overloaded("too many pending login callbacks (accounts.callback.requests_max)")
         })?;
-        match self.answer(auth).await {
+        let call = self
+            .health
+            .begin_call(Callee::Service(&causes::LOGIN_CALLBACK_FAILS));
+        let answer = self.answer(auth).await;
+        call.end(answer.is_ok());
+        match answer {
             Ok(answer) => {
                 self.health.clear(&Component::LoginCallback);
                 Ok(answer == Some(ACCEPTED))

@@ -2,9 +2,19 @@
 
 use super::Error;
 use tim_catalogue::{node, protocol, storage};
+use tim_node_runtime::health::requests::Outcome;
 use tim_wire::ErrorCode;
 
 impl Error {
+    /// Returns what this error means for the node's health.
+    pub fn outcome(&self) -> Outcome {
+        if !self.is_server_error() {
+            return Outcome::Refused;
+        }
+        // Only a damaged credential has no cause.
+        Outcome::Failed(self.cause().unwrap_or(&storage::DAMAGED_ROW))
+    }
+
     /// Returns whether the cluster, or a service that it is configured to use, failed a request that may be valid.
     /// These errors count against a canary.
     pub fn is_server_error(&self) -> bool {

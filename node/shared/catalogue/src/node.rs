@@ -812,4 +812,14 @@ causes! {
         remedy: "if no user was removed, look for failed token or user info requests in the provider's log",
         severity: Stays,
     }
+
+    REQUESTS_FAILING = "TIM-N262" {
+        name: "requests_failing",
+        reason: "RequestsFailing",
+        what: "A kind of request keeps failing on the server's side.",
+        why: "A table is locked or missing, a privilege was revoked, or a database or external service fails.",
+        meaning: "The named requests have failed or hung for at least 10 s. Other requests may still work.",
+        remedy: "run tim explain with the code of the cause; for a database, check its locks and the privileges of its user",
+        severity: Retried,
+    }
 }

@@ -61,14 +61,12 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             if let Some(settled) = settled {
                 let _ = tokio::time::timeout(super::OUTCOMES_LIMIT, settled).await;
             }
-            service
-                .extension(&principal, request, bytes_max)
-                .await
-                .map_err(Refusal::from)
+            service.extension(&principal, request, bytes_max).await
         };
+        let work = connection.edge.watch(call.policy.name, work);
         let work = Priority::Interactive.scope_for(&live.account, work);
         connection.in_background((frame_bytes, kind), work, |connection, result| {
-            call.respond(connection, result)
+            call.respond(connection, result.map_err(Refusal::from))
         });
     };
     if is_typing {
@@ -87,6 +85,7 @@ fn run_exclusive(connection: &mut Connection, call: Call, request: TimRequest, b
             streamed::begin(connection, step, request, respond);
         }
         Route::Service | Route::MailboxInfo | Route::Mailbox(_) => connection.call(
+            call.policy.name,
             |service, principal| async move { service.extension(&principal, request, bytes_max).await },
             |connection, result| call.respond(connection, result.map_err(Refusal::from)),
         ),
@@ -97,14 +96,15 @@ fn run_exclusive(connection: &mut Connection, call: Call, request: TimRequest, b
 fn delete_account(connection: &mut Connection, call: Call, request: TimRequest) {
     let requester = Requester::client(connection.address);
     connection.call(
+        call.policy.name,
         |service, principal| async move {
-            let result = service.delete_account(&principal, requester, &request).await;
-            (result, principal.account)
+            let response = service.delete_account(&principal, requester, &request).await?;
+            Ok((response, principal.account))
         },
-        |connection, (result, account)| {
-            let is_deleted = result.is_ok();
-            call.respond(connection, result.map_err(Refusal::from));
-            if is_deleted {
+        |connection, result| match result {
+            Err(error) => call.respond(connection, Err(error.into())),
+            Ok((response, account)) => {
+                call.respond(connection, Ok(response));
                 let accounts = Arc::clone(&connection.edge.service.accounts);
                 tokio::spawn(async move { blocks::notify_deleted(&accounts, &account).await });
             }

@@ -49,6 +49,7 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     let not_after_ns = request.node2.as_deref().and_then(|text| text.parse().ok());
     let asked = PageRange::new(newest, not_after_ns, limit);
     connection.call(
+        "pullMessages",
         |service, principal| async move { service.history.own_page(&principal, &of, asked).await },
         move |connection, page| match page {
             Err(error) => refuse(connection, error.into()),

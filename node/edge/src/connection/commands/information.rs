@@ -77,6 +77,7 @@ pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Conne
         viewer,
         leading.filter_map(First::id).collect(),
     );
+    let found = connection.edge.watch("profiles", found);
     connection.wait(found, |connection, found| {
         let asked = found.map_err(Refusal::from).and_then(|found| {
             if found.is_empty() {
@@ -110,12 +111,13 @@ fn shorten<S: Subject>(found: &mut Found<S::Bean>, frame_bytes_max: usize) {
 fn answer_next<S: Subject>(connection: &mut Connection, mut ids: Vec<S::Id>, is_answered: bool) {
     let Some(viewer) = viewer(connection) else { return };
     let encoding = connection.encoding(Encoding::Thrift);
-    let service = Arc::clone(&connection.edge.service);
+    let edge = Arc::clone(&connection.edge);
     // Take from the end, so that the remaining IDs are not moved.
     let some = ids.split_off(ids.len().saturating_sub(READ_AT_ONCE));
     connection.begin_when_read(Box::pin(async move {
+        let read = S::read(Arc::clone(&edge.service), viewer.clone(), some);
         let found = Priority::Interactive
-            .scope_for(&viewer.clone(), S::read(service, viewer, some))
+            .scope_for(&viewer, edge.watch("profiles", read))
             .await;
         let continuation: Continuation = Box::new(move |connection| match found {
             Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),

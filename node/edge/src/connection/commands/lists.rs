@@ -23,6 +23,7 @@ const AROUND_BYTES: usize = 3;
 /// Handles a request for a list. `room` is the room that it concerns, if any.
 pub(super) fn begin(connection: &mut Connection, rtype: i32, room: Option<String>) {
     connection.call(
+        "list",
         |service, principal| async move { read(&service, &principal.account, rtype, room).await },
         move |connection, read| match (read, &connection.live) {
             (Ok((list, listed)), Some(live)) => {

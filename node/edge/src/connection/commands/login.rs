@@ -55,10 +55,16 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     }
     let frame = frame.clone();
     let (accounts, from) = (Arc::clone(&connection.edge.service.accounts), connection.address);
+    let kind = if auth.token.is_some() {
+        "tokenLogin"
+    } else {
+        "login"
+    };
+    let work = async move { Ok((login::log_in(&accounts, &auth, from).await?, auth)) };
     connection.wait(
-        Priority::Login.scope(async move { (login::log_in(&accounts, &auth, from).await, auth) }),
-        move |connection, (outcome, auth)| match outcome {
-            Ok(logged_in) => {
+        Priority::Login.scope(connection.edge.watch(kind, work)),
+        move |connection, outcome| match outcome {
+            Ok((logged_in, auth)) => {
                 connection
                     .edge
                     .logins

@@ -56,6 +56,7 @@ pub(super) fn submit(
         Err(error) => return fail(connection, error),
     };
     connection.call(
+        "message",
         |service, principal| {
             Priority::Commit.scope(async move { service.send_path.prepare(&principal, command).await })
         },
@@ -89,6 +90,7 @@ fn relay(
             .relay(&live.principal(), relay, route);
     }
     connection.call(
+        "transientMessage",
         |service, principal| async move {
             Ok((service.send_path.route(&principal, &relay, cached).await?, relay))
         },
@@ -171,12 +173,14 @@ fn moderate(connection: &mut Connection, frame: Command, unmoderated: Box<Unmode
     let (Some(Admitted { trace }), Some(live)) = (admitted, &mut connection.live) else {
         return;
     };
-    let (service, key) = (
-        Arc::clone(&connection.edge.service),
-        unmoderated.draft().submission.key,
-    );
+    let (edge, key) = (Arc::clone(&connection.edge), unmoderated.draft().submission.key);
     live.pending.moderation.push(Box::pin(async move {
-        let draft = service.send_path.call_send_hook(unmoderated, trace).await;
+        let draft = edge
+            .watch(
+                "moderation",
+                edge.service.send_path.call_send_hook(unmoderated, trace),
+            )
+            .await;
         Moderated { key, trace, draft }
     }));
 }

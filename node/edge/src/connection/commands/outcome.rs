@@ -142,6 +142,7 @@ fn refused(connection: &mut Connection, pending: Pending, refusal: conversation:
     }
     let peer = pending.peer.clone();
     connection.call(
+        "message",
         |service, _| async move { service.accounts.require(&peer).await },
         |connection, exists| answer(connection, pending, exists.err().unwrap_or(error)),
     );

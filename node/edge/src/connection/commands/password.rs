@@ -17,6 +17,7 @@ pub(super) fn change(connection: &mut Connection, request: TimReq) {
     };
     let requester = Requester::client(connection.address);
     connection.call(
+        "changePassword",
         |service, principal| async move {
             let change = Change {
                 account: &principal.account,

@@ -18,6 +18,7 @@ pub(super) fn begin(connection: &mut Connection, command: Command, presence: Tim
         Err(refusal) => return refusal.answer(connection, command.tim_type()),
     };
     connection.call(
+        "presence",
         |service, principal| async move {
             service
                 .presence

@@ -150,6 +150,7 @@ fn change(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     };
     connection.call(
+        "changeProfile",
         |service, principal| async move { service.update_profile(&principal.account, &given).await },
         |connection, changed| match changed {
             Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),

@@ -111,6 +111,7 @@ fn start(connection: &mut Connection, (id, request): (i64, TimRequest), respond:
     };
     let open_max = runtime.config.streamed_messages.streams_per_account_max as usize;
     connection.call(
+        "startMessage",
         |service, principal| Arc::clone(&service.streams).start_message(principal, start),
         move |connection, writer| {
             let result = writer.map(|mut writer| {

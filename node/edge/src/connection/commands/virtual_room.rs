@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::refusal::Refusal;
+use std::sync::Arc;
 use tim_core::id::{AccountId, VirtualRoomId};
 use tim_core::stream::{Form, Operation, Outcome};
 use tim_node_runtime::random;
@@ -32,8 +33,9 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
         names,
     } = checked;
     connection.uses_virtual_rooms |= number == rtype::SUBSCRIBE;
-    connection.call(
-        |service, _| async move { service.runtime.streams.ask(session, room, operation).await },
+    let service = Arc::clone(&connection.edge.service);
+    connection.wait(
+        async move { service.runtime.streams.ask(session, room, operation).await },
         move |connection, outcome| match refusal(outcome) {
             Some(refusal) => refuse(connection, number, refusal),
             None => succeeded(connection, number, names),

@@ -17,6 +17,7 @@ use tim_catalogue::{Report, configuration as wrong, node as causes};
 use tim_config::UserDatabase;
 use tim_config::reloaded::{Reloaded, Trial};
 use tim_core::id::AccountId;
+use tim_node_runtime::health::requests::Callee;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::log_limit::LogLimit;
 use tim_store::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
@@ -325,7 +326,11 @@ impl ExternalDatabase {
             self.dsn.reload();
         }
         let run = |dsn| Box::pin(async move { Ok(self.pool(dsn)?.rows(text, parameters, columns).await) });
+        let call = self
+            .health
+            .begin_call(Callee::Service(&causes::USER_DATABASE_FAILS));
         let result = self.dsn.attempt(run, trial).await;
+        call.end(matches!(result, Ok(Ok(Ok(_)))));
         match result.flatten().map_err(|reason| self.failed(&reason))? {
             Ok(rows) => {
                 self.health.clear(&Component::UserDatabase);

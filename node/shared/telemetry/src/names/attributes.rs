@@ -154,6 +154,10 @@ attributes! {
         description: "the `op` of a command 98 request, or `unknown`",
     }
 
+    REQUEST_KIND = "tim.request.kind" {
+        description: "a kind of request, such as `login`, `commit`, an `op` of command 98, or `admin.` and an admin operation",
+    }
+
     LIMIT_NAME = "tim.limit.name" {
         description: "configuration key that sets the limit, or `open_files`, `memory`, `admin_sockets`",
     }

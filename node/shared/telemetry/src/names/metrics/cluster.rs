@@ -79,6 +79,12 @@ metrics! {
         attributes: [INPUT_SETTING, INPUT_STATE],
     }
 
+    REQUEST_FAILING: Gauge = "tim.request.failing" {
+        unit: "{kind}",
+        description: "1 while a kind of request keeps failing on the server's side; one series of 0 if none does",
+        attributes: [REQUEST_KIND, ERROR_TYPE, DATABASE_NAME],
+    }
+
     SCHEDULER_DELAY: Histogram = "tim.scheduler.delay" {
         unit: "s",
         description: "wait of a runnable task for CPU time, sampled five times per second; about 1 ms on an idle node",
