@@ -24,11 +24,21 @@ fn node_state(state: NodeState) -> ReportedState {
     }
 }
 
+/// Separates the report of failing requests from a node's other causes.
+fn split_causes(causes: Vec<Cause>) -> (Option<String>, Vec<(String, String)>) {
+    let (mut failing, others): (Vec<_>, Vec<_>) = causes
+        .into_iter()
+        .map(pair)
+        .partition(|(code, _)| code == tim_catalogue::node::REQUESTS_FAILING.code);
+    (failing.pop().map(|(_, details)| details), others)
+}
+
 /// Converts a node's status.
 pub fn node_report(reply: StatusReply) -> NodeReport {
     let state = node_state(reply.state());
     let group = reply.control_group.unwrap_or_default();
     let map = reply.map.unwrap_or_default();
+    let (failing_requests, causes) = split_causes(reply.causes);
     NodeReport {
         state,
         version: reply.version,
@@ -50,7 +60,8 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             sessions_remaining: drain.n_sessions_remaining,
             done: drain.done,
         }),
-        causes: reply.causes.into_iter().map(pair).collect(),
+        causes,
+        failing_requests,
         inputs: reply.inputs.into_iter().map(input).collect(),
         ranges: map
             .ranges

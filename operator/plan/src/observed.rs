@@ -403,6 +403,8 @@ pub struct NodeReport {
     pub applied_index: u64,
     /// Error code and details for each unreachable database. The details name the database.
     pub database_causes: Vec<(String, String)>,
+    /// The kinds of request that keep failing. It is not among the causes, because it must delay nothing that may be its remedy.
+    pub failing_requests: Option<String>,
     /// The databases that it has opened and can reach.
     pub open_databases: Vec<String>,
     /// The source and target of the unfinished repartition that it knows of.

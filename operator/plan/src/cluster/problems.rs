@@ -116,7 +116,14 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
         .filter_map(|failed| of_action(observed, failed))
         .chain(volumes::failed_expansion(observed));
     problems.extend(failures.map(|report| Problem::stalling(Area::Objects, report)));
+    problems.extend(observed.nodes.iter().find_map(failing_requests));
     problems
+}
+
+fn failing_requests(node: &Node) -> Option<Problem> {
+    let details = node.report.as_ref()?.failing_requests.as_ref()?;
+    let report = Report::new(&node::REQUESTS_FAILING, format!("{}: {details}", node.name));
+    Some(Problem::noted(Area::Nodes, report))
 }
 
 /// Returns why an action has failed, with the field behind it.

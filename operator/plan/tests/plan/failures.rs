@@ -1,5 +1,6 @@
 //! Refused actions, other controllers' objects, and the causes that the status reports.
 
+mod requests;
 mod rewinds;
 
 use crate::model::{Model, planned_condition, refuse, running};
