@@ -53,6 +53,15 @@ groups:
       description: '{{ $labels.namespace }}/{{ $labels.pod }} is cut off from a dependency of the kind {{ $labels.tim_dependency_kind }}.'
       runbook: docs/how-to/alerts.md#timnodecutoff
 
+  - alert: TimRequestsFailing
+    expr: max by (namespace, timcluster) (tim_request_failing{job="tim-node"}) > 0
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: A kind of request keeps failing on the server's side.
+      description: 'Requests to {{ $labels.namespace }}/{{ $labels.timcluster }} keep failing. Its status names them and the cause.'
+      runbook: docs/how-to/alerts.md#timrequestsfailing
+
   - alert: TimJobOverdue
     expr: max by (namespace, timcluster, tim_job_name) (tim_job_age_seconds{job="tim-node"}) > 86400
     for: 15m

@@ -67,6 +67,19 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimNodeCutOff", namespace="n", timcluster="chat", pod="chat-0", tim_dependency_kind="database"}', value: 1}
 
+- name: logins that keep failing, and ones that recover
+  interval: 1m
+  input_series:
+  - series: 'tim_request_failing{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_request_kind="login", error_type="storage_unavailable"}'
+    values: 1x3
+  - series: 'tim_request_failing{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_request_kind="login", error_type="storage_unavailable"}'
+    values: 1 1 stale
+  promql_expr_test:
+  - expr: *node
+    eval_time: 2m
+    exp_samples:
+    - {labels: '{alertname="TimRequestsFailing", namespace="n", timcluster="chat"}', value: 1}
+
 - name: an overdue job, and one that finishes
   interval: 1m
   input_series:
