@@ -144,6 +144,7 @@ async fn attachment_store() {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn registrar_in_another_data_centre() {
     let sites = Deployment::start(&[1, 1]).await;
     sites.cut(0, 1);

@@ -103,17 +103,17 @@ async fn of_mailboxes() {
     assert_eq!(visitor.run(op::CREATE_MAILBOX, (1, 1), token).await, 0);
     for (table, _) in tables(&["mailbox"]) {
         check(&cluster, &table, async || {
-            assert_ne!(visitor.put(1, b"entry").await, 0)
+            assert_ne!(visitor.put(1, table.as_bytes()).await, 0)
         })
         .await;
         // A success ends the streak, which the next table would otherwise continue.
-        assert_eq!(visitor.put(1, b"entry").await, 0);
+        assert_eq!(visitor.put(1, table.as_bytes()).await, 0);
     }
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn of_data_centres() {
+async fn full_of_data_centres() {
     let mut sites = Deployment::start(&[1, 1, 1]).await;
     sites.enable_majority_registration();
     sites.until_voters(3).await;
