@@ -92,8 +92,10 @@ pub enum Component {
     Reachability,
     /// The members that this node cannot connect to.
     Links,
-    /// The kinds of request that keep failing. It is last, so that a problem that explains them is shown first.
+    /// The kinds of request that keep failing. It follows the components whose problems can explain that.
     Requests,
+    /// The flush settings of a database's server. It is last, so that its lasting warning hides no problem.
+    Durability(String),
 }
 
 impl Component {
@@ -177,6 +179,7 @@ impl fmt::Display for Component {
             Self::Requests => formatter.write_str("requests"),
             Self::Drain => formatter.write_str("drain"),
             Self::Commits(name) => write!(formatter, "commits of database {name}"),
+            Self::Durability(name) => write!(formatter, "durability of database {name}"),
             Self::Snapshot(name) => write!(formatter, "snapshots of database {name}"),
             Self::Tables(name) => write!(formatter, "tables of database {name}"),
             Self::Input(setting) => formatter.write_str(setting),

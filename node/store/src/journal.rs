@@ -26,12 +26,14 @@ impl Database {
     /// After an error, or if the future is dropped, the next read with the same reader misses nothing.
     pub async fn read_journal(&self, reader: &mut Reader) -> Result<Update, StoreError> {
         let now = || self.inner.shared.now();
+        let began = self.inner.timeline.receipts().position();
         // The reader starts over after a limited number of pages.
         loop {
             let query = &reader.query(now());
             let page = self.read_once(async |transaction| transaction.journal_page(query).await);
             let (rewind_epoch, rows) = Priority::Commit.scope(page).await?;
             if let Some(update) = reader.accept(now(), query, rewind_epoch, rows) {
+                self.inner.timeline.receipts().note_end_of_journal(began);
                 return Ok(update);
             }
         }
@@ -62,9 +64,7 @@ impl Transaction {
                 _ => rows.push(self.database.journal_row(&row)?),
             }
         }
-        if let Some(newest) = rows.iter().max_by_key(|row| row.id) {
-            self.note_journal_read(newest.tag);
-        }
+        self.note_journal_read(query, &rows);
         Ok((self.rewind_epoch(), rows))
     }
 }

@@ -62,6 +62,9 @@ impl Database {
             self.inner.connections.retire();
         }
         checked?;
+        if self.inner.connections.may_lack_commits() {
+            return Err(self.server_changed());
+        }
         // The probe commits nothing, so it would pass while commits hang.
         match self.inner.connections.stalled_commit() {
             Some(reason) => Err(self.driver_error(reason)),

@@ -9,14 +9,14 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::storage::CONNECTION_LIMIT;
 use tim_cluster::links::Links;
 use tim_cluster::membership::Members;
 use tim_core::id::{DatabaseName, NodeName};
-use tim_core::rewind::continuity::{Claim, Claims};
+use tim_core::rewind::continuity::{Claim, Claims, StoppedWriters};
 use tim_core::rewind::{HighWaterMark, Ledger};
 use tim_proto::peer::v1::{CommitClaim, DatabaseUseReply, DatabaseUseRequest};
 use tim_store::connection::within;
@@ -29,6 +29,10 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that a starting node has to find its peers.
 const JOIN_TIME: Duration = Duration::from_secs(2);
+/// The time that a stopping node has, after it has left the cluster, to hand over its receipts.
+const HANDOVER_TIME: Duration = Duration::from_secs(6);
+/// The time that other nodes have to return with their receipts, after one that stopped during an outage has started.
+const RETURN_TIME: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub(super) struct Agreement {
@@ -38,6 +42,10 @@ pub(super) struct Agreement {
     pub(super) proven_changes: AtomicU64,
     pub(super) assumed_changes: AtomicU64,
     leaving: Mutex<BTreeSet<DatabaseName>>,
+    /// When each node left the cluster, within [`HANDOVER_TIME`].
+    departures: Mutex<BTreeMap<String, Instant>>,
+    /// Whether this node found receipts on its volume.
+    pub(super) stopped_in_outage: AtomicBool,
 }
 
 struct Peers {
@@ -79,6 +87,10 @@ impl Peers {
         let mut members = self.members.clone();
         let joined = members.wait_for(|members| members.nodes().keys().any(|name| *name != self.own));
         let _ = timeout_at(self.started + JOIN_TIME, joined).await;
+        self.ask_members(request).await
+    }
+
+    async fn ask_members(&self, request: DatabaseUseRequest) -> Vec<(NodeName, Option<DatabaseUseReply>)> {
         let mut names: Vec<NodeName> = self.members.borrow().nodes().keys().cloned().collect();
         names.retain(|name| *name != self.own);
         let asked = names
@@ -125,6 +137,49 @@ impl Databases {
         })
     }
 
+    /// Records when nodes leave the cluster. Never returns.
+    #[crate::boxed]
+    pub(super) async fn follow_departures(&self) {
+        if let Some(peers) = self.agreement.peers.get() {
+            let mut members = peers.members.clone();
+            let mut before = Arc::clone(&members.borrow_and_update());
+            while members.changed().await.is_ok() {
+                let after = Arc::clone(&members.borrow_and_update());
+                let gone = before.nodes().keys().filter(|name| after.get(name).is_none());
+                let mut departures = self.agreement.departures.lock();
+                departures.retain(|_, at| at.elapsed() < HANDOVER_TIME);
+                departures.extend(gone.map(|name| (name.to_string(), Instant::now())));
+                before = after;
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    /// Returns whether an absent node may be about to deliver its receipts, because it is stopping or starting.
+    pub(super) fn awaits_receipts_of(&self, node: &str) -> bool {
+        let agreement = &self.agreement;
+        let is_returning =
+            |peers: &Peers| peers.own.as_str() != node && peers.started.elapsed() < RETURN_TIME;
+        let left = agreement.departures.lock().get(node).copied();
+        left.is_some_and(|at| at.elapsed() < HANDOVER_TIME)
+            || (agreement.stopped_in_outage.load(Ordering::Relaxed)
+                && agreement.peers.get().is_some_and(is_returning))
+    }
+
+    /// Leaves a stopping node's high-water mark, and the receipts that it holds, with its peers.
+    #[crate::boxed]
+    pub(super) async fn hand_over(&self, name: &DatabaseName, stopped: &StoppedWriters) {
+        if let Some(peers) = self.agreement.peers.get() {
+            let request = DatabaseUseRequest {
+                database: name.to_string(),
+                mark: self.store.high_water_mark_of(name).0,
+                needs_connections: false,
+                stopped_writers: Some(stopped.to_string()),
+            };
+            peers.ask_members(request).await;
+        }
+    }
+
     pub(super) fn set_leaving(&self, name: &DatabaseName, is_leaving: bool) {
         let mut leaving = self.agreement.leaving.lock();
         if is_leaving {
@@ -150,6 +205,7 @@ impl Databases {
             database: name.to_string(),
             mark: self.store.high_water_mark_of(name).0,
             needs_connections: false,
+            stopped_writers: None,
         };
         let mut users = Vec::new();
         for (node, reply) in peers.ask_all(request).await {
@@ -162,6 +218,8 @@ impl Databases {
             claims.push((node.to_string(), claim));
             self.store.adopt_ledger(&Ledger::parse(&reply.ledger));
             self.store.expect_high_water_mark(name, HighWaterMark(reply.mark));
+            self.store
+                .adopt_stopped_writers(name, &StoppedWriters::parse(&reply.stopped_writers));
             if !reply.host.is_empty() {
                 let (host, is_leaving) = (reply.host, reply.leaving);
                 users.push(User {
@@ -188,6 +246,7 @@ impl Databases {
                 database: name.to_string(),
                 mark: 0,
                 needs_connections: true,
+                stopped_writers: None,
             };
             peers.ask_all(request).await;
         }
@@ -226,6 +285,11 @@ impl Databases {
         }
         self.store
             .expect_high_water_mark(&name, HighWaterMark(request.mark));
+        if let Some(stopped) = &request.stopped_writers {
+            self.store
+                .adopt_stopped_writers(&name, &StoppedWriters::parse(stopped));
+            return reply;
+        }
         if self.is_open(&name)
             && let Ok(database) = self.store.database(&name)
         {
@@ -247,6 +311,7 @@ impl Databases {
             tags: claim.tags,
             old_tags: claim.old_tags,
         });
+        reply.stopped_writers = self.store.stopped_writers(&name).to_string();
         reply.mark = self.store.high_water_mark_of(&name).0;
         reply.ledger = self.store.rewind_summary().ledger.to_string();
         reply

@@ -128,7 +128,10 @@ impl Databases {
         let mut positions = positions.into_iter().flatten();
         let is_within = |job: &MoveJob| {
             let event = match positions.next() {
-                Some(Ok(position)) if job.to > position.head => commits_lost(name, job.conversation),
+                Some(Ok(position)) if job.to > position.head => {
+                    self.note_missing_entries(name, &position);
+                    commits_lost(name, job.conversation)
+                }
                 // A fence that rejects the read rejects the move too.
                 Some(_) => return true,
                 None => Event::CursorFailed(job.conversation),

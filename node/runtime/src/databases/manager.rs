@@ -528,6 +528,7 @@ pub(super) async fn keep(manager: Manager) {
         () = stats => {}
         () = stats::analyze_outgrown(&manager.databases, &manager.name) => {}
         () = Box::pin(monitoring) => {}
+        () = manager.databases.follow_departures() => {}
         () = manager.databases.keep_writers(&manager.name) => {}
         () = manager.databases.advance_high_water_marks(&manager.name) => {}
     }

@@ -253,6 +253,7 @@ impl Databases {
         job.session.found(job.conversation, &position);
         // In a room, the head is the last entry that the account sees, which a session may have passed.
         if position.windows.is_none() && job.after.is_some_and(|after| after > position.head) {
+            self.note_missing_entries(name, &position);
             return Some(commits_lost(name, job.conversation));
         }
         let cursor = match job.after {

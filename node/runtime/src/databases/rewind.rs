@@ -12,7 +12,7 @@ use tim_core::id::{AccountId, DatabaseName, Slot};
 use tim_core::rewind::continuity::{Claims, Continuity};
 use tim_core::rewind::{Cause, HighWaterMark, SWITCHOVER_MAX};
 use tim_peer::envelope::Envelope;
-use tim_store::{Database, Engine, ScanPosition, ScannedPage, StoreError};
+use tim_store::{Database, Engine, Position, ScanPosition, ScannedPage, StoreError};
 use tokio::time::Instant;
 
 /// How often a database's high-water mark rises while it is written.
@@ -25,6 +25,11 @@ const RELEASE_POLLS_MAX: usize = 30;
 /// How long a verdict waits for the claim of a live node, and for a replica that is applying the last commits.
 const CLAIM_WAIT: Duration = Duration::from_secs(3);
 const APPLY_WAIT: Duration = Duration::from_secs(1);
+/// The limit of the wait for stopping and starting nodes, however often they restart.
+const VERDICT_WAIT_MAX: Duration = Duration::from_secs(20);
+const SETTLE_ROUNDS_MAX: usize = 3;
+/// For this long after a rewind, a session's request may still name a lost entry.
+const STALE_POSITIONS_MS: i64 = 60_000;
 
 forward! {
     pub fn record_repair(name: &DatabaseName, epoch: u64, scanned: Option<Slot>) -> () => write_database;
@@ -133,6 +138,36 @@ impl Databases {
     /// [`StoreError::ServersDiffer`] while a peer works with another server.
     #[crate::boxed]
     pub(super) async fn settle(&self, database: &Database) -> Result<(), StoreError> {
+        // A missing receipt marks the database as incomplete, which the next round declares.
+        for _ in 0..SETTLE_ROUNDS_MAX {
+            self.settle_timeline(database).await?;
+            match database.check_all_receipts().await {
+                Ok(true) => return Ok(()),
+                Ok(false) | Err(StoreError::ServerChanged { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let database = database.name().clone();
+        Err(StoreError::ServerChanged { database })
+    }
+
+    /// Has a rewind declared because a conversation ends before an entry that a session has received, unless something else explains that.
+    pub(super) fn note_missing_entries(&self, name: &DatabaseName, position: &Position) {
+        // A room's head depends on the reader, and an erased conversation has none.
+        let is_certain = position.windows.is_none() && position.head.0 > 0;
+        let since_rewind_ms = crate::clock::wall_ms() - self.rewind_epoch().cast_signed() * 1_000;
+        if is_certain
+            && since_rewind_ms > STALE_POSITIONS_MS
+            && self.trusts_absence()
+            && let Ok(database) = self.store.database(name)
+            && database.keeps_receipts()
+        {
+            database.note_loss();
+        }
+    }
+
+    #[crate::boxed]
+    async fn settle_timeline(&self, database: &Database) -> Result<(), StoreError> {
         let name = database.name();
         let (mut user, mut polls) = (None::<User>, 0);
         let mut claims = Claims::new();
@@ -143,7 +178,12 @@ impl Databases {
                 None if polls > 0 => {
                     let continuity = database.continuity(&claims).await?;
                     let waited = first_verdict.get_or_insert_with(Instant::now).elapsed();
-                    if waited >= longest_wait(database, &continuity, &claims) {
+                    let is_awaited = |node: &String| self.awaits_receipts_of(node);
+                    let is_early =
+                        matches!(&continuity, Continuity::Unknown(nodes) if nodes.iter().any(is_awaited));
+                    if waited >= longest_wait(database, &continuity, &claims)
+                        && (!is_early || waited >= VERDICT_WAIT_MAX)
+                    {
                         return self.change_branch(database, &claims, continuity).await;
                     }
                     tokio::time::sleep(RELEASE_INTERVAL).await;

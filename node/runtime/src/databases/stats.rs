@@ -1,6 +1,7 @@
 //! Database statistics for `tim status` and for the query planner, polled in the background.
 
 use super::Databases;
+use super::durability::DurabilityWatch;
 use super::old_snapshot::SnapshotWatch;
 use super::tables::TableWatch;
 use parking_lot::RwLock;
@@ -86,7 +87,13 @@ pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
     }
     let mut snapshots = SnapshotWatch::new(&databases.health.registry, &name);
     let tables = TableWatch::new(&databases.health.registry, &name);
+    let durability = DurabilityWatch::new(&databases.health.registry, &name);
     loop {
+        if let Ok(database) = databases.store.database(&name)
+            && databases.error_at(&name).is_none()
+        {
+            ok_or_log(&name, durability.check(&database).await);
+        }
         let size_bytes = size(&databases, &name).await;
         known.change(&name, |stats| stats.size_bytes = size_bytes);
         let standbys = standbys(&databases, &name).await;

@@ -1,15 +1,18 @@
 //! The files in which a node keeps, for its next start, what it knows of each database.
 //!
 //! The high-water mark of its writer's row tells the last dump from an earlier one. The DSN tells the database from a staging copy.
+//! The receipts stand in for the rows that stopped processes could not close.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
 use tim_core::rewind::HighWaterMark;
+use tim_core::rewind::continuity::StoppedWriters;
 use tim_store::Database;
 
 const MARK: &str = "mark";
+const RECEIPTS: &str = "receipts";
 const DSN: &str = "last-dsn";
 
 #[derive(Debug)]
@@ -38,6 +41,23 @@ impl Volume {
     pub(super) async fn save_high_water_mark(&self, name: &DatabaseName, mark: HighWaterMark) {
         let text = format!("{} {}\n", mark.0, self.cluster);
         self.save(name, MARK, text.into_bytes()).await;
+    }
+
+    pub(super) fn stopped_writers(&self, name: &DatabaseName) -> Option<StoppedWriters> {
+        let text = std::fs::read_to_string(self.path(name, RECEIPTS)).ok()?;
+        let (cluster, writers) = text.split_once('\n')?;
+        (cluster == self.cluster).then(|| StoppedWriters::parse(writers))
+    }
+
+    /// Removes the file if there are none.
+    pub(super) async fn save_stopped_writers(&self, name: &DatabaseName, stopped: &StoppedWriters) {
+        if stopped.writers().is_empty() {
+            // A file that remains only repeats a search.
+            let _ = std::fs::remove_file(self.path(name, RECEIPTS));
+        } else {
+            let text = format!("{}\n{stopped}", self.cluster);
+            self.save(name, RECEIPTS, text.into_bytes()).await;
+        }
     }
 
     /// Returns the DSN with which this node last used a database of this name.

@@ -1,9 +1,11 @@
 //! Keeps each database's list of writers current; see [`tim_core::rewind::continuity`].
 //!
 //! The node's volume holds the high-water mark of its own row. After all nodes have stopped, that tells their last dump from an earlier one.
+//! A node that cannot close its row leaves its receipts there and with its peers.
 
 use super::Databases;
 use futures::future::join_all;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_core::rewind::HighWaterMark;
@@ -21,20 +23,32 @@ const SUSPICION: Duration = Duration::from_secs(75);
 /// How long a stopping node tries to close its rows, and the pause between attempts.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const CLOSE_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a node that has closed its row tries to tell its peers the high-water mark.
+const NOTICE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The suspected writers, each with the time at which this node first read that row.
 type Suspects = Vec<(Writer, Instant)>;
 
 impl Databases {
-    /// Makes the node refuse a database that lacks the row of its previous process.
+    /// Makes the node refuse a database that lacks the row or the last commits of its previous process.
     pub(super) fn recall_writer(&self, name: &DatabaseName) {
-        if let Some(mark) = self
-            .agreement
-            .volume
-            .get()
-            .and_then(|volume| volume.high_water_mark(name))
-        {
+        let Some(volume) = self.agreement.volume.get() else {
+            return;
+        };
+        if let Some(mark) = volume.high_water_mark(name) {
             self.store.expect_writer(name, mark);
+        }
+        if let Some(stopped) = volume.stopped_writers(name) {
+            self.store.adopt_stopped_writers(name, &stopped);
+            self.agreement.stopped_in_outage.store(true, Ordering::Relaxed);
+        }
+    }
+
+    async fn save_stopped_writers(&self, name: &DatabaseName) {
+        if let Some(volume) = self.agreement.volume.get() {
+            volume
+                .save_stopped_writers(name, &self.store.stopped_writers(name))
+                .await;
         }
     }
 
@@ -44,7 +58,7 @@ impl Databases {
         }
     }
 
-    /// Registers this process, checks its receipts after a change of server, and closes the rows of dead nodes. Never returns.
+    /// Registers this process, looks up the receipts that no commit covers, and closes the rows of stopped and dead nodes. Never returns.
     #[crate::boxed]
     pub(super) async fn keep_writers(&self, name: &DatabaseName) {
         let mut suspects = Suspects::new();
@@ -56,7 +70,7 @@ impl Databases {
             {
                 // A rewind may have lost this node's row.
                 let epoch = database.high_water_mark().epoch();
-                let mut result = database.check_earlier_receipts().await;
+                let mut result = self.check_receipts(&database).await;
                 if result.is_ok()
                     && reviewed.is_none_or(|(then, at)| then != epoch || at.elapsed() >= REVIEW_INTERVAL)
                 {
@@ -64,6 +78,9 @@ impl Databases {
                     reviewed = result.is_ok().then(|| (epoch, Instant::now()));
                 }
                 if let Err(error) = result {
+                    if matches!(error, StoreError::ServerChanged { .. }) {
+                        self.probe_now();
+                    }
                     suspects.clear();
                     tracing::debug!(database = %name, %error, "its writers cannot be checked yet");
                 }
@@ -73,6 +90,16 @@ impl Databases {
             }
             sleep(TICK).await;
         }
+    }
+
+    #[crate::boxed]
+    async fn check_receipts(&self, database: &Database) -> Result<(), StoreError> {
+        database.check_earlier_receipts().await?;
+        if !self.store.stopped_writers(database.name()).writers().is_empty() {
+            database.close_stopped_writers().await?;
+            self.save_stopped_writers(database.name()).await;
+        }
+        Ok(())
     }
 
     #[crate::boxed]
@@ -103,27 +130,47 @@ impl Databases {
         Ok(())
     }
 
-    /// Records in each database that this process has stopped writing. A later proof then does not need it.
+    /// Records for each database that this process has stopped writing. A later proof then does not need it.
     #[crate::boxed]
     pub async fn close_writers(&self) {
         let mut closing = Vec::new();
-        for name in self.migrated() {
-            closing.push(within(CLOSE_TIMEOUT, self.close_writer(name)));
+        for name in self.declared() {
+            closing.push(self.close_writer(name));
         }
         join_all(closing).await;
     }
 
     #[crate::boxed]
     async fn close_writer(&self, name: DatabaseName) {
-        while let Ok(database) = self.store.database(&name) {
+        if !self.is_open(&name) || within(CLOSE_TIMEOUT, self.close_row(&name)).await != Some(true) {
+            self.store.stop_writing(&name);
+        }
+        self.save_stopped_writers(&name).await;
+        let stopped = self.store.stopped_writers(&name);
+        if stopped.writers().is_empty() {
+            within(NOTICE_TIMEOUT, self.hand_over(&name, &stopped)).await;
+        } else {
+            tracing::info!(database = %name, "leaving the commit receipts on the volume and with the peers");
+            self.hand_over(&name, &stopped).await;
+        }
+    }
+
+    /// Returns whether the database has recorded the stop.
+    #[crate::boxed]
+    async fn close_row(&self, name: &DatabaseName) -> bool {
+        while let Ok(database) = self.store.database(name) {
             match database.close_writer().await {
-                Ok(mark) => return self.save_writer(&name, mark).await,
+                Ok(mark) => {
+                    self.save_writer(name, mark).await;
+                    return true;
+                }
                 Err(StoreError::Contention { .. }) => sleep(CLOSE_INTERVAL).await,
                 Err(error) => {
                     tracing::info!(database = %name, %error, "the database cannot record that this node has stopped");
-                    return;
+                    break;
                 }
             }
         }
+        false
     }
 }

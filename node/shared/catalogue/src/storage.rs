@@ -582,4 +582,14 @@ causes! {
         remedy: "use another backup, or read the backup guide's section on damage and use --skip-damaged=all or spec.restore.skipDamaged: All",
         severity: Stays,
     }
+
+    COMMITS_NOT_FLUSHED = "TIM-S210" {
+        name: "commits_not_flushed",
+        reason: "CommitsNotFlushed",
+        what: "A database server acknowledges commits before they are on its disk.",
+        why: "A setting of the server turns the flush of its log off, and a session cannot override it.",
+        meaning: "Messaging continues, but a crash of the server or its machine can lose acknowledged messages.",
+        remedy: "set fsync = on in PostgreSQL, or innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 in MySQL and MariaDB",
+        severity: Stays,
+    }
 }

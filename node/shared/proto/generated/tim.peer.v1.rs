@@ -4899,6 +4899,9 @@ pub struct DatabaseUseRequest {
     /// The server has no connection left for the caller, so the node gives up some of its own.
     #[prost(bool, tag = "3")]
     pub needs_connections: bool,
+    /// The receipts that a stopping caller leaves with the node, as they are saved on a volume.
+    #[prost(string, optional, tag = "4")]
+    pub stopped_writers: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DatabaseUseReply {
@@ -4916,6 +4919,9 @@ pub struct DatabaseUseReply {
     /// Absent while the node has a commit in flight.
     #[prost(message, optional, tag = "5")]
     pub claim: ::core::option::Option<CommitClaim>,
+    /// The receipts that stopped processes have left with the node.
+    #[prost(string, tag = "6")]
+    pub stopped_writers: ::prost::alloc::string::String,
 }
 /// The journal rows that a database has if it has all commits of one process.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,23 +1,21 @@
 //! Looks up the nodes' receipts in a database; see [`tim_core::rewind::continuity`].
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
-use sea_orm::Value;
 use tim_core::id::DatabaseName;
-use tim_core::rewind::continuity::{Claim, Claims, Continuity, Receipt};
+use tim_core::rewind::continuity::{Claim, Claims, Continuity, Receipt, WriterState};
 use tim_core::rewind::{HighWaterMark, INCOMPLETE};
 
 use crate::dsn::Engine;
 use crate::error::StoreError;
 use crate::fence::Access;
 use crate::schema::JOURNAL;
+use crate::sql::tag_search::TagSearch;
 use crate::sql::timeline::TABLE;
 use crate::store::{Database, Store};
 use crate::transaction::{Transaction, summary};
 
-/// Tags have no index, so a search reads backwards through at most this many IDs.
-const SEARCHED_IDS: u64 = 1_000_000;
-const TAGS_PER_SEARCH: usize = 4_096;
 /// A high-water mark replaces a receipt of this age, so that its row stays near the journal's end.
 const RECEIPT_AGE_MAX_MS: u64 = 4_000;
 
@@ -63,44 +61,139 @@ impl Database {
         oldest.is_some_and(|at| self.inner.shared.now().since_ms(at) >= RECEIPT_AGE_MAX_MS)
     }
 
-    /// Looks up this process's receipts from a previous server, which the node that accepted the present one may not have had.
+    /// Records that a reader has found a committed row missing. [`Self::check_earlier_receipts`] then reports the loss.
+    pub fn note_loss(&self) {
+        self.inner
+            .timeline
+            .loss_mark
+            .store(self.high_water_mark().0, Ordering::SeqCst);
+    }
+
+    /// Looks up this process's receipts from a previous server, and those that a read of the journal has missed.
     ///
     /// # Errors
     /// [`StoreError::ServerChanged`] if one is missing. Settling the database then declares the rewind.
     pub async fn check_earlier_receipts(&self) -> Result<(), StoreError> {
-        let receipts = self.inner.timeline.receipts().before_jump(self.high_water_mark());
-        let is_complete = self.require(&receipts).await?;
-        self.inner.timeline.receipts().remove(&receipts);
-        if is_complete {
-            Ok(())
-        } else {
-            Err(self.server_changed())
+        let (seen, mark) = (&self.inner.timeline, self.high_water_mark());
+        let receipts = seen.receipts().unconfirmed(mark);
+        if !self.require(&receipts).await? {
+            return Err(self.server_changed());
         }
+        seen.receipts()
+            .confirm(&receipts.iter().map(|receipt| receipt.tag).collect(), mark);
+        Ok(())
     }
 
-    /// Returns whether an intact database has all of this process's receipts. If not, it is no longer intact.
-    pub async fn check_all_receipts(&self) -> Result<bool, StoreError> {
-        let receipts = self.inner.timeline.receipts().all();
-        self.require(&receipts).await
-    }
-
+    /// Returns whether an intact database has all receipts that this process holds. If not, it is no longer intact.
     #[tim_macros::boxed]
-    async fn require(&self, receipts: &[Receipt]) -> Result<bool, StoreError> {
-        if receipts.is_empty() {
+    pub async fn check_all_receipts(&self) -> Result<bool, StoreError> {
+        let connections = &self.inner.connections;
+        // Each connection that is opened meanwhile needs another search.
+        for _ in 0..=self.inner.limits.connections {
+            let check = connections.commit_check().map(|check| (check, check.failures()));
+            let receipts = self.inner.timeline.receipts().held();
+            if !self.require(&receipts).await? {
+                return Ok(false);
+            }
+            if let Some((check, failures)) = check {
+                check.resolve(failures);
+            }
+            if !connections.may_lack_commits() {
+                return Ok(true);
+            }
+        }
+        Err(self.server_changed())
+    }
+
+    /// Returns whether nothing shows a loss in an intact database. Otherwise it marks the database as incomplete.
+    #[tim_macros::boxed]
+    pub(super) async fn require(&self, receipts: &[Receipt]) -> Result<bool, StoreError> {
+        let seen = &self.inner.timeline;
+        let loss_mark = seen.loss_mark.load(Ordering::SeqCst);
+        if receipts.is_empty() && loss_mark == 0 {
             return Ok(true);
         }
-        self.transact(Access::Write, async |transaction| {
+        let searched = self.transact(Access::Read, async |transaction| {
             let floor = transaction.branch_floor().await?;
-            let tags = Claim::new(0, receipts, floor, self.inner.shared.now()).tags;
-            let tags = BTreeSet::from_iter(tags);
-            let is_complete = transaction.find_tags(&tags).await? == tags;
-            if !is_complete {
-                transaction.declare_incomplete().await?;
+            let mut absent = look_up(transaction, receipts, floor).await?;
+            if loss_mark >= floor.0.max(1) {
+                absent.lost_since_ms.get_or_insert_with(|| seen.marked_ms());
             }
-            Ok(is_complete)
-        })
-        .await
+            // A new database may have the name of a removed one.
+            if absent.lost_since_ms.is_some() && transaction.all_fences().await?.is_empty() {
+                absent.lost_since_ms = None;
+            }
+            let declared = receipts.iter().filter(|receipt| receipt.mark < floor);
+            absent.tags.extend(declared.map(|receipt| receipt.tag));
+            Ok((floor, absent))
+        });
+        let (floor, absent) = searched.await?;
+        if let Some(since_ms) = absent.lost_since_ms {
+            self.transact(Access::Write, async |transaction| {
+                if transaction.branch_floor().await? == floor {
+                    transaction.declare_incomplete(since_ms).await?;
+                }
+                Ok(())
+            })
+            .await?;
+        } else {
+            seen.receipts().remove(&absent.tags);
+            let _ = seen
+                .loss_mark
+                .compare_exchange(loss_mark, 0, Ordering::SeqCst, Ordering::SeqCst);
+        }
+        Ok(absent.lost_since_ms.is_none())
     }
+}
+
+/// The receipts that a database lacks.
+#[derive(Default)]
+struct Absent {
+    tags: BTreeSet<u64>,
+    /// The earliest [`Receipt::marked_ms`] of those that cannot have been trimmed.
+    lost_since_ms: Option<i64>,
+}
+
+/// Ignores the receipts below `floor`, whose loss a rewind has already declared.
+#[tim_macros::boxed]
+async fn look_up(
+    transaction: &Transaction,
+    receipts: &[Receipt],
+    floor: HighWaterMark,
+) -> Result<Absent, StoreError> {
+    let mut receipts = receipts.to_vec();
+    receipts.retain(|receipt| receipt.mark >= floor);
+    let found = find_tags(transaction, TagSearch::of_receipts(&receipts)).await?;
+    receipts.retain(|receipt| !found.contains(&receipt.tag));
+    if receipts.is_empty() {
+        return Ok(Absent::default());
+    }
+    // It follows the search, during which rows may have been trimmed.
+    let text = "SELECT (SELECT MIN(id) FROM tim_journal), (SELECT MAX(id) FROM tim_journal)";
+    let ends: Option<(Option<u64>, Option<u64>)> =
+        transaction.first(JOURNAL.select(), text, Vec::new()).await?;
+    let (first, last) = ends.unwrap_or_default();
+    let (ids, now) = (
+        first.unwrap_or(0)..=last.unwrap_or(0),
+        transaction.database.inner.shared.now(),
+    );
+    let lost = receipts
+        .iter()
+        .filter(|receipt| receipt.must_be_within(&ids, now));
+    Ok(Absent {
+        tags: receipts.iter().map(|receipt| receipt.tag).collect(),
+        lost_since_ms: lost.map(|receipt| receipt.marked_ms).min(),
+    })
+}
+
+async fn find_tags(transaction: &Transaction, searches: Vec<TagSearch>) -> Result<BTreeSet<u64>, StoreError> {
+    let mut found = BTreeSet::new();
+    for search in searches {
+        let (text, values) = search.statement();
+        let rows: Vec<u64> = transaction.query(JOURNAL.select(), &text, values).await?;
+        found.extend(rows);
+    }
+    Ok(found)
 }
 
 fn claimed_tags(claims: &Claims) -> BTreeSet<u64> {
@@ -117,8 +210,32 @@ impl Transaction {
         if claims.is_empty() || !self.database.keeps_receipts() {
             return Ok(Continuity::default());
         }
-        let found = self.find_tags(&claimed_tags(claims)).await?;
-        Ok(Continuity::of(&self.writers().await?, claims, &found))
+        let inner = &self.database.inner;
+        let floor = inner
+            .shared
+            .timelines
+            .summary()
+            .ledger
+            .floor(self.database.name());
+        let stopped = inner.timeline.receipts().stopped.clone();
+        let mut writers = self.writers().await?;
+        for stopped in stopped.writers() {
+            let absent = look_up(self, &stopped.receipts, floor).await?;
+            if absent.lost_since_ms.is_some() {
+                return Ok(Continuity::Broken);
+            }
+            // The caller compares only the marks that were known when this transaction began.
+            if absent.tags.is_empty()
+                && stopped.mark <= self.mark
+                && let Some(writer) = writers
+                    .iter_mut()
+                    .find(|writer| writer.process == stopped.process)
+            {
+                writer.state = WriterState::Closed;
+            }
+        }
+        let found = find_tags(self, TagSearch::of_tags(&claimed_tags(claims), None)).await?;
+        Ok(Continuity::of(&writers, claims, &found))
     }
 
     /// Returns the lowest mark since the last rewind of an intact database.
@@ -131,25 +248,17 @@ impl Transaction {
     }
 
     /// Makes all nodes refuse the database until one has declared a rewind, unless one just has.
-    pub(super) async fn declare_incomplete(&self) -> Result<(), StoreError> {
-        let text = "UPDATE tim_timeline SET server = ? WHERE id = 1 AND rewind_epoch <= ?";
-        let values = vec![INCOMPLETE.into(), self.rewind_epoch().cast_signed().into()];
+    ///
+    /// Peers may have raised the high-water mark after the loss, so its time goes back to `since_ms`, where the repair starts.
+    pub(super) async fn declare_incomplete(&self, since_ms: i64) -> Result<(), StoreError> {
+        let text = "UPDATE tim_timeline SET server = ?, marked_ms = CASE WHEN marked_ms > ? THEN ? ELSE marked_ms END \
+                    WHERE id = 1 AND rewind_epoch <= ?";
+        let values = vec![
+            INCOMPLETE.into(),
+            since_ms.into(),
+            since_ms.into(),
+            self.rewind_epoch().cast_signed().into(),
+        ];
         self.run(summary("UPDATE", TABLE), text, values).await.map(drop)
-    }
-
-    async fn find_tags(&self, tags: &BTreeSet<u64>) -> Result<BTreeSet<u64>, StoreError> {
-        let tags: Vec<Value> = tags.iter().map(|tag| tag.cast_signed().into()).collect();
-        let mut found = BTreeSet::new();
-        for tags in tags.chunks(TAGS_PER_SEARCH) {
-            let text = format!(
-                "SELECT tag FROM tim_journal WHERE id > (SELECT MAX(id) FROM tim_journal) - {SEARCHED_IDS} \
-                 AND tag IN ({}) ORDER BY id DESC LIMIT {}",
-                vec!["?"; tags.len()].join(", "),
-                tags.len()
-            );
-            let rows: Vec<u64> = self.query(JOURNAL.select(), &text, tags.to_vec()).await?;
-            found.extend(rows);
-        }
-        Ok(found)
     }
 }

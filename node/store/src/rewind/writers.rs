@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use sea_orm::Value;
+use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, NodeName};
 use tim_core::rewind::HighWaterMark;
-use tim_core::rewind::continuity::{Writer, WriterState};
+use tim_core::rewind::continuity::{StoppedWriter, StoppedWriters, Writer, WriterState};
 
 use crate::decode::from_columns;
 use crate::dsn::Engine;
@@ -42,6 +43,40 @@ impl Store {
             .of(name)
             .writer_mark
             .fetch_max(mark.0, Ordering::SeqCst);
+    }
+
+    /// Returns the stopped writers whose receipts this process holds.
+    #[must_use]
+    pub fn stopped_writers(&self, name: &DatabaseName) -> StoppedWriters {
+        self.shared.timelines.of(name).receipts().stopped.clone()
+    }
+
+    /// Holds the receipts of stopped writers until [`Database::close_stopped_writers`] has found them.
+    pub fn adopt_stopped_writers(&self, name: &DatabaseName, stopped: &StoppedWriters) {
+        let seen = self.shared.timelines.of(name);
+        for writer in stopped.writers() {
+            self.expect_high_water_mark(name, writer.mark);
+            seen.receipts().stopped.insert(writer.clone());
+        }
+    }
+
+    /// Refuses this process's further commits, and adds it to [`Self::stopped_writers`] if it has used the database. The caller must
+    /// not acknowledge a commit that is still in flight.
+    pub fn stop_writing(&self, name: &DatabaseName) {
+        let seen = self.shared.timelines.of(name);
+        seen.is_closed.store(true, Ordering::SeqCst);
+        if let Some(&(_, process)) = self.shared.timelines.writer.get()
+            && self.features().enables(Feature::Continuity)
+            && seen.row().is_some()
+        {
+            let receipts = seen.receipts().all();
+            let mark = self.high_water_mark_of(name);
+            seen.receipts().stopped.insert(StoppedWriter {
+                process,
+                mark,
+                receipts,
+            });
+        }
     }
 }
 
@@ -87,8 +122,35 @@ impl Database {
         }
         // A change of server must be known before the receipts are checked.
         self.load_timeline().await?;
-        self.check_earlier_receipts().await?;
+        if !self.check_all_receipts().await? {
+            return Err(self.server_changed());
+        }
         self.write_own_row(WriterState::Closed).await
+    }
+
+    /// Looks up the receipts of each stopped writer, and closes its row.
+    ///
+    /// # Errors
+    /// [`StoreError::ServerChanged`] also if one is missing.
+    #[tim_macros::boxed]
+    pub async fn close_stopped_writers(&self) -> Result<(), StoreError> {
+        let stopped = self.inner.timeline.receipts().stopped.clone();
+        for writer in stopped.writers() {
+            if !self.require(&writer.receipts).await? {
+                return Err(self.server_changed());
+            }
+            // The receipt of this commit covers the writer's.
+            self.transact(Access::Write, async |transaction| {
+                transaction.check_timeline().await?;
+                let text = "UPDATE tim_writer SET state = ? WHERE process = ? AND state <> ?";
+                let closed = WriterState::Closed as i64;
+                let values = vec![closed.into(), writer.process.cast_signed().into(), closed.into()];
+                transaction.run(summary("UPDATE", TABLE), text, values).await
+            })
+            .await?;
+            self.inner.timeline.receipts().stopped.remove(writer.process);
+        }
+        Ok(())
     }
 
     /// Changes the state of another process, unless its row has changed since it was read.
@@ -132,7 +194,8 @@ impl Database {
                     .iter()
                     .any(|writer| writer.node == *node && writer.mark < previous)
             {
-                transaction.declare_incomplete().await?;
+                // The time of the loss is unknown.
+                transaction.declare_incomplete(0).await?;
                 return Ok(None);
             }
             let writer = Writer {

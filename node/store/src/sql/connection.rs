@@ -5,6 +5,7 @@
 
 mod abandoned;
 mod batch;
+mod commit_check;
 mod compatible;
 mod ddl;
 mod deadline;
@@ -23,6 +24,7 @@ use crate::dsn::Target;
 use crate::error::DriverError;
 
 pub(crate) use batch::fits as fits_batch;
+pub(crate) use commit_check::CommitCheck;
 pub(crate) use ddl::{Speed, run_ddl};
 pub use deadline::within;
 pub(crate) use driver::{Driver, Isolation, Response};
@@ -108,6 +110,18 @@ impl Connections {
             Self::Sqlite(_) => None,
             Self::Server(pool) => pool.stalled_commit(),
         }
+    }
+
+    pub(crate) fn commit_check(&self) -> Option<&CommitCheck> {
+        match self {
+            Self::Sqlite(_) => None,
+            Self::Server(pool) => Some(pool.commit_check()),
+        }
+    }
+
+    /// Returns whether a new connection has missed a receipt since the last verdict.
+    pub(crate) fn may_lack_commits(&self) -> bool {
+        self.commit_check().is_some_and(CommitCheck::needs_verdict)
     }
 
     pub(crate) async fn close(&self) {

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use tim_core::feature::Feature;
+use tim_core::journal::{Query, Row};
 use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Position, Receipt, Receipts};
 use tim_core::time::Moment;
@@ -19,6 +20,7 @@ pub(crate) struct PendingReceipt {
     database: Database,
     began: Position,
     mark: HighWaterMark,
+    lowest_id: u64,
     /// The tag for one of its journal rows.
     pub(crate) tag: u64,
     is_in_doubt: bool,
@@ -40,7 +42,9 @@ impl PendingReceipt {
             let receipt = Receipt {
                 tag: self.tag,
                 mark: self.mark,
-                at: inner.shared.now(),
+                marked_ms: inner.timeline.marked_ms(),
+                lowest_id: self.lowest_id,
+                at: Some(inner.shared.now()),
             };
             inner.timeline.receipts().add(self.began, receipt);
         }
@@ -53,7 +57,7 @@ impl Drop for PendingReceipt {
         inner
             .timeline
             .receipts()
-            .end(self.is_in_doubt.then(|| inner.shared.now()));
+            .end(self.tag, self.is_in_doubt.then(|| inner.shared.now()));
     }
 }
 
@@ -116,12 +120,17 @@ impl Transaction {
         if self.written.needs_no_receipt || !database.keeps_receipts() || !has_changes() {
             return Ok(None);
         }
-        let began = database.inner.timeline.receipts().begin();
+        let tag = new_tag();
+        let (began, lowest_id) = {
+            let mut receipts = database.inner.timeline.receipts();
+            (receipts.begin(tag), receipts.next_id(mark))
+        };
         let pending = PendingReceipt {
             database: database.clone(),
             began,
             mark,
-            tag: new_tag(),
+            lowest_id,
+            tag,
             is_in_doubt: false,
         };
         if database.inner.timeline.is_closed.load(Ordering::SeqCst) {
@@ -130,14 +139,23 @@ impl Transaction {
         Ok(Some(pending))
     }
 
-    /// Records the newest journal row that this transaction has read.
-    pub(crate) fn note_journal_read(&self, tag: u64) {
+    /// Records the journal rows that this transaction has read, if the store is a node's.
+    pub(crate) fn note_journal_read(&self, query: &Query, rows: &[Row]) {
         let inner = &self.database.inner;
-        let receipt = Receipt {
-            tag,
+        if inner.shared.timelines.writer.get().is_none() {
+            return;
+        }
+        let newest = rows.iter().max_by_key(|row| row.id).map(|row| Receipt {
+            tag: row.tag,
             mark: self.mark,
-            at: inner.shared.now(),
-        };
-        inner.timeline.receipts().note_read(receipt);
+            marked_ms: inner.timeline.marked_ms(),
+            lowest_id: row.id,
+            at: Some(inner.shared.now()),
+        });
+        let tags = rows.iter().map(|row| row.tag);
+        inner
+            .timeline
+            .receipts()
+            .note_page(query.from.unwrap_or(0), tags, newest);
     }
 }

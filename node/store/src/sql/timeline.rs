@@ -99,7 +99,9 @@ pub(crate) struct Seen {
     written_epoch: AtomicU64,
     /// Whether the last probe found an intact row that needs an update.
     pub(crate) is_outdated: AtomicBool,
-    pub(super) receipts: Mutex<Receipts>,
+    pub(super) receipts: Arc<Mutex<Receipts>>,
+    /// The high-water mark at which a reader last found a committed row missing, or 0.
+    pub(crate) loss_mark: AtomicU64,
     /// The high-water mark with which this node last wrote its row of `tim_writer`.
     pub(crate) writer_mark: AtomicU64,
     /// Set when this process stops writing for good.
@@ -166,10 +168,16 @@ impl Seen {
                 server_id(engine)
             ),
             mark: Arc::clone(&self.mark),
+            receipts: Arc::clone(&self.receipts),
         }
     }
 
-    fn row(&self) -> Option<Timeline> {
+    pub(crate) fn marked_ms(&self) -> i64 {
+        let row = self.row.lock().unwrap_or_else(PoisonError::into_inner);
+        row.as_ref().map_or(0, |row| row.marked_ms)
+    }
+
+    pub(crate) fn row(&self) -> Option<Timeline> {
         self.row.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -312,7 +320,8 @@ impl Transaction {
         let database = &self.database;
         let mark = mark
             .map(|mark| HighWaterMark(mark.unsigned_abs()))
-            .filter(|mark| *mark >= self.mark && !database.inner.is_unchecked.load(Ordering::Relaxed));
+            .filter(|mark| *mark >= self.mark && !database.inner.is_unchecked.load(Ordering::Relaxed))
+            .filter(|_| !database.inner.connections.may_lack_commits());
         let mark = mark.ok_or_else(|| database.server_changed())?;
         self.written.checked_mark.store(mark.0, Ordering::Relaxed);
         if mark > self.mark {

@@ -1,10 +1,11 @@
-//! The proof that another server has every acknowledged commit, and the journal's sequence after a logical copy.
+//! The proof that a database has every acknowledged commit, and the journal's sequence after a logical copy.
 
 use futures::future::join_all;
 use tim_core::feature::FeatureLevel;
 use tim_core::id::NodeName;
+use tim_core::journal::Reader;
 use tim_core::rewind::Cause;
-use tim_core::rewind::continuity::{Claims, Continuity};
+use tim_core::rewind::continuity::{Claims, Continuity, StoppedWriters};
 use tim_store::{Database, Store};
 
 use crate::rewind::assert_server_changed;
@@ -14,6 +15,9 @@ on_every_engine!(
     last_commit_decides_even_if_no_cache_depends_on_it,
     node_that_was_not_asked_finds_its_loss_later,
     returning_node_finds_that_its_last_run_is_missing,
+    loss_on_open_connections_is_found_after_later_commits_and_marks,
+    new_connection_commits_nothing_over_a_lost_commit,
+    receipts_of_a_stopped_writer_decide_in_its_place,
 );
 
 const FAIL_OVER: &str = "UPDATE tim_timeline SET server = 'other'";
@@ -46,13 +50,17 @@ async fn write(database: &Database, token: u8) {
     database.put_token(EPOCH, &[token], b"owner", 1).await.unwrap();
 }
 
-/// Makes a commit, and fails over to a server that lacks its journal row.
-async fn lose_a_commit(fresh: &Fresh, database: &Database) {
+/// Makes a commit, and removes its journal row.
+async fn lose_silently(fresh: &Fresh, database: &Database) {
     let newest = fresh.sql("SELECT COALESCE(MAX(id), 0) FROM tim_journal").await;
     write(database, 99).await;
     fresh
         .sql(&format!("DELETE FROM tim_journal WHERE id > {newest}"))
         .await;
+}
+
+async fn lose_a_commit(fresh: &Fresh, database: &Database) {
+    lose_silently(fresh, database).await;
     fresh.sql(FAIL_OVER).await;
 }
 
@@ -109,9 +117,121 @@ async fn returning_node_finds_that_its_last_run_is_missing(engine: Engine) {
     database.register_writer(&[]).await.unwrap().unwrap();
 }
 
+async fn loss_on_open_connections_is_found_after_later_commits_and_marks(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (store, database) = writer(&fresh, "n0").await;
+    let reader = &mut Reader::default();
+    write(&database, 1).await;
+    database.raise_high_water_mark().await.unwrap();
+    database.read_journal(reader).await.unwrap();
+    let intact_ms = database.timeline().unwrap().marked_ms;
+    lose_silently(&fresh, &database).await;
+    write(&database, 2).await;
+    database.raise_high_water_mark().await.unwrap();
+    database.read_journal(reader).await.unwrap();
+    assert_server_changed(database.check_earlier_receipts().await);
+    let rewind = database
+        .settle_with(true, &claims(&store))
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!((rewind.cause, rewind.intact_ms), (Cause::LostCommits, intact_ms));
+    database.check_earlier_receipts().await.unwrap();
+}
+
+async fn new_connection_commits_nothing_over_a_lost_commit(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (store, database) = writer(&fresh, "n0").await;
+    let (_, peer) = writer(&fresh, "n1").await;
+    write(&database, 1).await;
+    database.read_journal(&mut Reader::default()).await.unwrap();
+    database.reconnect();
+    write(&database, 2).await;
+
+    // A trimmed row is no loss.
+    write(&peer, 3).await;
+    let newest = fresh.sql("SELECT MAX(id) FROM tim_journal").await;
+    fresh
+        .sql(&format!("DELETE FROM tim_journal WHERE id < {newest}"))
+        .await;
+    database.reconnect();
+    assert!(database.check_all_receipts().await.unwrap());
+
+    lose_silently(&fresh, &database).await;
+    database.reconnect();
+    // SQLite has no server that could crash under a running node.
+    if database.engine() != tim_store::Engine::Sqlite {
+        assert_server_changed(database.put_token(EPOCH, b"next", b"owner", 1).await);
+        assert_server_changed(database.probe().await);
+    }
+    assert!(!database.check_all_receipts().await.unwrap());
+    assert_server_changed(peer.probe().await);
+    assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
+    assert!(database.check_all_receipts().await.unwrap());
+    write(&database, 4).await;
+}
+
+async fn receipts_of_a_stopped_writer_decide_in_its_place(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let (store, database) = writer(&fresh, "n0").await;
+    for cause in [None, Some(Cause::LostCommits)] {
+        let (stopping, last) = writer(&fresh, "n1").await;
+        write(&last, 1).await;
+        if cause.is_some() {
+            lose_silently(&fresh, &last).await;
+        }
+        fresh.sql(FAIL_OVER).await;
+        stopping.stop_writing(last.name());
+        let saved = stopping.stopped_writers(last.name()).to_string();
+        store.adopt_stopped_writers(database.name(), &StoppedWriters::parse(&saved));
+        assert_eq!(settle(&store, &database).await, cause);
+        database.close_stopped_writers().await.unwrap();
+        assert_eq!(
+            fresh.sql("SELECT state FROM tim_writer WHERE node = 'n1'").await,
+            "2"
+        );
+        assert!(store.stopped_writers(database.name()).writers().is_empty());
+    }
+}
+
+mod flushing {
+    use tim_test_support::database::{Kind, Server};
+
+    use super::*;
+
+    /// Restarts a server of its own with `options`, and checks the settings that are then named.
+    async fn check(kind: Kind, options: &[&str], named: &str) {
+        let mut server = Server::start(kind).unwrap();
+        let mut fresh = Fresh::new(Engine::Sqlite).await;
+        fresh.dsn = server.dsn(&server.create_database().unwrap());
+        let settings = async || fresh.raw_node().1.unsafe_flush_settings().await.unwrap();
+        assert_eq!(settings().await, None);
+        server.restart_with(options).unwrap();
+        assert_eq!(settings().await.as_deref(), Some(named));
+    }
+
+    mod postgres {
+        #[tokio::test]
+        #[ignore = "needs a database server"]
+        async fn unsafe_setting_is_named() {
+            super::check(super::Kind::Postgres, &["--fsync=off"], "fsync = off").await;
+        }
+    }
+
+    mod mariadb {
+        #[tokio::test]
+        #[ignore = "needs a database server"]
+        async fn unsafe_settings_are_named() {
+            let options = ["--innodb-flush-log-at-trx-commit=0", "--sync-binlog=0"];
+            let named = "innodb_flush_log_at_trx_commit = 0, sync_binlog = 0";
+            super::check(super::Kind::MariaDb, &options, named).await;
+        }
+    }
+}
+
 mod sequence {
     mod postgres {
-        use tim_core::journal::{Reader, Update};
+        use tim_core::journal::Update;
 
         use super::super::*;
 

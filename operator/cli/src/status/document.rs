@@ -462,6 +462,18 @@ mod tests {
     }
 
     #[test]
+    fn server_that_does_not_flush_is_a_note_of_a_healthy_cluster() {
+        let status = told(|_, reply| {
+            reply.causes.push(tim_proto::control::v1::Cause {
+                code: tim_catalogue::storage::COMMITS_NOT_FLUSHED.code.into(),
+                detail: "fsync = off".into(),
+            });
+        });
+        assert_eq!(status.verdict, Verdict::Healthy);
+        assert_eq!(status.nodes[0].note, "TIM-S210 fsync = off");
+    }
+
+    #[test]
     fn database_row_shows_maximum_over_nodes() {
         let status = told(|index, reply| {
             let database = &mut reply.databases[0];

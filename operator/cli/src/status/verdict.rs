@@ -519,7 +519,9 @@ fn failing_nodes(observed: &Observation) -> Option<Assessment> {
 /// Reports problems of nodes that still serve, such as failing logins or webhooks.
 fn other_problems(observed: &Observation) -> Option<Assessment> {
     let (name, told) = observed.serving().find_map(|node| {
-        let told = node.reply.as_ref()?.causes.first()?;
+        // An administrator may have chosen not to flush commits, so that is only a note.
+        let mut causes = node.reply.as_ref()?.causes.iter();
+        let told = causes.find(|cause| cause.code != storage::COMMITS_NOT_FLUSHED.code)?;
         Some((node.name.as_str(), told))
     })?;
     let cause = tim_catalogue::find(&told.code);

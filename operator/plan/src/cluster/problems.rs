@@ -490,6 +490,8 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
         node::DRAINING.code,
         node::DIRECTORY_WITHOUT_PEERS.code,
         storage::REWOUND.code,
+        // An administrator may have chosen this, so it is only a warning.
+        storage::COMMITS_NOT_FLUSHED.code,
     ];
     let is_expected = |code: &str| code == node::STARTING.code && facts::is_starting(observed, node);
     let (code, details) = report

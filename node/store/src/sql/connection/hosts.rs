@@ -1,7 +1,9 @@
 //! Chooses among several hosts that accept writes, as a former primary does after a reboot.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use tim_core::rewind::continuity::Receipts;
 
 use super::Driver;
 
@@ -12,6 +14,8 @@ pub(crate) struct Lineage {
     pub(crate) query: String,
     /// The highest known mark.
     pub(crate) mark: Arc<AtomicU64>,
+    /// The last commits, which the server must have.
+    pub(crate) receipts: Arc<Mutex<Receipts>>,
 }
 
 /// What a host holds. The greatest is the best, and the default stands for a database without a high-water mark.

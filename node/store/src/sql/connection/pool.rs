@@ -15,7 +15,7 @@ use tracing::Instrument as _;
 use super::abandoned::{self, Abandoned};
 use super::handshake::{Connection, Connector};
 use super::lease::Remains;
-use super::{Isolation, LIFETIME_MAX, Lease, Limits, Lineage, Purpose, within};
+use super::{CommitCheck, Isolation, LIFETIME_MAX, Lease, Limits, Lineage, Purpose, within};
 use crate::dsn::Server;
 use crate::error::{DriverError, Fault};
 use crate::sql::usage::PoolSize;
@@ -47,6 +47,7 @@ pub(crate) struct Pool(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
+    commit_check: CommitCheck,
     connector: Connector,
     /// Requests queue here in order; only the first one waits for `changed`.
     queue: tokio::sync::Mutex<()>,
@@ -135,6 +136,7 @@ impl Pool {
     /// Creates a pool without connecting.
     pub(crate) fn new(server: &Server, limits: Limits, purpose: Purpose, lineage: Option<Lineage>) -> Self {
         Self(Arc::new(Shared {
+            commit_check: lineage.as_ref().map(CommitCheck::new).unwrap_or_default(),
             connector: Connector::new(server, limits, purpose, lineage),
             queue: tokio::sync::Mutex::default(),
             changed: Notify::new(),
@@ -153,6 +155,10 @@ impl Pool {
 
     pub(super) fn connector(&self) -> &Connector {
         &self.0.connector
+    }
+
+    pub(super) fn commit_check(&self) -> &CommitCheck {
+        &self.0.commit_check
     }
 
     /// Changes the maximum size, up to the configured one. Surplus connections are closed once they are idle.
@@ -371,7 +377,7 @@ impl Pool {
     }
 
     async fn connect(self) {
-        let connected = self.connector().connect().await;
+        let connected = self.commit_check().connect(self.connector()).await;
         let mut state = self.state();
         state.connecting = false;
         let previous = state.failure.take();

@@ -101,6 +101,7 @@ fn new_cause<'a>(canary: &'a Node, outdated: &[&Node]) -> Option<&'a str> {
         CLOCK_JUMP.code,
         tim_catalogue::node::LINK_BROKEN.code,
         tim_catalogue::storage::SLOW_COMMITS.code,
+        tim_catalogue::storage::COMMITS_NOT_FLUSHED.code,
         DIRECTORY_WITHOUT_PEERS.code,
         REWOUND.code,
         RANGE_MISSING.code,
