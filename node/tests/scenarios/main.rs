@@ -135,6 +135,7 @@ mod operation {
     mod inputs;
     mod lost_accounts;
     mod lost_commits;
+    mod maintenance_matrix;
     mod network_partition;
     mod presence_store;
     mod proxies;

@@ -1,4 +1,4 @@
-//! One test for each row of the table in `docs/how-to/maintenance.md`. Each prints its pause.
+//! The operations of `docs/how-to/maintenance.md` on real servers, in every [`Case`]. Each test prints its pause.
 //!
 //! The work on the servers blocks only the test's own thread, so the chat goes on meanwhile.
 
@@ -9,17 +9,36 @@ mod small_disk;
 mod workload;
 
 use super::databases::outcome;
+use super::lost_commits::RARE_FLUSHES;
+use super::maintenance_matrix::Successor::{self, Trusted, Untrusted};
+use super::maintenance_matrix::{Case, Nodes, matrix};
 use crate::support::database::{Kind, Server};
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::auth;
-use crate::support::repartition::until_phase;
-use crate::support::rewind::{acknowledge, await_scanned};
-use crate::support::{CLUSTER, TestCluster, eventually, node_binary, operator};
+use crate::support::rewind::await_scanned;
+use crate::support::{CLUSTER, TestCluster, eventually, node_binary};
 use small_disk::SmallDisk;
-use tim_proto::control::v1::RepartitionPhase;
 use tim_test_support::Proxy;
+use tim_test_support::proxy::Mode;
 use tim_wire::TimAuth;
-use workload::{DATABASES, NODES, SPLIT, Workload, create_databases, run_nodes, set_dsn, start_chat};
+use workload::{DATABASES, NODES, Workload, create_databases, run_nodes, set_dsn};
+
+matrix! {
+    [tokio::test(flavor = "multi_thread", worker_threads = 2), ignore = "starts processes"]
+    restart: [kept, lost],
+    restart_in_recovery_with_a_promotion: [kept, lost],
+    major_upgrade: [kept, lost],
+    crash_of_mariadb: [kept, lost],
+    switchover: [kept, lost],
+    synchronous_failover: [kept, lost],
+    move_by_dump: [kept, lost],
+    move_by_logical_replication: [kept, lost],
+    // In these, no server that has the commits goes away.
+    staging_copy: [kept],
+    read_only_mode: [kept],
+    disk_without_space: [kept],
+    change_of_the_galera_writer: [kept],
+}
 
 fn postgres() -> Server {
     let server = Server::start(Kind::Postgres).unwrap();
@@ -78,94 +97,130 @@ fn assert_journal_continues(server: &Server) {
     assert_eq!(server.sql_in("d0", query).unwrap(), "t");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn restart() {
-    let mut server = postgres();
-    let workload = Workload::start(|name| server.dsn(name)).await;
-    server.restart().unwrap();
-    workload.check_lossless().await;
+/// Makes a standby miss the chat's next messages.
+async fn lag(standby: &Server, workload: &mut Workload) {
+    configure(standby, "primary_conninfo = ''");
+    until_sql(standby, "SELECT count(*) FROM pg_stat_wal_receiver", "0").await;
+    workload.chat_on().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn restart_in_recovery_with_a_promotion() {
-    let mut server = postgres();
-    let workload = Workload::start(|name| server.dsn(name)).await;
-    restart_through_recovery(&mut server);
-    workload.check_lossless().await;
+/// Lets `work` act on a server behind one address. To lose commits, it gets the files of a moment earlier, on the same timeline.
+async fn in_place(case: Case, successor: Successor, mut server: Server, work: fn(&mut Server)) {
+    let address = Proxy::start(server.port()).unwrap();
+    let mut workload =
+        Workload::start(|name| format!("postgres://postgres@127.0.0.1:{}/{name}", address.port())).await;
+    let earlier = case.is_lost.then(|| server.standby().unwrap());
+    if let Some(earlier) = &earlier {
+        lag(earlier, &mut workload).await;
+    }
+    address.set(Mode::Down);
+    if let Some(earlier) = earlier {
+        server = earlier;
+        let data = server.sql("SHOW data_directory").unwrap();
+        std::fs::remove_file(format!("{data}/standby.signal")).unwrap();
+        server.restart().unwrap();
+    }
+    workload.pause(case).await;
+    work(&mut server);
+    address.switch_to(server.port());
+    address.set(Mode::OPEN);
+    workload.check(case, successor).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn clean_switchover() {
-    let (primary, standby, workload) = replicated().await;
-    // A clean shutdown sends every commit to the standby.
-    drop(primary);
-    standby.sql("SELECT pg_promote()").unwrap();
-    workload.check_lossless().await;
+async fn restart(case: Case) {
+    in_place(case, Trusted, postgres(), |server| server.restart().unwrap()).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn synchronous_failover() {
-    let (mut primary, standby, mut workload) = replicated().await;
-    configure(&primary, "synchronous_standby_names = '*'");
-    until_sql(&primary, "SELECT sync_state FROM pg_stat_replication", "sync").await;
-    workload.chat.until_all_chat(15).await.unwrap();
-    primary.crash().unwrap();
-    standby.sql("SELECT pg_promote()").unwrap();
-    workload.check_lossless().await;
+async fn restart_in_recovery_with_a_promotion(case: Case) {
+    in_place(case, Untrusted, postgres(), restart_through_recovery).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn lossy_failover() {
-    let (mut primary, standby, mut workload) = replicated().await;
-    configure(&standby, "primary_conninfo = ''");
-    until_sql(&primary, "SELECT count(*) FROM pg_stat_replication", "0").await;
-    workload.chat.until_all_chat(2).await.unwrap();
-    primary.crash().unwrap();
-    standby.sql("SELECT pg_promote()").unwrap();
-    workload.resume().await;
-
-    let epoch = await_scanned(&workload.cluster, 0).await;
-    workload.check_reads().await;
-    // This chat has lost messages, so only a new one can be checked.
-    let Workload { cluster, chat, .. } = workload;
-    drop(chat);
-    let rewind = cluster.status(0).await["rewind"].clone();
-    assert_eq!(rewind["state"], "unconfirmed", "{rewind}");
-    assert_eq!(rewind["databases"][0]["cause"], "lostCommits", "{rewind}");
-    let mut control = operator::connect(&cluster, 0).await;
-    let split = until_phase(&mut control, SPLIT, RepartitionPhase::Failed).await;
-    assert_eq!(split.cause.unwrap().code, "TIM-R129");
-    acknowledge(&cluster, epoch.max(rewind["epoch"].as_u64().unwrap())).await;
-    start_chat(&cluster, "after").await.end().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn major_upgrade() {
+async fn major_upgrade(case: Case) {
     let mut server = postgres();
     // The upgrade then takes the timeline back to 1.
     restart_through_recovery(&mut server);
-    let workload = Workload::start(|name| server.dsn(name)).await;
-    let [step] = manual::steps::<1>("Upgrade PostgreSQL");
-    server.upgrade(&step).unwrap();
-    assert!(server.sql("SHOW server_version").unwrap().starts_with("18."));
-    workload.check_lossless().await;
+    in_place(case, Untrusted, server, |server| {
+        let [step] = manual::steps::<1>("Upgrade PostgreSQL");
+        server.upgrade(&step).unwrap();
+        assert!(server.sql("SHOW server_version").unwrap().starts_with("18."));
+    })
+    .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn move_by_dump() {
+async fn crash_of_mariadb(case: Case) {
+    let mut server = Server::start(Kind::MariaDb).unwrap();
+    server.restart_with(&RARE_FLUSHES).unwrap();
+    create_databases(&server);
+    let mut workload = Workload::start(|name| server.dsn(name)).await;
+    if case.is_lost {
+        server
+            .sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
+            .unwrap();
+        workload.chat_on().await;
+    }
+    server.crash().unwrap();
+    workload.pause(case).await;
+    server.restart().unwrap();
+    workload.check(case, Trusted).await;
+}
+
+async fn switchover(case: Case) {
+    let (primary, standby, mut workload) = replicated().await;
+    if case.is_lost {
+        lag(&standby, &mut workload).await;
+    }
+    // A clean shutdown sends every commit to a connected standby.
+    drop(primary);
+    workload.pause(case).await;
+    standby.sql("SELECT pg_promote()").unwrap();
+    workload.check(case, Untrusted).await;
+}
+
+/// It loses commits if they have waited for another standby than the promoted one.
+async fn synchronous_failover(case: Case) {
+    let (mut primary, standby, mut workload) = replicated().await;
+    configure(&primary, "synchronous_standby_names = '*'");
+    until_sql(&primary, "SELECT sync_state FROM pg_stat_replication", "sync").await;
+    for name in DATABASES {
+        let is_recorded = async || {
+            standby
+                .sql_in(name, "SELECT synchronous FROM tim_timeline")
+                .unwrap()
+                == "1"
+        };
+        eventually("the nodes know that commits wait", is_recorded).await;
+    }
+    let _other = case.is_lost.then(|| primary.standby().unwrap());
+    if case.is_lost {
+        lag(&standby, &mut workload).await;
+    }
+    primary.crash().unwrap();
+    workload.pause(case).await;
+    standby.sql("SELECT pg_promote()").unwrap();
+    workload.check(case, Trusted).await;
+}
+
+/// Stops writes, takes the last step of a move, and changes the DSNs. It loses commits if that step comes first.
+async fn finish_move(case: Case, mut workload: Workload, step: String, old: &Server, new: &Server) {
+    let [stop_writes] = manual::steps::<1>("Stop writes");
+    if case.is_lost {
+        follow(&[step], old, new);
+        workload.chat_on().await;
+        follow(&[stop_writes], old, new);
+    } else {
+        follow(&[stop_writes, step], old, new);
+    }
+    workload.pause(case).await;
+    change_dsns(&workload, new);
+    workload.check(case, Untrusted).await;
+    assert_journal_continues(new);
+}
+
+async fn move_by_dump(case: Case) {
     let (old, new) = (postgres(), postgres());
     let workload = Workload::start(|name| old.dsn(name)).await;
-    follow(&manual::steps::<1>("Stop writes"), &old, &new);
-    follow(&manual::steps::<1>("Move with a dump"), &old, &new);
-    change_dsns(&workload, &new);
-    workload.check_lossless().await;
+    let [dump] = manual::steps::<1>("Move with a dump");
+    finish_move(case, workload, dump, &old, &new).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -183,12 +238,10 @@ async fn move_by_dump_with_stopped_nodes() {
     drop(old);
     change_dsns(&workload, &new);
     run_nodes(&mut workload.cluster).await;
-    workload.check_lossless().await;
+    workload.check(Case::kept(Nodes::Run), Untrusted).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn move_by_logical_replication() {
+async fn move_by_logical_replication(case: Case) {
     let (mut old, new) = (postgres(), postgres());
     old.restart_with(&["--wal_level=logical"]).unwrap();
     let mut workload = Workload::start(|name| old.dsn(name)).await;
@@ -197,12 +250,8 @@ async fn move_by_logical_replication() {
     old.sql_in("d0", age).unwrap();
     let [subscribe, finish] = manual::steps::<2>("Move with logical replication");
     follow(&[subscribe], &old, &new);
-    workload.chat.until_all_chat(3).await.unwrap();
-    follow(&manual::steps::<1>("Stop writes"), &old, &new);
-    follow(&[finish], &old, &new);
-    change_dsns(&workload, &new);
-    workload.check_lossless().await;
-    assert_journal_continues(&new);
+    workload.chat_on().await;
+    finish_move(case, workload, finish, &old, &new).await;
 }
 
 /// Starts a cluster with the ID `staging` on loaded dumps, after the manual's `clone` step.
@@ -229,9 +278,7 @@ async fn run_staging(server: &Server, clone: &str) -> TestCluster {
     staging
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn staging_copy() {
+async fn staging_copy(case: Case) {
     let (server, copy) = (postgres(), postgres());
     let mut workload = Workload::start(|name| server.dsn(name)).await;
     let [dump, clone] = manual::steps::<2>("Make a staging copy");
@@ -251,8 +298,9 @@ async fn staging_copy() {
         workload.cluster.until_text(index, "/status", "TIM-S105").await;
     }
     workload.chat.until_all_chat(3).await.unwrap();
+    workload.pause(case).await;
     change_dsns(&workload, &server);
-    workload.check_lossless().await;
+    workload.check(case, Trusted).await;
 }
 
 /// Returns a login of bob's named device. Another `resource` makes the node update the device's record.
@@ -263,9 +311,7 @@ fn device_login(resource: &str) -> TimAuth {
     login
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn read_only_mode() {
+async fn read_only_mode(case: Case) {
     let (primary, _standby, mut workload) = replicated().await;
     workload.cluster.storage = "ready_when_read_only = true\n";
     workload.cluster.write_configs();
@@ -293,18 +339,17 @@ async fn read_only_mode() {
     let (code, reason) = outcome(&mut alice, &workload.bob, "refused").await.unwrap_err();
     assert!(code == 5103 && reason.starts_with("TIM-S119"), "{reason}");
     alice.close().await;
+    workload.pause(case).await;
     configure(&primary, "default_transaction_read_only = off");
-    workload.check_lossless().await;
+    workload.check(case, Trusted).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn disk_without_space() {
+async fn disk_without_space(case: Case) {
     let disk = SmallDisk::mount();
     let server = postgres();
     let tablespace = format!("CREATE TABLESPACE small LOCATION '{}'", disk.path().display());
     server.sql(&tablespace).unwrap();
-    let workload = Workload::start(|name| server.dsn(name)).await;
+    let mut workload = Workload::start(|name| server.dsn(name)).await;
     server
         .sql_in("d0", "ALTER TABLE tim_message SET TABLESPACE small")
         .unwrap();
@@ -327,17 +372,17 @@ async fn disk_without_space() {
     })
     .await;
     workload.check_reads().await;
+    workload.pause(case).await;
     disk.free();
-    workload.check_lossless().await;
+    workload.check(case, Trusted).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn change_of_the_galera_writer() {
+async fn change_of_the_galera_writer(case: Case) {
     let [first, second] = Server::galera().unwrap();
     create_databases(&first);
     let address = Proxy::start(first.port()).unwrap();
-    let workload = Workload::start(|name| format!("mysql://root@127.0.0.1:{}/{name}", address.port())).await;
+    let mut workload =
+        Workload::start(|name| format!("mysql://root@127.0.0.1:{}/{name}", address.port())).await;
     // The new writer has received the last commits, but applies them only after the change.
     let stall = "FLUSH TABLES WITH READ LOCK; DO SLEEP(4)";
     std::thread::scope(|scope| {
@@ -345,7 +390,13 @@ async fn change_of_the_galera_writer() {
         let is_behind = "SHOW STATUS WHERE Variable_name = 'wsrep_local_recv_queue' AND Value > 20";
         while !stalled.is_finished() && second.sql(is_behind).unwrap().is_empty() {}
         address.switch_to(second.port());
-        address.cut();
+        if case.nodes == Nodes::Run {
+            address.cut();
+        } else {
+            address.set(Mode::Down);
+        }
     });
-    workload.check_lossless().await;
+    workload.pause(case).await;
+    address.set(Mode::OPEN);
+    workload.check(case, Untrusted).await;
 }

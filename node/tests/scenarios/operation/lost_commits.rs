@@ -1,13 +1,16 @@
-//! A database returns to an earlier state on the same server: under connected clients, or while all nodes are stopped.
+//! The data decides whether a database has lost commits, also on the same server and after nodes have restarted.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::database::{Kind, Server};
 use crate::support::datacenters::copy_files;
 use crate::support::raw::Raw;
+use crate::support::rewind::await_scanned;
 use crate::support::{TestCluster, eventually};
 use std::time::Duration;
 
+/// With these options and `innodb_flush_log_at_trx_commit = 0`, MariaDB keeps its log in memory for minutes instead of a second.
+pub(super) const RARE_FLUSHES: [&str; 2] = ["--skip-log-bin", "--innodb-flush-log-at-timeout=2700"];
 const TABLES: [&str; 3] = ["tim_conversation", "tim_message", "tim_member"];
 
 /// Runs the statements in one transaction.
@@ -58,6 +61,86 @@ async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
     psql(&dsn, &restore.concat());
     let later = exchange(&dsn, &mut clients, &bob, &["new 1", "new 2", "new 3"]).await;
     assert_eq!(later[..lost.len()], lost, "the numbers are reused");
+    // The journal is whole, so only the sessions can have noticed.
+    await_scanned(&cluster, 0).await;
+}
+
+async fn run_on(server: &Server, database: &str, dsn: &str) -> TestCluster {
+    let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
+    std::fs::write(cluster.directory.path().join("dsn/d0"), dsn).unwrap();
+    cluster.run_all().await;
+    let are_listed = async || {
+        server
+            .sql_in(database, "SELECT COUNT(*) FROM tim_writer")
+            .unwrap()
+            == "2"
+    };
+    eventually("the writers are listed", are_listed).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn mariadb_that_does_not_flush_gets_a_warning_and_its_crash_is_a_rewind() {
+    let mut server = Server::start(Kind::MariaDb).unwrap();
+    server.restart_with(&RARE_FLUSHES).unwrap();
+    server
+        .sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
+        .unwrap();
+    let database = server.create_database().unwrap();
+    let cluster = run_on(&server, &database, &server.dsn(&database)).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    alice.send_text(&bob, "kept").await;
+    let warned = cluster.status(0).await.to_string();
+    let count = |server: &Server| {
+        server
+            .sql_in(&database, "SELECT COUNT(*) FROM tim_message")
+            .unwrap()
+    };
+    server
+        .sql("SET GLOBAL innodb_flush_log_at_trx_commit = 0")
+        .unwrap();
+    alice.send_text(&bob, "lost").await;
+    let before = count(&server);
+    server.crash().unwrap();
+    server.restart().unwrap();
+    assert_ne!(count(&server), before, "the crash loses the message");
+
+    await_scanned(&cluster, 0).await;
+    assert_eq!(
+        cluster.status(0).await["rewind"]["databases"][0]["cause"],
+        "lostCommits"
+    );
+    assert!(
+        warned.contains("TIM-S210") && warned.contains("innodb_flush_log_at_trx_commit = 2"),
+        "{warned}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn node_that_restarts_during_a_switchover_raises_no_alarm() {
+    let primary = Server::start(Kind::Postgres).unwrap();
+    let database = primary.create_database().unwrap();
+    let standby = primary.standby().unwrap();
+    let hosts = format!("127.0.0.1:{},127.0.0.1:{}", primary.port(), standby.port());
+    let mut cluster = run_on(
+        &primary,
+        &database,
+        &format!("postgres://postgres@{hosts}/{database}"),
+    )
+    .await;
+    let is_streaming = async || primary.sql("SELECT state FROM pg_stat_replication").unwrap() == "streaming";
+    eventually("the standby streams", is_streaming).await;
+    cluster.register(1, "last").await;
+    drop(primary);
+    cluster.terminate(1).await;
+    standby.sql("SELECT pg_promote()").unwrap();
+    cluster.run(1).await;
+    let rewind = cluster.status(1).await["rewind"].take();
+    assert!(rewind.is_null(), "{rewind}");
+    cluster.register(1, "next").await;
 }
 
 #[tim_macros::scenario]

@@ -1,9 +1,11 @@
 //! What runs during every maintenance: two nodes, checked chat, and a split from d0 to d1 that waits for its cutover.
 
+use crate::operation::maintenance_matrix::{Case, Nodes, Successor};
 use crate::operation::wrong_databases::ALL_IN_D0;
 use crate::support::database::Server;
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::repartition::{await_control_group, split_request, start, until, until_phase};
+use crate::support::rewind::{acknowledge, await_scanned};
 use crate::support::{TestCluster, load, operator, replace_file};
 use std::time::Duration;
 use tim_chat_checker::{Chat, Plan};
@@ -16,7 +18,7 @@ use tokio::time::Instant;
 
 pub(super) const DATABASES: [&str; 2] = ["d0", "d1"];
 pub(super) const NODES: usize = 2;
-pub(super) const SPLIT: &str = "split";
+const SPLIT: &str = "split";
 
 pub(super) fn create_databases(server: &Server) {
     for name in DATABASES {
@@ -39,7 +41,7 @@ pub(super) async fn run_nodes(cluster: &mut TestCluster) {
     cluster.see_each_other(NODES).await;
 }
 
-pub(super) async fn start_chat(cluster: &TestCluster, name: &str) -> Chat {
+async fn start_chat(cluster: &TestCluster, name: &str) -> Chat {
     let plan = Plan {
         interval: Duration::from_millis(200),
         ..Plan::named(name)
@@ -108,16 +110,60 @@ impl Workload {
         }
     }
 
-    /// Waits until every user chats again, and prints how long that took. Call it as soon as the server takes writes.
-    pub(super) async fn resume(&mut self) {
-        let available = Instant::now();
-        self.chat.until_all_chat(2).await.unwrap();
-        println!("chat is back after {:.1?}", available.elapsed());
+    /// Waits until every user has had further messages acknowledged.
+    pub(super) async fn chat_on(&mut self) {
+        self.chat.until_all_chat(3).await.unwrap();
     }
 
-    /// Checks that chat resumes, the split completes, no message is lost, and no node raises an alarm.
-    pub(super) async fn check_lossless(mut self) {
-        self.resume().await;
+    /// Call it while the server takes no writes.
+    pub(super) async fn pause(&mut self, case: Case) {
+        Box::pin(case.during_the_pause(&mut self.cluster)).await;
+    }
+
+    /// Prints how long it takes until every user chats again, and checks the verdict. Call it as soon as the server takes writes.
+    pub(super) async fn check(mut self, case: Case, successor: Successor) {
+        let available = Instant::now();
+        if case.nodes != Nodes::Run {
+            Box::pin(case.after_the_pause(&mut self.cluster)).await;
+        }
+        if matches!(case.nodes, Nodes::OneStops | Nodes::OneCrashes) {
+            self.cluster.run(1).await;
+        }
+        self.chat.until_all_chat(2).await.unwrap();
+        println!("chat is back after {:.1?}", available.elapsed());
+        if case.is_rewind(successor) {
+            Box::pin(self.check_rewind(case)).await;
+        } else {
+            Box::pin(self.check_lossless()).await;
+        }
+    }
+
+    /// Checks that a rewind is reported and repaired, and ends the split.
+    async fn check_rewind(self, case: Case) {
+        await_scanned(&self.cluster, 0).await;
+        self.check_reads().await;
+        // This chat may have lost messages, so only a new one can be checked.
+        let Self { cluster, chat, .. } = self;
+        drop(chat);
+        await_control_group(&cluster).await;
+        let mut control = operator::connect(&cluster, 0).await;
+        let split = until_phase(&mut control, SPLIT, RepartitionPhase::Failed).await;
+        assert_eq!(split.cause.unwrap().code, "TIM-R129");
+        let epoch = await_scanned(&cluster, 0).await;
+        let rewind = cluster.status(0).await["rewind"].take();
+        assert_eq!(rewind["state"], "unconfirmed", "{rewind}");
+        // A copy whose tables have other OIDs counts as restored.
+        let causes = ["restore", if case.is_lost { "lostCommits" } else { "failover" }];
+        assert!(
+            causes.contains(&rewind["databases"][0]["cause"].as_str().unwrap()),
+            "{rewind}"
+        );
+        acknowledge(&cluster, epoch.max(rewind["epoch"].as_u64().unwrap())).await;
+        start_chat(&cluster, "after").await.end().await.unwrap();
+    }
+
+    /// Checks that the split completes, no message is lost, and no node raises an alarm.
+    async fn check_lossless(mut self) {
         for index in 0..NODES {
             let is_healthy = |code, body: &str| code == 200 && !body.contains("TIM-S");
             self.cluster.until(index, "/readyz", "no error", is_healthy).await;
