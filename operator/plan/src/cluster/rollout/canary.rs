@@ -105,6 +105,7 @@ fn new_cause<'a>(canary: &'a Node, outdated: &[&Node]) -> Option<&'a str> {
         DIRECTORY_WITHOUT_PEERS.code,
         REWOUND.code,
         RANGE_MISSING.code,
+        tim_catalogue::storage::TABLE_NOT_DURABLE.code,
         SERVER_CHANGED.code,
         ATTACHMENT_BUCKET_NOT_LISTABLE.code,
     ];
