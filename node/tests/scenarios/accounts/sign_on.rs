@@ -460,3 +460,15 @@ async fn by_default_a_disabled_user_is_out_within_five_minutes() {
     session.ack(Command::Logout).await;
     assert_eq!(provider.records().refreshes, 1);
 }
+
+#[tim_macros::scenario]
+async fn an_outdated_node_with_wider_claims_refuses_only_new_sign_ons() {
+    let provider = Provider::start().await;
+    let it = start(1, &provider.entry("staff", "")).await;
+    let alice = sign_on(&it.cluster, &provider, "alice", json!({})).await;
+    let grant = tim_config::secrets::Grant::NewSignOns("", "staff");
+    std::fs::write(it.cluster.nodes[0].directory.join("revoked"), grant.to_string()).unwrap();
+    let bob = sign_on(&it.cluster, &provider, "bob", json!({})).await;
+    assert_eq!(bob["error"], "unavailable", "{bob}");
+    assert!(log_in(&it.cluster, 0, &alice).await.is_ok());
+}

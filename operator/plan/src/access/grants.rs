@@ -29,6 +29,8 @@ pub struct Grants {
     /// A second definition, under which a grant survives a move of its keys or a change of its required claims.
     equivalents: Hashes,
     claims: BTreeMap<String, RequiredClaims>,
+    /// The [`Grant::NewSignOns`] of each provider.
+    new_sign_ons: BTreeMap<String, String>,
     /// The ways to log in that a running node cannot disable.
     logins: Hashes,
     /// The values from outside the revision that a node reads once; `None` if they were not recorded.
@@ -100,6 +102,8 @@ impl Grants {
                 Some(hash(&(issuer, client))),
             );
             grants.claims.insert(grant.to_string(), claims.clone());
+            let new = Grant::NewSignOns(&provider.tenant, &provider.id);
+            grants.new_sign_ons.insert(grant.to_string(), new.to_string());
         }
         if accounts.users != Users::Own {
             grants
@@ -131,29 +135,40 @@ impl Grants {
                     .get(grant)
                     .is_some_and(|own| wanted.equivalents.get(grant) == Some(own))
         };
+        // Disabling a provider whose claims have become stricter would log out all its users.
+        let too_wide = self
+            .new_sign_ons
+            .iter()
+            .filter(|(grant, _)| stands(grant) && self.has_wider_claims(wanted, grant));
         self.definitions
             .keys()
             .filter(|grant| !stands(grant))
+            .chain(too_wide.map(|(_, new)| new))
             .cloned()
             .collect()
+    }
+
+    fn has_wider_claims(&self, wanted: &Self, grant: &str) -> bool {
+        let mut required = wanted.claims.get(grant).into_iter().flatten();
+        required.any(|(claim, allowed)| {
+            let own = self.claims.get(grant).and_then(|own| own.get(claim));
+            own.is_none_or(|own| own.iter().any(|value| !allowed.contains(value)))
+        })
     }
 
     /// Returns a setting under which it admits more people than `wanted`, and which no revocation covers.
     pub(super) fn wider_setting(&self, wanted: &Self) -> Option<String> {
         let revoked = self.revoked_by(wanted);
-        let claims = self.claims.iter().filter(|(grant, own)| {
-            let mut required = wanted.claims.get(*grant).into_iter().flatten();
-            required.any(|(claim, allowed)| {
-                own.get(claim)
-                    .is_none_or(|own| own.iter().any(|value| !allowed.contains(value)))
-            })
-        });
+        let claims = self
+            .claims
+            .keys()
+            .filter(|grant| self.has_wider_claims(wanted, grant));
         let logins = self
             .logins
             .iter()
             .filter(|(name, own)| wanted.logins.get(*name) != Some(own));
         claims
-            .map(|(grant, _)| format!("required_claims of {grant}"))
+            .map(|grant| format!("required_claims of {grant}"))
             .chain(logins.map(|(name, _)| name.clone()))
             .find(|setting| !revoked.iter().any(|grant| setting.ends_with(grant)))
     }

@@ -86,6 +86,15 @@ impl Provider {
             })
     }
 
+    /// Fails if a newer configuration has stricter `required_claims` than this node knows.
+    pub(super) fn check_admits_new(&self) -> Result<(), Failure> {
+        let grant = Grant::NewSignOns(&self.config.tenant, &self.config.id);
+        if self.revocations.contains(grant) {
+            return Err(Failure::new(Kind::Unavailable, grant.refusal()));
+        }
+        Ok(())
+    }
+
     pub(super) fn has_domain_claim(&self) -> bool {
         self.jwt.as_ref().is_some_and(|jwt| !jwt.domain_claim.is_empty())
     }

@@ -19,6 +19,8 @@ pub enum Grant<'a> {
     Issuer(Option<&'a str>),
     /// An entry of `accounts.providers`, by its tenant and ID.
     Provider(&'a str, &'a str),
+    /// New sign-ons at such a provider. Its existing ones continue.
+    NewSignOns(&'a str, &'a str),
     /// All keys of `data_center.link_key_file`.
     LinkKey,
 }
@@ -38,6 +40,9 @@ impl fmt::Display for Grant<'_> {
                 "accounts.providers \"{id}@{}\"",
                 tenant.escape_default()
             ),
+            Self::NewSignOns(tenant, id) => {
+                write!(formatter, "signing on with {}", Self::Provider(tenant, id))
+            }
             Self::LinkKey => formatter.write_str("data_center.link_key_file"),
         }
     }

@@ -53,7 +53,7 @@ fn only_what_narrows_access_is_revoked_or_reported() {
         (
             "providers",
             provider(&["a"]),
-            "",
+            "signing on with accounts.providers \"staff@\"\n",
             "required_claims of accounts.providers",
         ),
         ("jwt.audience", json!("other"), "accounts.jwt\n", ""),
