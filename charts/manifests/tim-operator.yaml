@@ -90,6 +90,11 @@ spec:
       name: Reason
       priority: 1
       type: string
+    - description: Result of the latest verification.
+      jsonPath: .status.verification.result
+      name: Verification
+      priority: 1
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -298,6 +303,43 @@ spec:
                 required:
                 - id
                 - secretName
+                type: object
+              verification:
+                description: The latest verification. Each new value of the annotation
+                  `timcluster.io/verify` requests one.
+                properties:
+                  completionTime:
+                    description: Time at which it ended. Absent while it runs.
+                    format: date-time
+                    type: string
+                  message:
+                    description: Reason for a result other than `Intact`.
+                    maxLength: 512
+                    type: string
+                  node:
+                    description: Node that reads the backup.
+                    maxLength: 63
+                    type: string
+                  request:
+                    description: The first 64 characters of the annotation that requested
+                      it.
+                    maxLength: 64
+                    type: string
+                  result:
+                    description: Result of a verification.
+                    enum:
+                    - Intact
+                    - Damaged
+                    - Failed
+                    - Skipped
+                    type: string
+                  startTime:
+                    description: Time at which it started.
+                    format: date-time
+                    type: string
+                required:
+                - request
+                - startTime
                 type: object
             type: object
         required:
@@ -570,6 +612,13 @@ spec:
                       TimBackup fails, and after which a scheduled backup is overdue.
                     maximum: 604800
                     minimum: 60
+                    type: integer
+                  verifyIntervalHours:
+                    description: Hours between verifications, in which a node reads
+                      all of the newest backup. The default is 168, and 0 disables
+                      them.
+                    maximum: 8760
+                    minimum: 0
                     type: integer
                 required:
                 - s3
@@ -1801,6 +1850,13 @@ spec:
                         Static credentials, and not allowed with the others'
                       rule: has(self.credentialsSecretRef) == (!has(self.credentials)
                         || self.credentials == 'Static')
+                  skipDamaged:
+                    description: The damaged parts of a backup that a restore may
+                      leave out.
+                    enum:
+                    - Attachments
+                    - All
+                    type: string
                 required:
                 - backupName
                 - s3
@@ -2070,6 +2126,11 @@ spec:
                     type: string
                   lastSuccessfulTime:
                     description: The point in time that this backup contains.
+                    format: date-time
+                    type: string
+                  lastVerifiedTime:
+                    description: Time at which a verification last found a backup
+                      intact.
                     format: date-time
                     type: string
                   nextScheduleTime:

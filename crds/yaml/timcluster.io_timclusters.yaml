@@ -84,6 +84,7 @@ spec:
                     - {message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}
                   schedule: {description: "Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted, backups are taken\nonly on request.", maxLength: 128, pattern: "^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$", type: string}
                   timeoutSeconds: {default: 21600, description: "Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup is overdue.", maximum: 604800.0, minimum: 60.0, type: integer}
+                  verifyIntervalHours: {description: "Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0 disables them.", maximum: 8760.0, minimum: 0.0, type: integer}
                 required: [s3]
                 type: object
               calls:
@@ -621,6 +622,7 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - {message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}
+                  skipDamaged: {description: "The damaged parts of a backup that a restore may leave out.", enum: [Attachments, All], type: string}
                 required: [backupName, s3]
                 type: object
               rollout:
@@ -716,6 +718,7 @@ spec:
                   lastScheduleTime: {description: "Latest scheduled time for which a TimBackup was created.", format: date-time, type: string}
                   lastSuccessfulBackup: {description: "Name in the bucket of the newest completed backup that lacks no data.", maxLength: 253, type: string}
                   lastSuccessfulTime: {description: "The point in time that this backup contains.", format: date-time, type: string}
+                  lastVerifiedTime: {description: "Time at which a verification last found a backup intact.", format: date-time, type: string}
                   nextScheduleTime: {description: "Next scheduled time.", format: date-time, type: string}
                 type: object
               balance:

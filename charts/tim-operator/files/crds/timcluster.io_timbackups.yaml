@@ -15,6 +15,7 @@ spec:
     - {description: "Storage key that a restore needs.", jsonPath: ".status.storageKey.id", name: Key, type: string}
     - {jsonPath: ".metadata.creationTimestamp", name: Age, type: date}
     - {description: "Reason for the current phase.", jsonPath: ".status.phaseReason", name: Reason, priority: 1, type: string}
+    - {description: "Result of the latest verification.", jsonPath: ".status.verification.result", name: Verification, priority: 1, type: string}
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -88,6 +89,17 @@ spec:
                   id: {description: "Newest key that the backup needs, as GENERATION-HASH. Later versions of the Secret also contain it.", maxLength: 128, type: string}
                   secretName: {description: "Secret that held the key when the backup completed.", maxLength: 253, type: string}
                 required: [id, secretName]
+                type: object
+              verification:
+                description: "The latest verification. Each new value of the annotation `timcluster.io/verify` requests one."
+                properties:
+                  completionTime: {description: "Time at which it ended. Absent while it runs.", format: date-time, type: string}
+                  message: {description: "Reason for a result other than `Intact`.", maxLength: 512, type: string}
+                  node: {description: "Node that reads the backup.", maxLength: 63, type: string}
+                  request: {description: "The first 64 characters of the annotation that requested it.", maxLength: 64, type: string}
+                  result: {description: "Result of a verification.", enum: [Intact, Damaged, Failed, Skipped], type: string}
+                  startTime: {description: "Time at which it started.", format: date-time, type: string}
+                required: [request, startTime]
                 type: object
             type: object
         required: [spec]
