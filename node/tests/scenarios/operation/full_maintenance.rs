@@ -148,7 +148,7 @@ async fn major_upgrade(case: Case) {
 }
 
 async fn crash_of_mariadb(case: Case) {
-    let mut server = Server::start(Kind::MariaDb).unwrap();
+    let mut server = Server::start_on_disk(Kind::MariaDb).unwrap();
     server.restart_with(&RARE_FLUSHES).unwrap();
     create_databases(&server);
     let mut workload = Workload::start(|name| server.dsn(name)).await;

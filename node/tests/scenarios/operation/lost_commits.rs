@@ -10,6 +10,7 @@ use crate::support::{TestCluster, eventually};
 use std::time::Duration;
 
 /// With these options and `innodb_flush_log_at_trx_commit = 0`, MariaDB keeps its log in memory for minutes instead of a second.
+/// Its data must be on a disk: in `/dev/shm`, the log survives the crash.
 pub(super) const RARE_FLUSHES: [&str; 2] = ["--skip-log-bin", "--innodb-flush-log-at-timeout=2700"];
 const TABLES: [&str; 3] = ["tim_conversation", "tim_message", "tim_member"];
 
@@ -61,7 +62,16 @@ async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
     psql(&dsn, &restore.concat());
     let later = exchange(&dsn, &mut clients, &bob, &["new 1", "new 2", "new 3"]).await;
     assert_eq!(later[..lost.len()], lost, "the numbers are reused");
-    // The journal is whole, so only the sessions can have noticed.
+
+    // The journal stays whole, so only the retry of a failed confirmation can notice this loss.
+    let discard = TABLES.map(|table| format!("DROP TABLE old_{table};"));
+    psql(&dsn, &(discard.concat() + &save.concat()));
+    clients[0].say(&bob, "lost 3").await;
+    let (message, sync_id) = clients[1].unconfirmed_message().await;
+    let mid = message.mid.unwrap();
+    let refuse = format!("ALTER TABLE tim_member ADD CHECK (position <> {mid}) NOT VALID");
+    psql(&dsn, &(restore.concat() + &refuse));
+    clients[1].confirm(sync_id.unwrap()).await;
     await_scanned(&cluster, 0).await;
 }
 
@@ -82,7 +92,7 @@ async fn run_on(server: &Server, database: &str, dsn: &str) -> TestCluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
 async fn mariadb_that_does_not_flush_gets_a_warning_and_its_crash_is_a_rewind() {
-    let mut server = Server::start(Kind::MariaDb).unwrap();
+    let mut server = Server::start_on_disk(Kind::MariaDb).unwrap();
     server.restart_with(&RARE_FLUSHES).unwrap();
     server
         .sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
