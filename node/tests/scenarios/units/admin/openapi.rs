@@ -64,7 +64,7 @@ const UNCHECKED: &str = "accounts address after announcement area attachment bir
     cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
     mediaType mentions messages muted name newest nickname number operation password photos picture \
     pinned private provider readNumber removeMembers replyTo search seconds show size temporary text token topic \
-    displayName note outcome report state confirm dryRun offset trimStart identity issuer subject \
+    displayName note outcome report state confirm dryRun offset trimStart identity issuer subject claim \
     untilUnixMillis untilUnixSeconds url uses version webhookUrl";
 
 #[test]
