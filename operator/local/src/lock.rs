@@ -82,8 +82,7 @@ impl SupervisorLock {
             Err(error) => return Err(FileError::at(path)(error)),
         };
         match file.try_lock_shared() {
-            // The lock is free. The shared lock is released when `file` is dropped.
-            Ok(()) => Ok(None),
+            Ok(()) => file.unlock().map(|()| None).map_err(FileError::at(path)),
             Err(TryLockError::WouldBlock) => Ok(read_holder(&mut file)),
             Err(TryLockError::Error(error)) => Err(FileError::at(path)(error)),
         }
@@ -92,8 +91,9 @@ impl SupervisorLock {
 
 impl Drop for SupervisorLock {
     fn drop(&mut self) {
-        // Clear the holder. Closing the file releases the lock.
         let _ = self.file.set_len(0);
+        // Closing is not enough while a starting child process shares the descriptor.
+        let _ = self.file.unlock();
     }
 }
 
@@ -121,6 +121,7 @@ mod tests {
         assert_eq!(SupervisorLock::holder(&path).unwrap(), Some(holder.clone()));
         let refused = SupervisorLock::take(&path, &holder).unwrap_err();
         assert!(matches!(refused, LockError::Held { holder: Some(ref known) } if *known == holder));
+        let _inherited = lock.file.try_clone().unwrap();
         drop(lock);
         assert!(SupervisorLock::holder(&path).unwrap().is_none());
         SupervisorLock::take(&path, &holder).unwrap();

@@ -15,6 +15,7 @@ use aws_lc_rs::hmac;
 use rusqlite::{Connection, OpenFlags, OptionalExtension as _, Row, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tim_client::file_lock::FileLock;
 
 use crate::complete::Item;
 use crate::timeline_state::Messages;
@@ -109,7 +110,7 @@ pub(crate) struct Store {
     database: Connection,
     keys: Keys,
     path: PathBuf,
-    lock: Option<File>,
+    lock: Option<FileLock>,
     /// SQLite's marker of other connections' writes, when the state was last read.
     data_version: Option<i64>,
     /// Set once a file may have lost the row that refers to it.
@@ -147,7 +148,7 @@ impl Store {
         Ok(store)
     }
 
-    fn new(database: Connection, keys: Keys, path: &Path, lock: Option<File>) -> Self {
+    fn new(database: Connection, keys: Keys, path: &Path, lock: Option<FileLock>) -> Self {
         database.set_prepared_statement_cache_capacity(STATEMENTS_MAX);
         Self {
             database,
@@ -175,10 +176,7 @@ impl Store {
 
     /// Lets another messenger open the store.
     pub(crate) fn unlock(&mut self) {
-        // Closing is not enough while a forked child shares the descriptor.
-        if let Some(lock) = self.lock.take() {
-            let _ = lock.unlock();
-        }
+        self.lock = None;
     }
 
     /// Makes the reads share one transaction until the result is dropped.
@@ -432,11 +430,9 @@ fn copy_rows(old: &Connection, new: &Store, order: &str) -> Result<bool> {
     Ok(is_intact)
 }
 
-fn lock(path: &Path) -> Result<File> {
+fn lock(path: &Path) -> Result<FileLock> {
     let file = private_file(&path.with_added_extension("lock"))?;
-    tim_client::file_lock::try_lock(&file)?
-        .then_some(file)
-        .ok_or(Error::StoreInUse)
+    FileLock::try_new(file)?.ok_or(Error::StoreInUse)
 }
 
 /// Deletes a closed store with its files.

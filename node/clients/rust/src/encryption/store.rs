@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use tim_e2ee::{HostError, RecoveryKey, State};
 
+use crate::file_lock::FileLock;
+
 /// A key file that cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("key file {}: {source}", path.display())]
@@ -44,20 +46,20 @@ impl DeviceStore {
 
     fn load(path: &Path) -> io::Result<Self> {
         fs::create_dir_all(directory(path))?;
-        let lock = private_file(&path.with_added_extension("lock"))?;
-        let is_shared = !crate::file_lock::try_lock(&lock)?;
+        let lock = FileLock::try_new(private_file(&path.with_added_extension("lock"))?)?;
+        let is_shared = lock.is_none();
         let state = match fs::read(path) {
             Ok(bytes) => State::parse(&bytes).map_err(io::Error::other)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => new_state(),
             Err(error) => return Err(error),
         };
-        let file = StateFile {
+        let file = lock.map(|lock| StateFile {
             path: path.to_owned(),
             lock: lock.into(),
-        };
+        });
         Ok(Self {
             state,
-            storage: (!is_shared).then(|| Storage::File(Arc::new(file))),
+            storage: file.map(|file| Storage::File(Arc::new(file))),
             is_shared,
         })
     }
@@ -163,7 +165,7 @@ impl Storage {
 pub(super) struct StateFile {
     path: PathBuf,
     /// The file lock excludes other processes, and the mutex excludes a write whose caller was cancelled.
-    lock: std::sync::Mutex<File>,
+    lock: std::sync::Mutex<FileLock>,
 }
 
 impl StateFile {

@@ -6,6 +6,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use tim_client::file_lock::FileLock;
 
 const RECORDS: &str = "records.jsonl";
 const PARTIAL: &str = "records.partial";
@@ -22,6 +23,7 @@ struct Checkpoint<T> {
 pub(super) struct ExportDirectory {
     path: PathBuf,
     records: File,
+    _lock: FileLock,
 }
 
 /// Opens a file that only its owner can read, for appending.
@@ -40,9 +42,8 @@ impl ExportDirectory {
             ));
         }
         let records = open_private(&path.join(PARTIAL))?;
-        records
-            .try_lock()
-            .map_err(|error| io::Error::other(format!("another export may be writing to it: {error}")))?;
+        let lock = FileLock::try_new(records.try_clone()?)?
+            .ok_or_else(|| io::Error::other("another export is writing to it"))?;
         builder.create(path.join(FILES))?;
         let checkpoint: Option<Checkpoint<T>> = match fs::read(path.join(CHECKPOINT)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -59,6 +60,7 @@ impl ExportDirectory {
             Self {
                 path: path.to_owned(),
                 records,
+                _lock: lock,
             },
             checkpoint.map(|checkpoint| checkpoint.state),
         ))

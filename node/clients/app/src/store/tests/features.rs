@@ -187,10 +187,12 @@ async fn suspended_messenger_hands_its_store_over_and_reads_it_again() {
 #[test]
 fn inherited_descriptor_does_not_keep_the_store_locked() {
     let directory = TempDir::new().unwrap();
-    let mut store = Store::open(&directory.path().join("store"), &[7; KEY_BYTES]).unwrap();
-    let _inherited = store.lock.as_ref().unwrap().try_clone().unwrap();
-    store.unlock();
-    assert_eq!(store.lock(), Ok(()));
+    let open = || Store::open(&directory.path().join("store"), &[7; KEY_BYTES]).map(drop);
+    let inherited = File::create(directory.path().join("store.lock")).unwrap();
+    let lock = FileLock::try_new(inherited.try_clone().unwrap()).unwrap();
+    assert_eq!(open(), Err(Error::StoreInUse));
+    drop(lock);
+    assert_eq!(open(), Ok(()));
 }
 
 #[tokio::test]
