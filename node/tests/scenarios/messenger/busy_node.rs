@@ -127,6 +127,8 @@ impl Room {
     /// Returns the message's `mid`.
     async fn message_overtakes_its_typing_event(&mut self) -> i64 {
         self.make_busy().await;
+        // This starts a cycle. Without a recent one, the next request would not wait.
+        self.members[3].call(read(&self.id, self.mids[0])).await;
         self.members[0].send_request(in_room(op::TYPING, &self.id)).await;
         self.members[0].say_in(&self.id, "typed").await;
         let typist = self.members[0].id.clone();
