@@ -190,6 +190,8 @@ pub enum Effect {
         /// Whether all listed conversations are wanted, or only those with undelivered entries.
         all: bool,
     },
+    /// Declare a rewind of the conversation's database, which has assigned a sequence number twice.
+    ReportLoss(ConversationId),
 }
 
 /// Limits and timeouts of a session.

@@ -55,6 +55,8 @@ pub(super) struct Channel {
     pub(super) retry_at: Option<Moment>,
     /// Sequence number and timestamp of the highest entry sent or skipped.
     newest: Option<(Seq, i64)>,
+    /// Whether that entry [`has_home_timestamp`].
+    is_newest_from_home: bool,
     /// Set after a reset: delivery resumes at the database's cursor, but no later than this.
     resume_by: Option<Seq>,
 }
@@ -66,6 +68,11 @@ struct SentEntry {
     confirmed: bool,
     /// Whether its retries are exhausted. It is resent only at the next login or request for offline messages.
     given_up: bool,
+}
+
+/// Whether the conversation's home chose the entry's timestamp, above those of all earlier entries.
+fn has_home_timestamp(entry: &Entry) -> bool {
+    entry.mid.is_none() && !entry.is_imported() && !entry.is_gap()
 }
 
 impl Channel {
@@ -116,11 +123,16 @@ impl Channel {
         self.resume_by.is_none() && cursor == Seq(0)
     }
 
-    /// Whether the entry reuses a sequence number. Timestamps increase within a conversation, so an entry that is newer than
-    /// the highest one seen, yet numbered no higher, proves that commits were lost.
+    /// Whether the entry may reuse a sequence number: it is newer than the highest one seen, yet numbered no
+    /// higher.
     pub(super) fn is_contradicted_by(&self, entry: &Entry) -> bool {
         self.newest
             .is_some_and(|(seq, timestamp_ns)| entry.seq <= seq && entry.timestamp_ns > timestamp_ns)
+    }
+
+    /// Whether only lost commits explain the contradiction. Replicated events arrive in any order of time.
+    pub(super) fn is_loss_proven_by(&self, entry: &Entry) -> bool {
+        self.is_contradicted_by(entry) && self.is_newest_from_home && has_home_timestamp(entry)
     }
 
     /// Whether the position has passed the entry without this session seeing it or any later one.
@@ -208,8 +220,9 @@ impl Channel {
             self.gap.take_if(|gap| *gap >= entry.seq);
         }
         // An imported message can be older than the entries before it.
-        if !entry.is_imported() {
-            self.newest = self.newest.max(Some((entry.seq, entry.timestamp_ns)));
+        if !entry.is_imported() && self.newest < Some((entry.seq, entry.timestamp_ns)) {
+            self.newest = Some((entry.seq, entry.timestamp_ns));
+            self.is_newest_from_home = has_home_timestamp(entry);
         }
         self.advance(entry.seq, confirmed);
     }

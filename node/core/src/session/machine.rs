@@ -121,7 +121,7 @@ impl Session {
                 cursor,
             } => {
                 if let Some(first) = entries.first() {
-                    self.reset_if_reused(conversation, first);
+                    self.reset_if_reused(conversation, first, effects);
                     self.recheck_if_unseen(now, conversation, first, effects);
                 }
                 self.arrived(now, conversation, entries, cursor, effects);
@@ -132,7 +132,7 @@ impl Session {
                 cursor,
                 repeated,
             } => {
-                self.reset_if_reused(conversation, &entry);
+                self.reset_if_reused(conversation, &entry, effects);
                 self.accepted(now, conversation, Arc::clone(&entry), cursor, repeated, effects);
                 if !repeated {
                     self.recheck_if_unseen(now, conversation, &entry, effects);

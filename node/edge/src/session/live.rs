@@ -461,6 +461,7 @@ impl Live {
                 false,
             ),
             Effect::FetchUndelivered { all } => self.search(edge, mailbox, all),
+            Effect::ReportLoss(conversation) => edge.runtime.databases.note_reused_number(conversation),
         }
     }
 

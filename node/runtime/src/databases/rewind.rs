@@ -8,7 +8,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::{CONTINUITY_ASSUMED, REWOUND};
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, DatabaseName, Slot};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, Slot};
 use tim_core::rewind::continuity::{Claims, Continuity};
 use tim_core::rewind::{Cause, HighWaterMark, SWITCHOVER_MAX};
 use tim_peer::envelope::Envelope;
@@ -151,13 +151,24 @@ impl Databases {
         Err(StoreError::ServerChanged { database })
     }
 
-    /// Has a rewind declared because a conversation ends before an entry that a session has received, unless something else explains that.
+    /// Has a rewind declared because a conversation ends before an entry that a session has received.
     pub(super) fn note_missing_entries(&self, name: &DatabaseName, position: &Position) {
         // A room's head depends on the reader, and an erased conversation has none.
-        let is_certain = position.windows.is_none() && position.head.0 > 0;
+        if position.windows.is_none() && position.head.0 > 0 {
+            self.note_loss(name);
+        }
+    }
+
+    /// Has a rewind declared because a session has received two entries with the same sequence number.
+    pub fn note_reused_number(&self, conversation: ConversationId) {
+        let (name, _) = self.place(&conversation.0);
+        self.note_loss(&name);
+    }
+
+    /// Marks a database as incomplete, unless a known rewind explains the evidence.
+    fn note_loss(&self, name: &DatabaseName) {
         let since_rewind_ms = crate::clock::wall_ms() - self.rewind_epoch().cast_signed() * 1_000;
-        if is_certain
-            && since_rewind_ms > STALE_POSITIONS_MS
+        if since_rewind_ms > STALE_POSITIONS_MS
             && self.trusts_absence()
             && let Ok(database) = self.store.database(name)
             && database.keeps_receipts()

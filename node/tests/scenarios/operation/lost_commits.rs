@@ -40,10 +40,8 @@ async fn exchange(dsn: &str, clients: &mut [Raw; 2], to: &str, texts: &[&str]) -
     numbers
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
-    let server = Server::start_on_disk(Kind::Postgres).unwrap();
+/// Starts a chat with one message, and copies its tables. Returns the DSN, the clients and the recipient.
+async fn saved_chat(server: &Server) -> (TestCluster, String, [Raw; 2], String) {
     let dsn = server.dsn(&server.create_database().unwrap());
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     std::fs::write(cluster.directory.path().join("dsn/d0"), &dsn).unwrap();
@@ -53,24 +51,41 @@ async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
     for client in &mut clients {
         client.offline().await;
     }
-
     exchange(&dsn, &mut clients, &bob, &["kept"]).await;
     let save = TABLES.map(|table| format!("CREATE TABLE old_{table} AS TABLE {table};"));
     psql(&dsn, &save.concat());
+    (cluster, dsn, clients, bob)
+}
+
+/// Returns the statements that put the copies back. The journal stays whole, so only sessions can notice.
+fn restore() -> String {
+    TABLES
+        .map(|table| format!("DELETE FROM {table}; INSERT INTO {table} TABLE old_{table};"))
+        .concat()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
+    let server = Server::start_on_disk(Kind::Postgres).unwrap();
+    let (cluster, dsn, mut clients, bob) = Box::pin(saved_chat(&server)).await;
     let lost = exchange(&dsn, &mut clients, &bob, &["lost 1", "lost 2"]).await;
-    let restore = TABLES.map(|table| format!("DELETE FROM {table}; INSERT INTO {table} TABLE old_{table};"));
-    psql(&dsn, &restore.concat());
+    psql(&dsn, &restore());
     let later = exchange(&dsn, &mut clients, &bob, &["new 1", "new 2", "new 3"]).await;
     assert_eq!(later[..lost.len()], lost, "the numbers are reused");
+    await_scanned(&cluster, 0).await;
+}
 
-    // The journal stays whole, so only the retry of a failed confirmation can notice this loss.
-    let discard = TABLES.map(|table| format!("DROP TABLE old_{table};"));
-    psql(&dsn, &(discard.concat() + &save.concat()));
-    clients[0].say(&bob, "lost 3").await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn retried_confirmation_of_a_lost_message_declares_a_rewind() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let (cluster, dsn, mut clients, bob) = Box::pin(saved_chat(&server)).await;
+    clients[0].say(&bob, "lost").await;
     let (message, sync_id) = clients[1].unconfirmed_message().await;
     let mid = message.mid.unwrap();
     let refuse = format!("ALTER TABLE tim_member ADD CHECK (position <> {mid}) NOT VALID");
-    psql(&dsn, &(restore.concat() + &refuse));
+    psql(&dsn, &(restore() + &refuse));
     clients[1].confirm(sync_id.unwrap()).await;
     await_scanned(&cluster, 0).await;
 }

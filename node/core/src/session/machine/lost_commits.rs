@@ -16,9 +16,18 @@ const AT_CURSOR: Seq = Seq(u64::MAX);
 
 impl Session {
     /// Resets the conversation if an entry from its home reuses a sequence number.
-    pub(super) fn reset_if_reused(&mut self, conversation: ConversationId, entry: &Entry) {
-        let channel = self.channels.get(&conversation);
-        if channel.is_some_and(|channel| channel.is_contradicted_by(entry)) {
+    pub(super) fn reset_if_reused(
+        &mut self,
+        conversation: ConversationId,
+        entry: &Entry,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(channel) = self.channels.get(&conversation)
+            && channel.is_contradicted_by(entry)
+        {
+            if channel.is_loss_proven_by(entry) {
+                effects.push(Effect::ReportLoss(conversation));
+            }
             self.reset(
                 conversation,
                 Channel::resuming_by(Seq(entry.seq.0.saturating_sub(1))),

@@ -34,11 +34,23 @@ fn before_failover() -> Rig {
 fn entry_with_a_reused_number_is_delivered() {
     let mut rig = before_failover();
     assert_eq!(rig.push(4..=4, 3), [], "a true duplicate");
-    assert_eq!(rig.event(pushed(reassigned("peer", 4))), [FROM_CURSOR]);
+    assert_eq!(
+        rig.event(pushed(reassigned("peer", 4))),
+        [Effect::ReportLoss(CHAT), FROM_CURSOR]
+    );
     let effects = rig.fetched(vec![reassigned("peer", 4)], 3, 4);
     assert_eq!(written(&effects), [(4, Some(4))]);
     assert_eq!(rig.confirm(1), [], "confirms the lost entry, not the new one");
     assert_eq!(rig.confirm(4), [moved(3, 4)]);
+}
+
+#[test]
+fn late_copy_of_a_replicated_event_reports_no_loss() {
+    let event = Entry {
+        mid: Some(crate::id::Mid::FIRST_EVENT),
+        ..Entry::clone(&reassigned("peer", 4))
+    };
+    assert_eq!(before_failover().event(pushed(Arc::new(event))), [FROM_CURSOR]);
 }
 
 #[test]
@@ -50,7 +62,7 @@ fn sender_gets_the_echo_of_a_reused_number() {
         cursor: Some(Seq(3)),
         repeated: false,
     };
-    assert_eq!(rig.event(accepted), [FROM_CURSOR]);
+    assert_eq!(rig.event(accepted), [Effect::ReportLoss(CHAT), FROM_CURSOR]);
     let effects = rig.fetched(vec![reassigned("me", 4)], 3, 4);
     assert_eq!(written(&effects), [(4, None)]);
 }

@@ -336,6 +336,8 @@ impl World {
                 self.ask_database(node, database, statement);
             }
             Effect::FetchUndelivered { all } => self.search(node, session, member, all),
+            // The simulated databases have no rewind epoch.
+            Effect::ReportLoss(_) => {}
         }
     }
 
