@@ -41,6 +41,9 @@ impl Databases {
             Err(error @ StoreError::DiskFull { .. }) => {
                 self.record_failure(name, error.report(), Evidence::NoSpaceForMessages);
             }
+            Err(
+                StoreError::Engine { .. } | StoreError::CommitInDoubt { .. } | StoreError::Contention { .. },
+            ) => self.health.rejected_message(name),
             _ => {}
         }
     }

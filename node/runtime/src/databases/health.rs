@@ -100,6 +100,8 @@ struct Failure {
     /// The start of the failure.
     since: Moment,
     evidence: Evidence,
+    /// Whether the rejected statements include a commit of messages.
+    rejects_messages: bool,
     last_seen: Moment,
     /// When the failure was last seen, or a write was last let through.
     last_probe: Moment,
@@ -186,6 +188,14 @@ impl DatabaseHealth {
         }
     }
 
+    /// Records that the last rejected statement was to store messages. Only then can rejections make the node
+    /// unready, because a failure of another table leaves chat working.
+    pub(super) fn rejected_message(&self, database: &DatabaseName) {
+        if let Some(failure) = self.failures.lock().get_mut(database) {
+            failure.rejects_messages = true;
+        }
+    }
+
     /// Records that a message has been stored.
     pub(super) fn stored_message(&self, database: &DatabaseName) {
         self.clear_if(database, |failure| {
@@ -265,20 +275,20 @@ impl DatabaseHealth {
         // Rejected statements do not count towards the time after which a timeout refuses messages.
         let continues =
             |known: &&Failure| (known.evidence == Evidence::Rejected) == (evidence == Evidence::Rejected);
-        let since = failures
-            .get(database)
-            .filter(continues)
-            .map_or(now, |known| known.since);
+        let known = failures.get(database).filter(continues);
+        let since = known.map_or(now, |known| known.since);
+        let rejects_messages = known.is_some_and(|known| known.rejects_messages);
         let effect = match evidence {
             Evidence::OnlyWrites | Evidence::NoSpaceForMessages => Effect::Told,
             Evidence::ReadOnlyMode if self.ready_when_read_only.load(Ordering::Relaxed) => Effect::Told,
-            Evidence::Rejected if now.since_ms(since) < REFUSE_AFTER_MS => Effect::Told,
+            Evidence::Rejected if !rejects_messages || now.since_ms(since) < REFUSE_AFTER_MS => Effect::Told,
             _ => Effect::Partial,
         };
         let failure = Failure {
             report: report.clone(),
             since,
             evidence,
+            rejects_messages,
             last_seen: now,
             last_probe: now,
         };
@@ -480,13 +490,16 @@ mod tests {
     }
 
     #[test]
-    fn unknown_errors_are_reported_at_once_and_cost_readiness_when_no_write_succeeds() {
+    fn unknown_errors_are_reported_at_once_and_cost_readiness_when_no_message_is_stored() {
         let registry = Arc::new(HealthRegistry::default());
         let health = DatabaseHealth::new(registry.clone());
         let start = crate::clock::now();
         health.failed(&database(), &rejected(), true, start);
         assert!(registry.is_ready() && registry.reports().len() == 1);
         let later = start.plus_ms(REFUSE_AFTER_MS);
+        health.failed(&database(), &rejected(), true, later);
+        assert!(registry.is_ready(), "other tables do not count");
+        health.rejected_message(&database());
         health.failed(&database(), &rejected(), false, later);
         assert!(registry.is_ready(), "failed reads do not count");
         health.answered(&database(), false);
