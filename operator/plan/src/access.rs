@@ -17,6 +17,7 @@ use crate::{
     objects::SecretData,
     observed::{Node, NodePhase},
 };
+use grants::ClaimsByGrant;
 pub(crate) use grants::Hashes;
 pub use grants::{Grants, KeyFile};
 
@@ -54,6 +55,8 @@ pub struct Ledger {
     started_with: BTreeMap<String, Hashes>,
     /// Those of the last valid spec.
     administrators: Option<Administrators>,
+    /// Also those of the last valid spec, because a blank value would log everybody out or admit everybody.
+    claims: ClaimsByGrant,
     #[serde(skip)]
     wanted: (String, Grants),
 }
@@ -107,15 +110,15 @@ impl Ledger {
         self.record(nodes, revision, &grants);
         if is_valid {
             self.administrators = Some(grants.administrators.clone());
+            self.claims.clone_from(&grants.claims);
         }
         // Such a variable overrides the lists that the operator sees.
-        if grants
-            .frozen
-            .iter()
-            .flatten()
-            .any(|(name, _)| name.starts_with("TIM_ADMIN__"))
-        {
-            self.administrators = None;
+        for (name, _) in grants.frozen.iter().flatten() {
+            if name.starts_with("TIM_ADMIN__") {
+                self.administrators = None;
+            } else if name.starts_with("TIM_ACCOUNTS__") || name.starts_with("TIM_TENANTS__") {
+                self.claims.clear();
+            }
         }
         self.wanted = (revision.to_owned(), grants);
     }
@@ -132,6 +135,15 @@ impl Ledger {
                 .unwrap_or_default();
             if !revoked.is_empty() {
                 files.insert(name.clone(), (revoked.join("\n") + "\n").into_bytes());
+            }
+            let claims = grants.as_ref().map(|grants| grants.stricter_claims(&self.claims));
+            if let Some(claims) = claims.filter(|claims| !claims.is_empty())
+                && let Ok(text) = toml::to_string(&claims)
+            {
+                files.insert(
+                    format!("{name}.{}", Revocations::CLAIMS_EXTENSION),
+                    text.into_bytes(),
+                );
             }
             let tokens_file = Grant::TokensFile.to_string();
             let reads_file = !revoked.contains(&tokens_file)
@@ -189,9 +201,8 @@ impl Ledger {
             );
         };
         let version = node.report.as_ref().map_or("", |report| report.version.as_str());
-        if DEAF_RELEASES.iter().any(|release| version.starts_with(release))
-            && let Some(grant) = grants.revoked_by(wanted).first()
-        {
+        let is_deaf = DEAF_RELEASES.iter().any(|release| version.starts_with(release));
+        if is_deaf && let Some(grant) = grants.revoked_by(wanted).first() {
             // The rest may be the hash of a token.
             let setting = grant.split(' ').next().unwrap_or_default();
             return Some(format!(
@@ -205,7 +216,8 @@ impl Ledger {
                 .find(|name| own.get(*name) != wanted.get(*name))
                 .cloned()
         });
-        let setting = changed.or_else(|| grants.wider_setting(wanted))?;
+        let claims = (!is_deaf && !version.starts_with("0.6.")).then_some(&self.claims);
+        let setting = changed.or_else(|| grants.wider_setting(wanted, claims))?;
         Some(format!(
             "still gives access by the previous {setting} until it is replaced"
         ))

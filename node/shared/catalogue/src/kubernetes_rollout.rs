@@ -37,7 +37,7 @@ causes! {
         name: "revocation_pending",
         reason: "RevocationPending",
         what: "Access that was removed or changed may still work on a running node.",
-        why: "The node reads that setting only when it starts, as with an environment variable, a subPath mount or required_claims. Or it is older than 0.6.0, or the operator cannot write the Secret NAME-last-working.",
+        why: "The node reads that setting only when it starts, as with an environment variable or a subPath mount. Or its version is too old, or the operator cannot write the Secret NAME-last-working.",
         meaning: "The old credential works on that node until the node is replaced.",
         remedy: "end whatever delays the rolling update; if none is due, start one with the annotation timcluster.io/restart",
         severity: Stays,

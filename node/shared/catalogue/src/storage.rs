@@ -298,7 +298,7 @@ causes! {
         reason: "BackupDamaged",
         what: "The backup is damaged.",
         why: "One of its files is missing, truncated or modified.",
-        meaning: "A restore refuses it before it writes anything, unless it is told to skip the damage. A file in .shared affects every backup that uses it.",
+        meaning: "A restore refuses it before it writes anything, unless --skip-damaged is set. A file in .shared affects every backup that uses it.",
         remedy: "take a new backup if the cluster still exists; otherwise replace the file from a copy, use another backup, or restore the rest with --skip-damaged or spec.restore.skipDamaged",
         severity: Stays,
     }

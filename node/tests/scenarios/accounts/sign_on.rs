@@ -13,6 +13,7 @@ use crate::support::raw::{self, Raw};
 use crate::support::{TestCluster, http};
 use serde_json::{Value, json};
 use std::time::Duration;
+use tim_config::secrets::Grant;
 use tim_wire::complete::{TimRequest, op};
 use tim_wire::{Command, Encoding, TimAuth, Token};
 
@@ -462,13 +463,37 @@ async fn by_default_a_disabled_user_is_out_within_five_minutes() {
 }
 
 #[tim_macros::scenario]
-async fn an_outdated_node_with_wider_claims_refuses_only_new_sign_ons() {
+async fn an_outdated_node_applies_stricter_claims() {
     let provider = Provider::start().await;
-    let it = start(1, &provider.entry("staff", "")).await;
-    let alice = sign_on(&it.cluster, &provider, "alice", json!({})).await;
-    let grant = tim_config::secrets::Grant::NewSignOns("", "staff");
-    std::fs::write(it.cluster.nodes[0].directory.join("revoked"), grant.to_string()).unwrap();
-    let bob = sign_on(&it.cluster, &provider, "bob", json!({})).await;
-    assert_eq!(bob["error"], "unavailable", "{bob}");
-    assert!(log_in(&it.cluster, 0, &alice).await.is_ok());
+    provider.records().without_group.insert("bob".to_owned());
+    let sections = provider.jwt_section("") + &provider.entry("staff", "recheck_seconds = 1");
+    let it = start(1, &sections).await;
+    let mut sessions = Vec::new();
+    for user in ["alice", "bob"] {
+        let finished = sign_on(&it.cluster, &provider, user, json!({})).await;
+        sessions.push(log_in(&it.cluster, 0, &finished).await.unwrap());
+    }
+    let admits_jwt = async |user| {
+        let auth = by_jwt(provider.token(&provider.authenticate(user), json!({})));
+        Box::pin(it.cluster.try_login(0, &auth)).await.is_ok()
+    };
+    assert!(admits_jwt("bob").await);
+
+    let file = it.cluster.nodes[0].directory.join("revoked.claims");
+    let grants = [Grant::Provider("", "staff"), Grant::Issuer(None)];
+    std::fs::write(
+        &file,
+        grants
+            .map(|grant| format!("'{grant}'.groups = ['chat']\n"))
+            .concat(),
+    )
+    .unwrap();
+    sessions[1].ack(Command::Logout).await;
+    sessions[0].call(request(op::DEVICES)).await;
+    assert!(admits_jwt("alice").await && !admits_jwt("bob").await);
+    let refused = sign_on(&it.cluster, &provider, "bob", json!({})).await;
+    assert_eq!(refused["error"], "notAllowed", "{refused}");
+
+    std::fs::write(&file, "damaged").unwrap();
+    assert!(!admits_jwt("bob").await);
 }

@@ -10,6 +10,8 @@ use crate::intent::hash;
 
 /// Hashes by the name of a setting or variable.
 pub(crate) type Hashes = BTreeMap<String, String>;
+/// The required claims of each issuer and provider.
+pub(super) type ClaimsByGrant = BTreeMap<String, RequiredClaims>;
 
 /// A file that gives access.
 pub struct KeyFile {
@@ -28,9 +30,7 @@ pub struct Grants {
     pub(super) definitions: Hashes,
     /// A second definition, under which a grant survives a move of its keys or a change of its required claims.
     equivalents: Hashes,
-    claims: BTreeMap<String, RequiredClaims>,
-    /// The [`Grant::NewSignOns`] of each provider.
-    new_sign_ons: BTreeMap<String, String>,
+    pub(super) claims: ClaimsByGrant,
     /// The ways to log in that a running node cannot disable.
     logins: Hashes,
     /// The values from outside the revision that a node reads once; `None` if they were not recorded.
@@ -102,8 +102,6 @@ impl Grants {
                 Some(hash(&(issuer, client))),
             );
             grants.claims.insert(grant.to_string(), claims.clone());
-            let new = Grant::NewSignOns(&provider.tenant, &provider.id);
-            grants.new_sign_ons.insert(grant.to_string(), new.to_string());
         }
         if accounts.users != Users::Own {
             grants
@@ -135,40 +133,46 @@ impl Grants {
                     .get(grant)
                     .is_some_and(|own| wanted.equivalents.get(grant) == Some(own))
         };
-        // Disabling a provider whose claims have become stricter would log out all its users.
-        let too_wide = self
-            .new_sign_ons
-            .iter()
-            .filter(|(grant, _)| stands(grant) && self.has_wider_claims(wanted, grant));
         self.definitions
             .keys()
             .filter(|grant| !stands(grant))
-            .chain(too_wide.map(|(_, new)| new))
             .cloned()
             .collect()
     }
 
-    fn has_wider_claims(&self, wanted: &Self, grant: &str) -> bool {
-        let mut required = wanted.claims.get(grant).into_iter().flatten();
-        required.any(|(claim, allowed)| {
-            let own = self.claims.get(grant).and_then(|own| own.get(claim));
-            own.is_none_or(|own| own.iter().any(|value| !allowed.contains(value)))
-        })
+    /// Returns the `wanted` claims of each grant under which it admits more people.
+    pub(super) fn stricter_claims<'a>(
+        &self,
+        wanted: &'a ClaimsByGrant,
+    ) -> BTreeMap<&'a String, &'a RequiredClaims> {
+        let is_stricter = |(grant, required): &(&String, &RequiredClaims)| {
+            let own = self.claims.get(*grant);
+            self.definitions.contains_key(*grant)
+                && required.iter().any(|(claim, allowed)| {
+                    own.and_then(|own| own.get(claim))
+                        .is_none_or(|own| own.iter().any(|value| !allowed.contains(value)))
+                })
+        };
+        wanted.iter().filter(is_stricter).collect()
     }
 
-    /// Returns a setting under which it admits more people than `wanted`, and which no revocation covers.
-    pub(super) fn wider_setting(&self, wanted: &Self) -> Option<String> {
+    /// Returns a setting under which it admits more people than `wanted`, and which no file covers. The node
+    /// has been given the claims in `delivered`.
+    pub(super) fn wider_setting(&self, wanted: &Self, delivered: Option<&ClaimsByGrant>) -> Option<String> {
         let revoked = self.revoked_by(wanted);
         let claims = self
-            .claims
-            .keys()
-            .filter(|grant| self.has_wider_claims(wanted, grant));
+            .stricter_claims(&wanted.claims)
+            .into_iter()
+            .filter(|(grant, required)| {
+                self.claims.contains_key(*grant)
+                    && delivered.and_then(|all| all.get(*grant)) != Some(*required)
+            });
         let logins = self
             .logins
             .iter()
             .filter(|(name, own)| wanted.logins.get(*name) != Some(own));
         claims
-            .map(|grant| format!("required_claims of {grant}"))
+            .map(|(grant, _)| format!("required_claims of {grant}"))
             .chain(logins.map(|(name, _)| name.clone()))
             .find(|setting| !revoked.iter().any(|grant| setting.ends_with(grant)))
     }

@@ -16,8 +16,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_config::JsonWebTokens;
 use tim_config::secrets::Grant;
+use tim_config::{JsonWebTokens, RequiredClaims};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
@@ -126,16 +126,39 @@ impl Tokens {
         let header = verify::header(&self.config, token).map_err(wrong)?;
         let keys = self.keys(header.key_id.as_deref()).await?;
         let now = clock::wall_ms() / 1_000;
-        let mut identity = verify::identity(&self.config, &keys, &header, token, now).map_err(wrong)?;
+        let config = JsonWebTokens {
+            required_claims: self.required_claims()?,
+            ..self.config.clone()
+        };
+        let mut identity = verify::identity(&config, &keys, &header, token, now).map_err(wrong)?;
         if let Some(tenant) = self.tenant.as_ref().filter(|tenant| !tenant.as_str().is_empty()) {
             identity.domain = Some(tenant.as_str().to_owned());
         }
         Ok(identity)
     }
 
+    fn grant(&self) -> Grant<'_> {
+        Grant::Issuer(self.tenant.as_ref().map(Tenant::as_str))
+    }
+
+    /// Returns `required_claims`, as the newest configuration has it.
+    fn required_claims(&self) -> Result<RequiredClaims, Denied> {
+        let config = &self.config;
+        let required = config
+            .revocations
+            .required_claims(self.grant(), &config.required_claims);
+        required.map_err(|reason| {
+            // The next successful read of the keys clears the report.
+            self.store.lock().clear();
+            let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, reason);
+            self.health.raise(self.component.clone(), Effect::Told, report);
+            Denied::NoKeys
+        })
+    }
+
     /// Returns the cached keys, after a fetch if one is due or `key_id` is unknown.
     async fn keys(&self, key_id: Option<&str>) -> Result<Arc<Known>, Denied> {
-        let grant = Grant::Issuer(self.tenant.as_ref().map(Tenant::as_str));
+        let grant = self.grant();
         if self.config.revocations.contains(grant) {
             self.store.lock().clear();
             let report = Report::new(&causes::ISSUER_KEYS_UNREADABLE, grant.refusal());

@@ -47,8 +47,8 @@ async fn complete(
     is_new: bool,
 ) -> Result<(), Failure> {
     let config = &provider.config;
-    let has_required = config
-        .required_claims
+    let has_required = provider
+        .required_claims()?
         .keys()
         .all(|claim| jwt::claim(claims, claim).is_some());
     let is_needed =
@@ -77,7 +77,7 @@ fn not_allowed(provider: &Provider, detail: &str) -> Failure {
 }
 
 fn require_claims(provider: &Provider, claims: &Claims) -> Result<(), Failure> {
-    match missing_claim(&provider.config.required_claims, claims) {
+    match missing_claim(&provider.required_claims()?, claims) {
         Some(claim) => Err(not_allowed(
             provider,
             &format!("the user's claim {claim} has none of the required values"),
@@ -149,13 +149,14 @@ impl Accounts {
         granted: &Granted,
         subject: &Key,
     ) -> Result<(), Failure> {
-        if provider.config.required_claims.is_empty() && self.callback.is_none() {
+        let admits_all = provider.required_claims()?.is_empty();
+        if admits_all && self.callback.is_none() {
             return Ok(());
         }
         if granted.id_token.is_some() {
             return self.admitted_user(provider, granted, None).await.map(drop);
         }
-        if provider.config.required_claims.is_empty() {
+        if admits_all {
             return Ok(());
         }
         require_claims(

@@ -239,7 +239,6 @@ async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -
         .sign_on
         .provider(&flow.provider)
         .ok_or_else(|| invalid("flow: its provider was removed"))?;
-    provider.check_admits_new()?;
     let wanted = TokenRequest::Code {
         code: code_of(provider, &flow, &request.response)?,
         verifier: flow.verifier.clone(),

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::PROVIDER_FAILS;
-use tim_config::JsonWebTokens;
 use tim_config::secrets::{Grant, Revocations};
+use tim_config::{JsonWebTokens, RequiredClaims};
 use tim_core::device::sign_on::{self, Identity, Key, Person};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
@@ -77,22 +77,23 @@ impl Provider {
 
     /// Returns whether a newer configuration, which this node cannot get yet, has removed or changed it.
     pub(super) fn is_revoked(&self) -> bool {
-        let tenant = self.config.tenant.as_str();
-        self.revocations
-            .contains(match self.config.jwt_section.as_deref() {
-                None => Grant::Provider(tenant, &self.config.id),
-                Some("accounts.jwt") => Grant::Issuer(None),
-                Some(_) => Grant::Issuer(Some(tenant)),
-            })
+        self.revocations.contains(self.grant())
     }
 
-    /// Fails if a newer configuration has stricter `required_claims` than this node knows.
-    pub(super) fn check_admits_new(&self) -> Result<(), Failure> {
-        let grant = Grant::NewSignOns(&self.config.tenant, &self.config.id);
-        if self.revocations.contains(grant) {
-            return Err(Failure::new(Kind::Unavailable, grant.refusal()));
+    /// Returns `required_claims`, as the newest configuration has it.
+    pub(super) fn required_claims(&self) -> Result<RequiredClaims, Failure> {
+        self.revocations
+            .required_claims(self.grant(), &self.config.required_claims)
+            .map_err(|reason| Failure::new(Kind::Unavailable, reason))
+    }
+
+    fn grant(&self) -> Grant<'_> {
+        let tenant = self.config.tenant.as_str();
+        match self.config.jwt_section.as_deref() {
+            None => Grant::Provider(tenant, &self.config.id),
+            Some("accounts.jwt") => Grant::Issuer(None),
+            Some(_) => Grant::Issuer(Some(tenant)),
         }
-        Ok(())
     }
 
     pub(super) fn has_domain_claim(&self) -> bool {

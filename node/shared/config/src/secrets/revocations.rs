@@ -1,7 +1,8 @@
 //! Access that a node's configuration grants, and that a newer configuration has revoked. The operator lists it for the
 //! nodes that it has not updated yet.
 
-use crate::Administrators;
+use crate::{Administrators, RequiredClaims};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -19,8 +20,6 @@ pub enum Grant<'a> {
     Issuer(Option<&'a str>),
     /// An entry of `accounts.providers`, by its tenant and ID.
     Provider(&'a str, &'a str),
-    /// New sign-ons at such a provider. Its existing ones continue.
-    NewSignOns(&'a str, &'a str),
     /// All keys of `data_center.link_key_file`.
     LinkKey,
 }
@@ -40,9 +39,6 @@ impl fmt::Display for Grant<'_> {
                 "accounts.providers \"{id}@{}\"",
                 tenant.escape_default()
             ),
-            Self::NewSignOns(tenant, id) => {
-                write!(formatter, "signing on with {}", Self::Provider(tenant, id))
-            }
             Self::LinkKey => formatter.write_str("data_center.link_key_file"),
         }
     }
@@ -71,6 +67,8 @@ impl PartialEq for Revocations {
 impl Revocations {
     /// Extension of the file beside it whose [`Administrators`] replace `admin.tokens` and `admin.users`.
     pub const ADMINISTRATORS_EXTENSION: &str = "toml";
+    /// Extension of the TOML file beside it that has the newer [`RequiredClaims`] of each [`Grant`].
+    pub const CLAIMS_EXTENSION: &str = "claims";
 
     pub(super) fn new(file: Option<PathBuf>) -> Self {
         Self(file)
@@ -84,6 +82,31 @@ impl Revocations {
         let grant = grant.to_string();
         // A failed read, as at the limit of open files, must not restore access.
         std::fs::read_to_string(file).map_or(true, |list| list.lines().any(|line| line == grant))
+    }
+
+    /// Returns the claims that the newer configuration requires of a grant's users, or else `configured`.
+    ///
+    /// # Errors
+    /// The file exists, but is unreadable. The caller must then admit nobody.
+    pub fn required_claims(
+        &self,
+        grant: Grant<'_>,
+        configured: &RequiredClaims,
+    ) -> Result<RequiredClaims, String> {
+        let file = self
+            .0
+            .as_ref()
+            .map(|file| file.with_extension(Self::CLAIMS_EXTENSION));
+        let Some(file) = file.filter(|file| file.exists()) else {
+            return Ok(configured.clone());
+        };
+        let unreadable = |error: &dyn fmt::Display| format!("{}: {error}", file.display());
+        let text = std::fs::read_to_string(&file).map_err(|error| unreadable(&error))?;
+        let mut newer: BTreeMap<String, RequiredClaims> =
+            toml::from_str(&text).map_err(|error| unreadable(&error))?;
+        Ok(newer
+            .remove(&grant.to_string())
+            .unwrap_or_else(|| configured.clone()))
     }
 
     /// Returns the administrators of the newer configuration, or else those of `configured` that are not revoked.

@@ -53,7 +53,7 @@ fn only_what_narrows_access_is_revoked_or_reported() {
         (
             "providers",
             provider(&["a"]),
-            "signing on with accounts.providers \"staff@\"\n",
+            "",
             "required_claims of accounts.providers",
         ),
         ("jwt.audience", json!("other"), "accounts.jwt\n", ""),
@@ -67,6 +67,15 @@ fn only_what_narrows_access_is_revoked_or_reported() {
     ] {
         let mut world = before.clone();
         edit(&mut world, &format!("config.inline.accounts.{key}"), value);
+        assert_eq!(pending(&mut world), "");
+        let claims = world.access_file(&world.model.nodes[0], ".claims");
+        assert_eq!(
+            claims.ends_with(" = [\"a\"]\n"),
+            !reported.is_empty(),
+            "{key}: {claims}"
+        );
+        // That release does not read the claims.
+        world.objector = "version 0.6.0".into();
         let message = pending(&mut world);
         assert!(
             message.contains(reported) && message.is_empty() == reported.is_empty(),
