@@ -32,6 +32,13 @@ pub use plan::{Direction, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, 
 pub use progress::{Ending, Phase, Progress, Rollback, Statistics};
 pub use step::{Done, Step, StepError};
 
+/// The speed of a whole repartition until a cluster has measured its own. It is that of the aged benchmark.
+pub const ASSUMED_ROWS_PER_SECOND: u64 = 22_000;
+/// Verification and cleanup together take up to this many times as long as an unthrottled copy.
+pub const LATER_PHASES_PER_COPY: u64 = 2;
+/// The speed of the copy alone that follows from those two.
+pub const ASSUMED_COPY_RATE: u64 = ASSUMED_ROWS_PER_SECOND * (1 + LATER_PHASES_PER_COPY);
+
 /// An input of [`Coordinator`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {

@@ -1,10 +1,8 @@
 //! The speed of a whole repartition, from which the duration of a plan is estimated.
 
 use tim_core::control::Repartition;
-use tim_core::repartition::Phase;
+use tim_core::repartition::{ASSUMED_ROWS_PER_SECOND, Phase};
 
-/// The speed until the cluster has measured its own. It is that of the aged benchmark's split.
-const ASSUMED_ROWS_PER_SECOND: u64 = 22_000;
 /// The duration of a smaller repartition is mostly fixed cost.
 const TIMED_ROWS_MIN: u64 = 100_000;
 /// The median of this many repartitions ignores one that was paused.

@@ -10,7 +10,7 @@ use tim_cluster::control::{ControlGroup, ControlView, ProposeError};
 use tim_core::control::{Command, ControlState, Refused, Repartition, Start, StartOptions};
 use tim_core::id::{DatabaseName, Term};
 use tim_core::map::HomePlacement;
-use tim_core::repartition::{OperationId, Plan, Progress, Settings};
+use tim_core::repartition::{ASSUMED_COPY_RATE, OperationId, Plan, Progress, Settings};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
 use tim_store::repartition::Standbys;
@@ -25,8 +25,6 @@ const START_LOOK: Duration = Duration::from_millis(100);
 const APPLY_WAIT: Duration = Duration::from_millis(500);
 /// Time limit for the queries of an estimate. Callers wait 5 s for the response.
 const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(4);
-/// The copy rate that an estimate assumes until the cluster has measured one, in rows per second.
-const ASSUMED_RATE: u64 = 10_000;
 
 /// Why a repartition cannot start.
 enum Refusal {
@@ -118,7 +116,7 @@ pub(crate) async fn estimate(
     progress.statistics.rows_estimated = rows?;
     let measured = unthrottled_rate(&view.state);
     let rate = match start.settings.rows_per_second {
-        0 => measured.unwrap_or(ASSUMED_RATE),
+        0 => measured.unwrap_or(ASSUMED_COPY_RATE),
         limit => limit,
     };
     Ok(Estimate {

@@ -13,14 +13,13 @@ use crate::target::{Destination, Estimate, Request, find_cluster};
 use std::time::Duration;
 use tim_catalogue::command_line;
 use tim_catalogue::repartition::{AWAITING_STANDBYS, OPERATION_UNSUPPORTED};
+use tim_core::repartition::{ASSUMED_COPY_RATE, LATER_PHASES_PER_COPY};
 use tim_plan::repartition::{Kind, Movement, Start};
 use tokio::time::Instant;
 
 /// Without `--timeout`, how long running nodes may take to report the partition map.
 const MAP_WAIT_MAX: Duration = Duration::from_secs(30);
 const MAP_INTERVAL: Duration = Duration::from_millis(500);
-/// The rate of a copy that no node has estimated, in rows per second.
-const ASSUMED_RATE: u64 = 10_000;
 /// The space of a short message with its indexes.
 const ASSUMED_ROW_BYTES: u64 = 500;
 
@@ -268,10 +267,10 @@ fn needs(
     let unlimited = estimate
         .seconds
         .filter(|_| limit == 0)
-        .unwrap_or(rows / ASSUMED_RATE);
+        .unwrap_or(rows / ASSUMED_COPY_RATE);
     let copy = rows.checked_div(limit).unwrap_or(0).max(unlimited);
-    // Verification and cleanup have no rate limit. Together they take up to twice as long as the copy.
-    let total = long_duration((copy + 2 * unlimited).max(1));
+    // Verification and cleanup have no rate limit.
+    let total = long_duration((copy + LATER_PHASES_PER_COPY * unlimited).max(1));
     let target = &request.movement.target;
     Some([
         (

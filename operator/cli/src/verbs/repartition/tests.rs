@@ -235,7 +235,7 @@ fn confirmation_shows_the_estimate_and_the_effect_of_each_option() {
     };
     let expected = [
         "  Estimate  1,000,000 rows, about 3m 20s to copy",
-        "  Duration  about 6m 40s with verification and cleanup; longer on a busy database",
+        "  Duration  about 3m 50s with verification and cleanup; longer on a busy database",
         "  Disk      about 477 Mi in d2, plus its write-ahead log",
         "  Throttle  5,000 rows/s",
         "  Cutover   manual, once the copy is verified and approved",
