@@ -197,8 +197,9 @@ async fn verify_and_damage(
     seaweed: &Seaweed,
     backup_name: &str,
 ) -> anyhow::Result<()> {
+    let verified = format!("the latest backup is {backup_name}; a verification last succeeded");
     cluster
-        .until_condition("BackupHealthy", "True", "a verification last succeeded")
+        .until_condition("BackupHealthy", "True", &verified)
         .await?;
     seaweed.delete_by_size(backup_name, LOST_BYTES as usize)?;
     let request = format!("{}=again", labels::ANNOTATION_VERIFY);
@@ -356,9 +357,11 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
     cluster
         .patch(json!({"restore": {"skipDamaged": "Attachments"}}))
         .await?;
-    cluster
-        .until_condition("Restored", "True", "(rows: 0, attachments: 1)")
-        .await?;
+    let restored = cluster.until_condition("Restored", "True", "TIM-S205").await?;
+    ensure!(
+        restored.message.contains("(rows: 0, attachments: 1)"),
+        "{restored:?}"
+    );
     let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
     cluster
         .until_pods("pods without the restore", |pods| {
