@@ -8,8 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use tim_core::feature::FeatureLevel;
 use tim_core::schedule::{Counts, Priority};
-use tim_node_runtime::clock;
-use tim_node_runtime::jobs;
+use tim_node_runtime::{clock, jobs};
 use tim_node_service::tenants::CrossingCount;
 use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64, observe_u64_counter};
 
@@ -105,6 +104,10 @@ pub(crate) fn register(node: &Arc<Layers>) {
     observe_u64(&names::RETENTION_ENDED, of(retention_scans));
     observe_u64(&names::JOB_AGE, of(job_ages));
     observe_u64(&names::JOB_SKIPPED, of(skipped_items));
+    observe_u64(
+        &names::TASK_FAILING,
+        of(|node| plain(node.health.tasks.failing().len() as u64)),
+    );
     observe_u64(&names::INPUT_PROBLEMS, of(input_problems));
     observe_u64(&names::REQUEST_FAILING, of(failing_requests));
     observe_u64(&names::QUEUE_LENGTH, of(queues));

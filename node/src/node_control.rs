@@ -130,6 +130,7 @@ impl Control {
             inputs: status.inputs.into_iter().map(Into::into).collect(),
             capacity: status.capacity.into_iter().map(Into::into).collect(),
             jobs: status.jobs.into_iter().map(Into::into).collect(),
+            failing_tasks: status.failing_tasks.into_iter().map(Into::into).collect(),
             rebalance: status.rebalance.map(Into::into),
             zone: status.zone.clone(),
             node: status.node,

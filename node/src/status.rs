@@ -89,6 +89,8 @@ pub(crate) struct Status {
     pub(crate) security: security::Security,
     /// The background jobs that have a problem, or have run for ten seconds.
     pub(crate) jobs: Vec<tim_node_runtime::jobs::Status>,
+    /// The periodic tasks that have failed for at least a minute.
+    pub(crate) failing_tasks: Vec<tim_node_runtime::health::tasks::FailingTask>,
     /// The drain in progress, if any.
     pub(crate) drain: Option<Drain>,
     /// Null unless this node coordinates session rebalancing.
@@ -337,6 +339,7 @@ impl Status {
             certificates: certificates(node),
             security: security::Security::of(&node.config),
             jobs: node.jobs.status(),
+            failing_tasks: node.health.tasks.failing(),
             drain: drain_status(node),
             rebalance: node.rebalancing.progress(),
             repartition: repartition::Status::running(&node.control, &node.repartition),

@@ -3,6 +3,7 @@
 
 mod inputs;
 pub mod requests;
+pub mod tasks;
 
 pub use inputs::{InputProblem, setting_of};
 
@@ -137,6 +138,7 @@ pub struct HealthRegistry {
     /// The reloaded credentials, by setting.
     inputs: Mutex<BTreeMap<String, Weak<dyn Input>>>,
     requests: requests::Requests,
+    pub tasks: tasks::Tasks,
 }
 
 impl fmt::Display for Component {

@@ -25,6 +25,7 @@ pub mod listener;
 pub mod log_limit;
 pub mod metrics;
 pub mod peers;
+pub mod periodic;
 pub mod random;
 pub mod recent;
 pub mod redis_presence;

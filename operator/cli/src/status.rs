@@ -13,6 +13,7 @@ pub mod observation;
 pub mod rewind;
 pub mod room;
 pub mod screen;
+pub mod tasks;
 pub mod verdict;
 
 pub use document::{StatusDocument, Verdict};

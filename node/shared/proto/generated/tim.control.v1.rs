@@ -100,6 +100,25 @@ pub struct StatusReply {
     pub inputs: ::prost::alloc::vec::Vec<InputProblem>,
     #[prost(message, repeated, tag = "91")]
     pub jobs: ::prost::alloc::vec::Vec<JobStatus>,
+    #[prost(message, repeated, tag = "92")]
+    pub failing_tasks: ::prost::alloc::vec::Vec<FailingTask>,
+}
+/// A periodic task whose steps have all failed for at least a minute. It does not affect health.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailingTask {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The database or peer of a task that runs once for each.
+    #[prost(string, tag = "2")]
+    pub subject: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub failing_seconds: u64,
+    /// The time since the last successful step, if there was one.
+    #[prost(uint64, optional, tag = "4")]
+    pub last_success_seconds: ::core::option::Option<u64>,
+    /// The last error.
+    #[prost(string, tag = "5")]
+    pub problem: ::prost::alloc::string::String,
 }
 /// The unfinished background jobs of one kind in one database.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -8,6 +8,7 @@ use super::jobs::{self, JobRow};
 use super::observation::{NodeObservation, Observation};
 use super::rewind::{self, RewindRow};
 use super::room;
+use super::tasks::{self, FailingTaskRow};
 use super::verdict::{self, Assessment};
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -75,6 +76,8 @@ pub struct StatusDocument {
     pub capacity: Vec<CapacityRow>,
     /// Background jobs that have a problem, or have run for ten seconds. They do not affect the verdict.
     pub jobs: Vec<JobRow>,
+    /// Periodic tasks that have failed for at least a minute. They do not affect the verdict.
+    pub failing_tasks: Vec<FailingTaskRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
@@ -271,6 +274,7 @@ impl StatusDocument {
             exposure: exposure::row(observation),
             capacity: capacity::rows(observation),
             jobs: jobs::rows(observation),
+            failing_tasks: tasks::rows(observation),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

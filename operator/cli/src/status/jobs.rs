@@ -67,12 +67,19 @@ pub(super) fn lines(rows: &[JobRow]) -> Vec<String> {
             row.node,
             facts.join(", ")
         );
-        for (indent, text) in [("  ", &summary), ("    ", &row.problem)] {
-            let wrapped = wrap(text, WIDTH_MAX - indent.len())
-                .into_iter()
-                .filter(|line| !line.is_empty());
-            lines.extend(wrapped.map(|line| format!("{indent}{line}")));
-        }
+        lines.extend(entry(&summary, &row.problem));
+    }
+    lines
+}
+
+/// Returns the lines of a summary, with its problem below it.
+pub(super) fn entry(summary: &str, problem: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (indent, text) in [("  ", summary), ("    ", problem)] {
+        let wrapped = wrap(text, WIDTH_MAX - indent.len())
+            .into_iter()
+            .filter(|line| !line.is_empty());
+        lines.extend(wrapped.map(|line| format!("{indent}{line}")));
     }
     lines
 }

@@ -38,6 +38,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.extend(status.exposure.iter().flat_map(super::exposure::lines));
     lines.extend(super::capacity::lines(&status.capacity));
     lines.extend(super::jobs::lines(&status.jobs));
+    lines.extend(super::tasks::lines(&status.failing_tasks));
     if detail.verbose || status.verdict == Verdict::Unknown && !status.conditions.is_empty() {
         lines.extend(conditions(status));
     }

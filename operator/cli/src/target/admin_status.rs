@@ -32,6 +32,29 @@ pub(super) struct AdminStatus {
     capacity: Vec<Advice>,
     rebalance: Option<Rebalance>,
     jobs: Vec<Job>,
+    failing_tasks: Vec<FailingTask>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct FailingTask {
+    name: String,
+    subject: String,
+    failing_seconds: u64,
+    last_success_seconds: Option<u64>,
+    problem: String,
+}
+
+impl FailingTask {
+    fn reply(self) -> control::FailingTask {
+        control::FailingTask {
+            name: self.name,
+            subject: self.subject,
+            failing_seconds: self.failing_seconds,
+            last_success_seconds: self.last_success_seconds,
+            problem: self.problem,
+        }
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -312,6 +335,7 @@ impl AdminStatus {
             rebalance: self.rebalance.map(Rebalance::reply),
             capacity: self.capacity.into_iter().map(Advice::reply).collect(),
             jobs: self.jobs.into_iter().map(Job::reply).collect(),
+            failing_tasks: self.failing_tasks.into_iter().map(FailingTask::reply).collect(),
             ..control::StatusReply::default()
         }
     }
@@ -464,6 +488,7 @@ mod tests {
             "rebalance": {"state": "moving", "moved": 7, "cause": null},
             "capacity": [{"code": "TIM-N113", "detail": "full", "remedy": "add replicas"}],
             "jobs": [{"name": "retention", "ageSeconds": 12, "percent": null}],
+            "failingTasks": [{"name": "blocks", "failingSeconds": 70, "lastSuccessSeconds": null}],
             "drain": {"sessionsRemaining": 7, "done": false},
             "dataCenter": {"name": "west", "peers": [
                 {"name": "east", "number": 1, "state": "Behind", "owed": 2, "oldestOwedSeconds": 14, "cause": null}
@@ -498,6 +523,7 @@ mod tests {
         );
         assert_eq!(reply.rebalance.as_ref().map(|run| run.n_moved), Some(7));
         assert_eq!(reply.jobs[0].age_seconds, 12);
+        assert_eq!(reply.failing_tasks[0].failing_seconds, 70);
         assert_eq!(reply.capacity[0].detail, "full");
         assert_eq!(reply.security.unwrap().advice[0].remedy, "close it");
         assert_eq!(reply.drain.unwrap().n_sessions_remaining, 7);

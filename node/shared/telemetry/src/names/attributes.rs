@@ -110,6 +110,10 @@ attributes! {
         description: "kind of background job, as in `tim status`",
     }
 
+    TASK_NAME = "tim.task.name" {
+        description: "periodic background task, as in `tim status`",
+    }
+
     PRESENCE_FOUND = "tim.presence.found" {
         description: "sessions found",
     }

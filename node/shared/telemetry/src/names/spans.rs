@@ -191,6 +191,12 @@ spans! {
         description: "one attempt to copy another data centre's data; root span",
     }
 
+    TASK_RETRY = "tim.task retry" {
+        kind: "INTERNAL",
+        description: "step of a periodic task after 1, 2, 4, 8 and so on consecutive failures; root span",
+        attributes: [TASK_NAME, ERROR_TYPE],
+    }
+
     DIRECTORY_FIND = "tim.directory find" {
         kind: "CLIENT",
         description: "lookup of a host record or cluster record in the federation's directory; root span",

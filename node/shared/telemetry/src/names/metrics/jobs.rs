@@ -15,6 +15,17 @@ metrics! {
         attributes: [JOB_NAME],
     }
 
+    TASK_STEPS: Counter = "tim.task.steps" {
+        unit: "{step}",
+        description: "steps that periodic tasks have finished",
+        attributes: [TASK_NAME, ERROR_TYPE],
+    }
+
+    TASK_FAILING: Gauge = "tim.task.failing" {
+        unit: "{task}",
+        description: "periodic tasks whose steps have all failed for at least a minute",
+    }
+
     RETENTION_REMOVED: Counter = "tim.retention.removed" {
         unit: "{entry}",
         description: "conversation entries deleted by age or count limits",
