@@ -68,6 +68,7 @@ pub(crate) fn exchange(
 }
 
 /// Samples the databases while the operator asks for it. Never returns.
+#[tim_macros::boxed]
 pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
     loop {
         balancing.wanted.notified().await;

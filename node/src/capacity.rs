@@ -5,8 +5,10 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::{MEMORY_SHORT, OPEN_FILES_LOW, OVERLOADED};
 use tim_config::{Limits, NodeConfig};
+use tim_node_runtime::Runtime;
 use tim_node_runtime::capacity::{Cgroups, DescriptorBudget, MemoryCap, MemoryGate};
 use tim_node_runtime::listener::Admission;
+use tim_node_runtime::periodic::Periodic;
 
 /// A burst of logins must not use up the headroom between two readings.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(100);
@@ -46,20 +48,33 @@ impl SystemLimits {
 }
 
 /// Caps the client connections for as long as memory is short.
-pub(crate) async fn watch_memory(cgroups: Cgroups, mut gate: MemoryGate, admission: Arc<Admission>) {
-    loop {
-        let (cgroups, was_short) = (cgroups.clone(), admission.memory_cap().is_some());
-        let reading = tokio::task::spawn_blocking(move || {
-            if was_short {
-                // Otherwise an idle allocator keeps its free pages, and a past peak would keep the cap.
-                mimalloc::collect(true);
-            }
-            cgroups.usage()
-        });
-        let usage = reading.await.ok().flatten();
-        admission.set_memory_cap(gate.observe(usage, admission.taken()));
-        tokio::time::sleep(usage.map_or(UNLIMITED_INTERVAL, |_| MEMORY_INTERVAL)).await;
-    }
+pub(crate) async fn watch_memory(runtime: Arc<Runtime>, cgroups: Cgroups, admission: Arc<Admission>) {
+    Periodic::new(&runtime.health, "memory", MEMORY_INTERVAL)
+        .run_with(MemoryGate::new(&runtime.config), |gate, task| {
+            check_memory(cgroups.clone(), &admission, gate, task)
+        })
+        .await;
+}
+
+#[tim_macros::boxed]
+async fn check_memory(
+    cgroups: Cgroups,
+    admission: &Admission,
+    gate: &mut MemoryGate,
+    task: &mut Periodic<'_>,
+) -> Result<(), Report> {
+    let was_short = admission.memory_cap().is_some();
+    let reading = tokio::task::spawn_blocking(move || {
+        if was_short {
+            // Otherwise an idle allocator keeps its free pages, and a past peak would keep the cap.
+            mimalloc::collect(true);
+        }
+        cgroups.usage()
+    });
+    let usage = reading.await.ok().flatten();
+    admission.set_memory_cap(gate.observe(usage, admission.taken()));
+    task.set_interval(usage.map_or(UNLIMITED_INTERVAL, |_| MEMORY_INTERVAL));
+    Ok(())
 }
 
 /// Returns what limits the node's clients. These are not health problems: a full node serves its sessions, and must not

@@ -4,6 +4,7 @@ use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_cluster::control::ControlStatus;
 use tim_cluster::links::{CALL_TIMEOUT, Links};
 use tim_cluster::membership::Members;
@@ -14,6 +15,8 @@ use tim_core::id::NodeName;
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::datacenters::DataCenters;
+use tim_node_runtime::health::HealthRegistry;
+use tim_node_runtime::periodic::Periodic;
 use tim_store::StoreError;
 use tokio::sync::watch;
 
@@ -35,48 +38,61 @@ pub(crate) struct LevelCoordinator {
     pub(crate) control: watch::Receiver<Arc<ControlStatus>>,
 }
 
+struct State {
+    upgrade: Upgrade,
+    /// The obstacles that were logged last.
+    logged: String,
+    /// The configured hold, until a warning has said that it is too low.
+    hold: Option<FeatureLevel>,
+}
+
 impl LevelCoordinator {
     /// Runs until the process ends.
-    pub(crate) async fn run(self) {
-        let mut upgrade = Upgrade::default();
-        let mut logged = String::new();
-        let mut hold = self.support.hold;
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            let active = self.databases.store().features().level();
-            if hold.take_if(|hold| *hold < active).is_some() {
-                tracing::warn!(
-                    "upgrade.hold_feature_level is below the active level {active}, which cannot be lowered"
-                );
-            }
-            if !self.control.borrow().is_leader {
-                upgrade = Upgrade::default();
-                continue;
-            }
-            let nodes = self.poll(active).await;
-            let peers = self.peers(active);
-            let lagging = peers
-                .iter()
-                .filter(|(_, peer)| peer.is_none_or(|peer| peer.limit() <= active));
-            let lagging =
-                lagging.map(|(name, _)| format!("data centre {name} is unreachable, older or holds it"));
-            let obstacles = obstacles(&nodes, active)
-                .chain(lagging)
-                .collect::<Vec<_>>()
-                .join(", ");
-            if active < FeatureLevel::SUPPORTED && !obstacles.is_empty() && obstacles != logged {
-                tracing::info!("feature level stays at {active}: {obstacles}");
-            }
-            logged = obstacles;
-            let nodes = nodes.into_iter().map(|(_, support)| support);
-            let nodes: Vec<_> = nodes
-                .chain(peers.into_iter().map(|(_, support)| support))
-                .collect();
-            if let Err(error) = self.apply(&mut upgrade, active, &nodes).await {
-                // The database's own probe reports an outage.
-                tracing::debug!(%error, "cannot record the feature level yet");
-            }
+    pub(crate) async fn run(self, health: Arc<HealthRegistry>) {
+        let state = State {
+            upgrade: Upgrade::default(),
+            logged: String::new(),
+            hold: self.support.hold,
+        };
+        Periodic::new(&health, "feature level", POLL_INTERVAL)
+            .delayed()
+            .run_with(state, |state, _| self.step(state))
+            .await;
+    }
+
+    #[tim_macros::boxed]
+    async fn step(&self, state: &mut State) -> Result<(), Report> {
+        let active = self.databases.store().features().level();
+        if state.hold.take_if(|hold| *hold < active).is_some() {
+            tracing::warn!(
+                "upgrade.hold_feature_level is below the active level {active}, which cannot be lowered"
+            );
         }
+        if !self.control.borrow().is_leader {
+            state.upgrade = Upgrade::default();
+            return Ok(());
+        }
+        let nodes = self.poll(active).await;
+        let peers = self.peers(active);
+        let lagging = peers
+            .iter()
+            .filter(|(_, peer)| peer.is_none_or(|peer| peer.limit() <= active));
+        let lagging =
+            lagging.map(|(name, _)| format!("data centre {name} is unreachable, older or holds it"));
+        let obstacles = obstacles(&nodes, active)
+            .chain(lagging)
+            .collect::<Vec<_>>()
+            .join(", ");
+        if active < FeatureLevel::SUPPORTED && !obstacles.is_empty() && obstacles != state.logged {
+            tracing::info!("feature level stays at {active}: {obstacles}");
+        }
+        state.logged = obstacles;
+        let nodes = nodes.into_iter().map(|(_, support)| support);
+        let nodes: Vec<_> = nodes
+            .chain(peers.into_iter().map(|(_, support)| support))
+            .collect();
+        let applied = self.apply(&mut state.upgrade, active, &nodes).await;
+        applied.map_err(|error| error.report())
     }
 
     /// Returns what the other data centres agree to. They must read the events that this one writes.

@@ -38,6 +38,7 @@ mod saturation;
 mod start;
 mod status;
 mod storage_key;
+mod tasks;
 mod traffic;
 mod watchers;
 
@@ -45,6 +46,7 @@ pub use capacity::SystemLimits;
 pub use command_line::main;
 pub use reload::ConfigSource;
 pub use start::{Environment, Node, telemetry_settings};
+pub use tasks::declared as declared_tasks;
 
 /// Returns the OpenAPI description of the admin API, which every node serves at `/api/v1/openapi.json`.
 pub fn administrators_api() -> String {

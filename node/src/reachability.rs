@@ -18,6 +18,7 @@ use tim_core::duty::Needs;
 use tim_core::reachability::{Dependency, Event, Kind, Monitor, Reports};
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::periodic::Periodic;
 use tim_telemetry::{attribute, names, observe_u64};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -58,7 +59,7 @@ pub(crate) async fn run(node: Arc<Layers>) {
         unreachable: watch::Sender::default(),
     };
     export(driver.unreachable.subscribe());
-    tokio::join!(driver.run(), hand_over_leadership(&node));
+    driver.run().await;
 }
 
 impl Driver<'_> {
@@ -178,14 +179,18 @@ fn export(unreachable: watch::Receiver<Unreachable>) {
 }
 
 /// Moves the control group's leadership, and with it the coordinators, away from a node that is cut off. Never returns.
-async fn hand_over_leadership(node: &Layers) {
-    loop {
-        sleep(HANDOVER_INTERVAL).await;
+#[tim_macros::boxed]
+pub(crate) async fn hand_over_leadership(node: &Layers) {
+    let step = || async {
         let view = node.view.load_full();
         if Needs::LEADER.excludes(&node.name, &view) && node.control.status().borrow().is_leader {
             let candidates = Needs::LEADER.candidates(&view);
             let names: Vec<_> = candidates.iter().map(|other| other.name.clone()).collect();
             node.control.hand_over_to(&names).await;
         }
-    }
+        Ok(())
+    };
+    Periodic::new(&node.health, "leader handover", HANDOVER_INTERVAL)
+        .run(step)
+        .await;
 }

@@ -90,6 +90,7 @@ impl Rebalancing {
     }
 
     /// Runs until the process ends.
+    #[tim_macros::boxed]
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             let began = Instant::now();

@@ -10,16 +10,14 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::PROTECTION_UNRECORDED;
 use tim_core::id::NodeName;
+use tim_node_runtime::periodic::Periodic;
 use tim_store::store::Protections;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Longest delay of a start. [`run`] finishes the work.
 const START_TIMEOUT: Duration = Duration::from_secs(1);
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// A short rollout ends before the first warning.
-const WARNING_DELAY: Duration = Duration::from_mins(1);
-const WARNING_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Restricts `rule`, so that it adds nothing to a record until `agreed` is set.
 pub(crate) fn deferred(rule: Protections, agreed: Arc<AtomicBool>) -> Protections {
@@ -38,22 +36,17 @@ pub(crate) async fn record_at_start(node: &Layers) {
 }
 
 /// Retries until the settings are recorded, and then idles. Databases that open later record them by themselves.
-pub(crate) async fn run(node: Arc<Layers>) {
-    let mut warn_at = Instant::now() + WARNING_DELAY;
-    loop {
-        if node.takes_logins.load(Ordering::Relaxed) {
-            match record(&node).await {
-                Ok(true) => break,
-                Err(report) if Instant::now() >= warn_at => {
-                    tracing::warn!(code = PROTECTION_UNRECORDED.code, "{report}");
-                    warn_at = Instant::now() + WARNING_INTERVAL;
-                }
-                Ok(false) | Err(_) => {}
-            }
-        }
-        sleep(RETRY_INTERVAL).await;
-    }
-    std::future::pending::<()>().await;
+#[tim_macros::boxed]
+pub(crate) async fn run(node: &Layers) {
+    let is_recorded = AtomicBool::new(false);
+    let step = || async {
+        is_recorded.store(record(node).await?, Ordering::Relaxed);
+        Ok(())
+    };
+    Periodic::new(&node.health, "recorded settings", RETRY_INTERVAL)
+        .when(|| node.takes_logins.load(Ordering::Relaxed) && !is_recorded.load(Ordering::Relaxed))
+        .run(step)
+        .await;
 }
 
 /// Returns whether all databases have recorded this node's settings. Fails while other nodes prevent that.

@@ -1,7 +1,7 @@
 //! Applies changes to `storage.databases`, `[backup]`, `[data_center]` and `[federation]` while the node runs. Opens
 //! added databases and closes removed ones.
 //!
-//! Everything else is read once, at startup. The same loop polls the files of credentials. Keys and certificates are
+//! Everything else is read once, at startup. The same task polls the files of credentials. Keys and certificates are
 //! reloaded by `Trust`, and DSNs by each database's connection manager.
 
 mod buckets;
@@ -19,6 +19,7 @@ use tim_catalogue::{
 use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::health::Component;
+use tim_node_runtime::periodic::Periodic;
 
 /// Longest wait for the bootstrap record to be copied.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,26 +44,55 @@ impl ConfigSource {
 /// the previous one stays in effect.
 pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
     let interval = Duration::from_millis(node.config.trust.reload_interval_millis);
-    let mut config = Box::new(node.config.clone());
-    // Starts empty, because the files may have changed since startup.
-    let mut seen = Vec::new();
-    let mut invalid = None;
-    let mut replicated_to = Vec::new();
-    let (mut attachments, mut backups) = (BucketKeys::default(), BucketKeys::default());
-    loop {
-        attachments.follow(&node.health, "attachments.s3", &node.config.attachments.s3);
-        backups.follow(&node.health, "backup.s3", &config.backup.s3);
-        tokio::time::sleep(interval).await;
+    let mut reloader = Reloader {
+        config: Box::new(node.config.clone()),
+        seen: Vec::new(),
+        invalid: None,
+        replicated_to: Vec::new(),
+        attachments: BucketKeys::default(),
+        backups: BucketKeys::default(),
+    };
+    reloader.follow_buckets(&node);
+    Periodic::new(&node.health, "configuration", interval)
+        .delayed()
+        .run_with(reloader, |reloader, _| reloader.step(&node, &source))
+        .await;
+}
+
+struct Reloader {
+    config: Box<NodeConfig>,
+    /// The files' contents. It starts empty, because they may have changed since startup.
+    seen: Vec<Option<Vec<u8>>>,
+    invalid: Option<Report>,
+    replicated_to: Vec<DatabaseName>,
+    attachments: BucketKeys,
+    backups: BucketKeys,
+}
+
+impl Reloader {
+    fn follow_buckets(&mut self, node: &Layers) {
+        let health = &node.health;
+        self.attachments
+            .follow(health, "attachments.s3", &node.config.attachments.s3);
+        self.backups.follow(health, "backup.s3", &self.config.backup.s3);
+    }
+
+    #[tim_macros::boxed]
+    async fn step(&mut self, node: &Layers, source: &ConfigSource) -> Result<(), Report> {
         node.health.poll_inputs();
         let texts = source.texts();
-        if texts != seen {
-            seen = texts;
-            let loaded = tim_config::load(&source.files, &source.environment);
-            invalid = loaded.as_ref().err().map(|error| error.report().clone());
-            config = loaded.map_or(config, Box::new);
-            invalid = invalid.or_else(|| omission(&node.config, &config));
+        if texts != self.seen {
+            self.seen = texts;
+            match tim_config::load(&source.files, &source.environment) {
+                Ok(config) => {
+                    self.invalid = omission(&node.config, &config);
+                    *self.config = config;
+                }
+                Err(error) => self.invalid = Some(error.report().clone()),
+            }
         }
-        node.databases.configure(&config);
+        let config = &self.config;
+        node.databases.configure(config);
         node.backups.configure(&config.backup);
         if let Some(border) = &node.border {
             border.configure(&config.data_center);
@@ -71,14 +101,19 @@ pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
         let unusable = network.and_then(|network| network.configure(&config.federation).err());
         // A new database gets its copy at once, long before it can be the only one left.
         let open = node.databases.migrated();
-        if open != replicated_to && node.databases.known_map().is_some() && replicate_bootstrap(&node).await {
-            replicated_to = open;
+        if open != self.replicated_to
+            && node.databases.known_map().is_some()
+            && replicate_bootstrap(node).await
+        {
+            self.replicated_to = open;
         }
-        let in_use = close_removed(&node, &config).await;
+        let in_use = close_removed(node, config).await;
         node.databases.clear_stale_errors();
         node.health
-            .observe_refusal(Component::Configuration, invalid.clone().or(in_use));
+            .observe_refusal(Component::Configuration, self.invalid.clone().or(in_use));
         node.health.observe_input("federation", unusable);
+        self.follow_buckets(node);
+        Ok(())
     }
 }
 

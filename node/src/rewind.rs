@@ -14,6 +14,7 @@ use tim_core::slots::Slots;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::periodic::Periodic;
 use tokio::time::Instant;
 
 /// Starts the name of the setting that holds a database's high-water mark.
@@ -50,6 +51,7 @@ pub(crate) fn expect(databases: &Databases, state: &ControlState) {
 }
 
 /// Adopts the control group's high-water marks and records, and saves its own there. Never returns.
+#[tim_macros::boxed]
 pub(crate) async fn exchange_high_water_marks(node: Arc<Layers>) {
     let (mut view, mut interval) = (node.control.view(), tokio::time::interval(SAVE_INTERVAL));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -106,25 +108,20 @@ async fn save(node: &Layers) -> Result<(), ProposeError> {
 }
 
 /// Confirms the rewinds whose grace period has ended. Never returns.
-pub(crate) async fn confirm_after_grace(node: Arc<Layers>) {
+#[tim_macros::boxed]
+pub(crate) async fn confirm_after_grace(node: &Layers) {
     tokio::time::sleep(GRACE_INTERVAL).await;
-    let (at_start, mut first_seen) = (node.databases.rewind_epoch(), BTreeMap::new());
-    loop {
-        if let Err(report) = confirm_due(
-            &node.databases,
-            node.config.storage.rewind_grace_days,
-            at_start,
-            &mut first_seen,
-        )
-        .await
-        {
-            tracing::debug!(%report, "a rewind cannot be confirmed yet");
-        }
-        tokio::time::sleep(GRACE_INTERVAL).await;
-    }
+    let at_start = node.databases.rewind_epoch();
+    let grace_days = node.config.storage.rewind_grace_days;
+    Periodic::new(&node.health, "rewind grace", GRACE_INTERVAL)
+        .run_with(BTreeMap::new(), |first_seen, _| {
+            confirm_due(&node.databases, grace_days, at_start, first_seen)
+        })
+        .await;
 }
 
 /// An epoch after `at_start` also waits from when this node first saw it, because a slow clock may have dated it.
+#[tim_macros::boxed]
 async fn confirm_due(
     databases: &Databases,
     grace_days: u32,
@@ -156,6 +153,7 @@ async fn confirm_due(
 }
 
 /// Discards what the node holds of the lost history, and reports the repair until it is complete. Never returns.
+#[tim_macros::boxed]
 pub(crate) async fn follow(node: Arc<Layers>) {
     let store = node.databases.store();
     let mut rewinds = store.rewinds();

@@ -32,6 +32,7 @@ use tim_node_admin::{Access, AdminState, server_api};
 use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::listener;
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_service::Service;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -126,9 +127,9 @@ async fn serve(
     ready: watch::Sender<Option<Arc<Service>>>,
 ) -> anyhow::Result<()> {
     let basis = build::Basis::new(config, environment.system);
-    let mut supervisor = Supervisor::default();
+    let mut supervisor = Supervisor::new(crate::tasks::declared().into_iter().flat_map(|(_, list)| list));
     let health = starting();
-    supervisor.run("start", warn_of_a_long_start(Arc::clone(&health)));
+    supervisor.run("slow start", warn_of_a_long_start(Arc::clone(&health)));
     let shown: Arc<OnceLock<Arc<Layers>>> = Arc::default();
     let access = administrators(&basis.config, &health, &mut supervisor);
     let tls = listener::ListenersTls::new(&basis.config.listeners);
@@ -145,7 +146,7 @@ async fn serve(
     };
     let admin = admin_port::router(probes, apis.clone());
     supervisor.run(
-        "admin",
+        "admin listener",
         listener::serve(sockets.admin, admin, admin_door, supervisor.stop()),
     );
     let parts = build::Sockets {
@@ -171,10 +172,11 @@ async fn serve(
             tls: shown_by(&tls.server_api),
         };
         let serve = server_api::serve(bound, door);
-        supervisor.run(
-            "server API",
-            tasks::in_phase(&node, |phase| phase == Phase::Active, serve),
-        );
+        let node = Arc::clone(&node);
+        supervisor.run("server API", async move {
+            node.until_serving_or(|phase| phase == Phase::Active).await;
+            serve.await;
+        });
     }
     supervisor.run(
         "configuration",
@@ -211,7 +213,7 @@ fn administrators(
     let access = Arc::new(Access::new(&config.admin, config.tenants.enabled));
     let reload_interval = Duration::from_millis(config.trust.reload_interval_millis);
     let following = Arc::clone(&access).follow(reload_interval, Arc::clone(health));
-    supervisor.run("administrators", following);
+    supervisor.run("admin credentials", following);
     access
 }
 
@@ -230,13 +232,10 @@ fn starting() -> Arc<HealthRegistry> {
 }
 
 async fn warn_of_a_long_start(health: Arc<HealthRegistry>) {
-    loop {
-        tokio::time::sleep(START_EXPECTED).await;
-        if !health.remind(&Component::Start) {
-            // The supervisor treats a task that ends as a fault.
-            std::future::pending::<()>().await;
-        }
-    }
+    Periodic::new(&health, "slow start", START_EXPECTED)
+        .delayed()
+        .run_sync(|| _ = health.remind(&Component::Start))
+        .await;
 }
 
 /// Waits for certificate, databases, map and members, then serves clients until something fails.
@@ -270,7 +269,7 @@ async fn go(
     let stop = supervisor.stop();
     let routes = tim_node_edge::router(Arc::clone(&node.edge));
     let routes = tim_node_edge::watch_sign_ons(routes, Arc::clone(&node.edge));
-    supervisor.run("clients", listener::serve(client, routes, door, stop));
+    supervisor.run("client listener", listener::serve(client, routes, door, stop));
     tracing::info!(node = %node.name, "serving");
     ready.send_replace(Some(Arc::clone(&node.service)));
     let fault = supervisor.watch().await;

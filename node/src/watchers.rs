@@ -17,6 +17,7 @@ use tim_core::slots::Slots;
 use tim_node_runtime::clock::JumpDetector;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{clock, random};
 use tokio::sync::mpsc;
 
@@ -33,6 +34,7 @@ const SWEEP_INTERVAL_MS: u64 = 300_000;
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
 
 /// Propagates every change of the serving nodes and their cutoffs, until membership ends.
+#[tim_macros::boxed]
 pub(crate) async fn members(node: Arc<Layers>) {
     let mut members = node.members.clone();
     let mut cutoffs = node.cutoffs.subscribe();
@@ -131,6 +133,7 @@ pub(crate) async fn membership_events(
 }
 
 /// Applies each newer partition map that the control group publishes.
+#[tim_macros::boxed]
 pub(crate) async fn control(node: Arc<Layers>) {
     let mut view = node.control.view();
     loop {
@@ -145,20 +148,37 @@ pub(crate) async fn control(node: Arc<Layers>) {
 }
 
 /// Periodically checks the clock, the certificate, the commit latency, the outcomes of requests and the control group.
-pub(crate) async fn environment(node: Arc<Layers>) {
-    let mut jumps = JumpDetector::start();
-    let mut jumped_at = None;
-    let mut apart = false;
-    let mut slow = slow_commits::SlowCommits::default();
-    let mut outages = OutageDetector::default();
-    let mut interval = tokio::time::interval(LOOK_INTERVAL);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        interval.tick().await;
+#[tim_macros::boxed]
+pub(crate) async fn environment(node: &Layers) {
+    let checks = Checks {
+        jumps: JumpDetector::start(),
+        jumped_at: None,
+        apart: false,
+        slow: slow_commits::SlowCommits::default(),
+        outages: OutageDetector::default(),
+    };
+    Periodic::new(&node.health, "health checks", LOOK_INTERVAL)
+        .fixed_rate()
+        .run_with(checks, |checks, _| checks.step(node))
+        .await;
+}
+
+struct Checks {
+    jumps: JumpDetector,
+    jumped_at: Option<tokio::time::Instant>,
+    /// Whether a wrong cluster secret isolates the node.
+    apart: bool,
+    slow: slow_commits::SlowCommits,
+    outages: OutageDetector,
+}
+
+impl Checks {
+    #[tim_macros::boxed]
+    async fn step(&mut self, node: &Layers) -> Result<(), Report> {
         let now = tokio::time::Instant::now();
         // The hour after which it follows a jump must also pass on an idle node.
         node.databases.event_clock.now_ns();
-        if let Some(jump) = jumps.look(clock::wall_ns(), clock::monotonic_ns()) {
+        if let Some(jump) = self.jumps.look(clock::wall_ns(), clock::monotonic_ns()) {
             let direction = if jump > 0 { "forward" } else { "back" };
             let seconds = jump.unsigned_abs() / 1_000_000_000;
             let report = Report::new(
@@ -166,21 +186,27 @@ pub(crate) async fn environment(node: Arc<Layers>) {
                 format!("the clock jumped {direction} by {seconds} s"),
             );
             node.health.raise(Component::Clock, Effect::Told, report);
-            jumped_at = Some(now);
-        } else if jumped_at.is_some_and(|at| now.duration_since(at) > CLOCK_SHOWN) {
+            self.jumped_at = Some(now);
+        } else if self
+            .jumped_at
+            .is_some_and(|at| now.duration_since(at) > CLOCK_SHOWN)
+        {
             node.health.clear(&Component::Clock);
-            jumped_at = None;
+            self.jumped_at = None;
         }
-        node.health
-            .observe(Component::Trust, Effect::Told, expired(&node));
+        node.health.observe(Component::Trust, Effect::Told, expired(node));
         let databases = node.databases.declared().into_iter();
         let medians = databases.map(|name| (name.to_string(), node.metrics.commits(&name, now).median));
-        slow.observe(&node.health, medians, now);
+        self.slow.observe(&node.health, medians, now);
         node.health.review_requests();
         let control = node.control.status().borrow().clone();
-        node.health
-            .observe(Component::Control, Effect::Told, outages.observe(&control, now));
-        apart = cluster_secret(&node, apart, control.leader.is_some()).await;
+        node.health.observe(
+            Component::Control,
+            Effect::Told,
+            self.outages.observe(&control, now),
+        );
+        self.apart = cluster_secret(node, self.apart, control.leader.is_some()).await;
+        Ok(())
     }
 }
 

@@ -14,6 +14,7 @@ pub mod overview;
 mod problem;
 pub mod server_api;
 mod socket;
+pub mod tasks;
 mod tim_2_0;
 mod web_console;
 

@@ -11,6 +11,6 @@ mod shared;
 
 use tim_macros::boxed;
 
-pub use datacenters::{Border, caller, link};
+pub use datacenters::{Border, caller, link, tasks};
 pub use shared::calls::{report, status};
 pub use tim_node_runtime::datacenters::MESSAGE_BYTES_MAX;

@@ -67,12 +67,6 @@ impl Edge {
             presence_notifier,
         })
     }
-
-    /// Fires the connections' timers until the process ends.
-    #[crate::boxed]
-    pub async fn run_timers(self: Arc<Self>) {
-        Arc::clone(&self.wheel).turn().await;
-    }
 }
 
 /// Returns the settings of the delivery state machine.

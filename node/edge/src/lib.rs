@@ -27,6 +27,7 @@ mod session;
 mod sign_on;
 mod small_readers;
 mod static_file;
+pub mod tasks;
 mod transient_queue;
 mod unread;
 mod upgrade;

@@ -7,6 +7,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_core::time::Moment;
 use tim_node_runtime::clock;
+use tim_node_runtime::health::HealthRegistry;
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::session::Mailbox;
 
 /// The wheel's resolution. Timers may fire this much late, but never early.
@@ -50,13 +52,12 @@ impl Wheel {
     }
 
     /// Ticks until the process ends.
-    pub(crate) async fn turn(self: Arc<Self>) {
-        let mut interval = tokio::time::interval(TICK);
-        interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            interval.tick().await;
-            self.advance(clock::now());
-        }
+    #[crate::boxed]
+    pub(crate) async fn turn(&self, health: &HealthRegistry) {
+        Periodic::new(health, "connection timers", TICK)
+            .fixed_rate()
+            .run_sync(|| _ = self.advance(clock::now()))
+            .await;
     }
 }
 

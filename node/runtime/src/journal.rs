@@ -108,6 +108,7 @@ impl Journal {
     }
 
     /// Keeps one task per open database. The source of a repartition is thus read to its end. Returns only if a task panics.
+    #[crate::boxed]
     pub async fn run(self: Arc<Self>) {
         let (mut opened, mut tasks) = (self.databases.opened(), JoinSet::new());
         loop {

@@ -36,6 +36,8 @@ pub mod session;
 pub mod streams;
 pub mod supervisor;
 pub mod suspicions;
+pub mod task;
+pub mod tasks;
 
 use tim_macros::boxed;
 

@@ -11,7 +11,7 @@ pub use room_relays::RoomRelays;
 
 use crate::capacity::DescriptorBudget;
 use crate::databases::Databases;
-use crate::datacenters::DataCenters;
+use crate::datacenters::{DataCenters, Phase};
 use crate::engine::Engine;
 use crate::foreign_sessions::ForeignSessions;
 use crate::health::HealthRegistry;
@@ -127,6 +127,17 @@ impl Runtime {
     pub fn takes_logins(&self) -> bool {
         let data_centers = self.data_centers.as_deref();
         self.takes_logins.load(Ordering::Relaxed) && data_centers.is_none_or(DataCenters::admits_clients)
+    }
+
+    /// Waits until the data centre, if there is one, takes clients or is in an `allowed` phase.
+    #[crate::boxed]
+    pub async fn until_serving_or(&self, allowed: fn(Phase) -> bool) {
+        if let Some(data_centers) = &self.data_centers {
+            tokio::select! {
+                () = data_centers.until_clients_are_admitted() => {}
+                () = data_centers.until_phase(allowed) => {}
+            }
+        }
     }
 
     /// Whether this node is the one that has a duty.

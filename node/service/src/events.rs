@@ -85,6 +85,7 @@ impl Events {
     }
 
     /// Sends the queued events. Never returns.
+    #[crate::boxed]
     pub(crate) async fn run(&self) {
         tokio::select! {
             () = send_changed(&self.runtime) => {}

@@ -44,6 +44,7 @@ mod send;
 mod send_hook;
 mod service;
 pub mod streamed;
+pub mod tasks;
 pub mod tenants;
 pub mod tim;
 pub mod webhooks;

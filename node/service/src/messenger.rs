@@ -30,16 +30,3 @@ pub use crate::chat::{Chat, Visibility};
 pub use crate::content::allow_list::edit_for_others;
 pub use crate::content::edit::merge_edit;
 pub use dispatch::{policies, policy};
-
-use crate::service::Service;
-use std::sync::Arc;
-
-/// Sends the queued events, withdraws ended invitations and stops streamed messages, until the process ends.
-#[crate::boxed]
-pub async fn send_events(service: Arc<Service>) {
-    tokio::select! {
-        () = service.events.run() => {}
-        () = crate::streamed::serve_stops(&service.streams) => {}
-        () = crate::withdrawal::follow(&service.runtime) => {}
-    }
-}

@@ -4,7 +4,6 @@
 //! removes those that it accepts. After a failover or a lost response, an event is delivered again with the same ID.
 //! [`tim_core::webhook`] decides the batches and retries.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::duty::Duty;
@@ -82,27 +81,16 @@ impl Waiting {
 /// Serves the consumers until the process ends.
 #[crate::boxed]
 pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
-    if consumers.is_empty() {
-        return std::future::pending().await;
-    }
-    let mut served = BTreeSet::new();
-    loop {
-        // Databases may be added while the node runs.
-        for database in runtime.databases.migrated() {
-            for consumer in &consumers {
-                if served.insert((database.clone(), consumer.recipient())) {
-                    let outbox = Outbox {
-                        runtime: Arc::clone(&runtime),
-                        consumer: Arc::clone(consumer),
-                        database: database.clone(),
-                        head: PollPosition::default(),
-                    };
-                    tokio::spawn(outbox.serve());
-                }
-            }
-        }
-        tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
-    }
+    let start = |database: &DatabaseName| {
+        let outboxes = consumers.iter().map(|consumer| Outbox {
+            runtime: Arc::clone(&runtime),
+            consumer: Arc::clone(consumer),
+            database: database.clone(),
+            head: PollPosition::default(),
+        });
+        outboxes.map(Outbox::serve).collect()
+    };
+    runtime.databases.spawn_for_each(start).await;
 }
 
 /// One consumer's queue in one database.

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration, node as causes};
+use tim_config::reloaded::TRIAL_INTERVAL;
 use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName};
@@ -26,11 +27,13 @@ use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::setting_of;
 use tim_node_runtime::log_limit::LogLimit;
+use tim_node_runtime::periodic::Periodic;
 use tim_push::{Providers, Refusal};
 use tim_store::Database;
 use tim_telemetry::{attribute, names, observe_u64};
 use tim_wire::extension::TimPush;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 /// How often an empty queue is read.
 const POLL: Duration = Duration::from_millis(250);
@@ -209,41 +212,36 @@ impl Push {
     }
 }
 
-/// Tries changed keys until the process ends.
 #[crate::boxed]
-async fn try_new_keys(push: Arc<Push>) {
+async fn try_new_keys(push: &Push) -> Result<(), Report> {
     let apps: Vec<_> = push.apps.all().cloned().collect();
-    loop {
-        tokio::time::sleep(tim_config::reloaded::TRIAL_INTERVAL).await;
-        for app in &apps {
-            app.providers.try_new_key().await;
-        }
+    for app in &apps {
+        app.providers.try_new_key().await;
     }
+    Ok(())
 }
 
 /// Wakes devices until the process ends.
 #[crate::boxed]
-pub async fn run(push: Arc<Push>) {
+pub(crate) async fn run(push: &Arc<Push>) {
     if push.providers.is_empty() {
         return std::future::pending().await;
     }
     push.export_metrics();
-    tokio::spawn(try_new_keys(Arc::clone(&push)));
+    let runtime = &push.runtime;
+    let keys = Periodic::new(&runtime.health, "push keys", TRIAL_INTERVAL).delayed();
     let healths: Vec<Arc<Health>> = push.healths().into_values().flatten().collect();
-    let mut started = BTreeSet::new();
-    loop {
-        for health in &healths {
-            health.expire(tokio::time::Instant::now());
+    let expire = || healths.iter().for_each(|health| health.expire(Instant::now()));
+    let start = |name: &DatabaseName| {
+        let mut tasks = vec![checker::run(Arc::clone(push), name.clone())];
+        for provider in &push.providers {
+            tasks.push(sender::run(Arc::clone(push), name.clone(), *provider));
         }
-        // Databases may be added while the node runs.
-        for name in push.runtime.databases.migrated() {
-            if started.insert(name.clone()) {
-                tokio::spawn(checker::run(Arc::clone(&push), name.clone()));
-                for provider in &push.providers {
-                    tokio::spawn(sender::run(Arc::clone(&push), name.clone(), *provider));
-                }
-            }
-        }
-        tokio::time::sleep(POLL).await;
+        tasks
+    };
+    tokio::select! {
+        () = keys.run(|| try_new_keys(push)) => {}
+        () = Periodic::new(&runtime.health, "push health", POLL).run_sync(expire) => {}
+        () = runtime.databases.spawn_for_each(start) => {}
     }
 }

@@ -7,12 +7,16 @@ use super::steps::Steps;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::node::NO_LEADER;
 use tim_cluster::control::{ControlGroup, ControlStatus, ProposeError};
 use tim_core::control::{Command, Refused, Repartition};
 use tim_core::id::Term;
 use tim_core::repartition::{Coordinator, Effect, Event, MapChange, OperationId, Progress};
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
+use tim_node_runtime::health::HealthRegistry;
+use tim_node_runtime::periodic::Periodic;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -31,6 +35,7 @@ const REPLICATION_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Driver {
     pub(crate) control: ControlGroup,
     pub(crate) databases: Arc<Databases>,
+    pub(crate) health: Arc<HealthRegistry>,
     pub(crate) recorder: Recorder,
 }
 
@@ -229,17 +234,22 @@ impl Driver {
     /// Never returns.
     #[tim_macros::boxed]
     async fn replicate_measurements(&self) {
-        loop {
-            sleep(REPLICATION_INTERVAL).await;
-            let measured = self.recorder.get();
-            let replicated = Measurements::replicated(&self.control.view().borrow().state);
-            if let Some(command) = measured
-                .command()
-                .filter(|_| replicated.as_ref() != Some(&measured))
-                && let Err(error) = self.control.propose(command).await
-            {
-                tracing::debug!(%error, "measurements are not replicated yet");
-            }
+        Periodic::new(&self.health, "repartition progress", REPLICATION_INTERVAL)
+            .delayed()
+            .run(|| self.propose_measurements())
+            .await;
+    }
+
+    async fn propose_measurements(&self) -> Result<(), Report> {
+        let measured = self.recorder.get();
+        let replicated = Measurements::replicated(&self.control.view().borrow().state);
+        if let Some(command) = measured
+            .command()
+            .filter(|_| replicated.as_ref() != Some(&measured))
+            && let Err(ProposeError::NoLeader { reason }) = self.control.propose(command).await
+        {
+            return Err(Report::new(&NO_LEADER, reason));
         }
+        Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use super::build::RETRY;
 use crate::storage_key;
+use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_node_network::Identity;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
+use tim_node_runtime::periodic::Periodic;
 use tim_store::StorageKeys;
 use tokio::time::Instant;
 
@@ -28,20 +30,31 @@ pub(super) async fn secrets(
 
 /// Reloads the certificate and the key ring until the process ends.
 pub(super) async fn follow(reloader: TrustReloader, interval: Duration, health: Arc<HealthRegistry>) {
-    let reloader = Arc::new(parking_lot::Mutex::new(reloader));
-    let mut has_failed = false;
-    loop {
-        tokio::time::sleep(interval).await;
-        let (reloader, now, is_serving) = (Arc::clone(&reloader), Instant::now(), health.is_ready());
-        // Reading may block on an unresponsive disk. An error means that the runtime is shutting down.
-        if let Ok(outcome) = tokio::task::spawn_blocking(move || reloader.lock().look(now, is_serving)).await
-        {
-            // The certificate and its key are not written at the same instant.
-            let is_lasting = std::mem::replace(&mut has_failed, outcome.material.is_some());
-            health.observe_input("trust.tls_directory", outcome.material.filter(|_| is_lasting));
-            health.observe_input("trust.keyring_file", outcome.key_ring);
-        }
+    let reloader = Arc::new(Mutex::new(reloader));
+    Periodic::new(&health, "trust files", interval)
+        .delayed()
+        .run_with(false, |has_failed, _| {
+            reload(Arc::clone(&reloader), &health, has_failed)
+        })
+        .await;
+}
+
+#[tim_macros::boxed]
+async fn reload(
+    reloader: Arc<Mutex<TrustReloader>>,
+    health: &HealthRegistry,
+    has_failed: &mut bool,
+) -> Result<(), Report> {
+    let now = Instant::now();
+    let is_serving = health.is_ready();
+    // Reading may block on an unresponsive disk. An error means that the runtime is shutting down.
+    if let Ok(outcome) = tokio::task::spawn_blocking(move || reloader.lock().look(now, is_serving)).await {
+        // The certificate and its key are not written at the same instant.
+        let is_lasting = std::mem::replace(has_failed, outcome.material.is_some());
+        health.observe_input("trust.tls_directory", outcome.material.filter(|_| is_lasting));
+        health.observe_input("trust.keyring_file", outcome.key_ring);
     }
+    Ok(())
 }
 
 /// Waits for the cluster's key if the section `[federation]` is present.

@@ -4,13 +4,13 @@ use super::Rotation;
 use base64::Engine as _;
 use std::fmt::Display;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::{Report, configuration, storage};
 use tim_config::secrets::Outbound;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::Component;
+use tim_node_runtime::periodic::Periodic;
 use tim_store::keys::{BadStorageKeys, KeyTag, STORAGE_KEY_BYTES, StorageKey};
 use tim_store::{StorageKeys, Store};
 use zeroize::Zeroizing;
@@ -32,17 +32,21 @@ pub(crate) fn load(path: &Outbound, retired: u32) -> Result<StorageKeys, Report>
 }
 
 /// Loads appended keys until the process ends. An unusable file is reported, and the loaded keys stay in effect.
-pub(crate) async fn follow(runtime: Arc<Runtime>, rotation: Arc<Rotation>) {
+#[tim_macros::boxed]
+pub(crate) async fn follow(runtime: &Runtime, rotation: &Rotation) {
     let trust = &runtime.config.trust;
-    loop {
+    let interval = Duration::from_millis(trust.reload_interval_millis);
+    let step = || {
         let newest = reload(&trust.storage_key_file, runtime.databases.store());
         let tag = newest.as_ref().map_or(0, |tag| tag.0);
         rotation.newest_key.store(tag, Ordering::Relaxed);
         runtime
             .health
             .observe_refusal(Component::StorageKey, newest.err());
-        tokio::time::sleep(Duration::from_millis(trust.reload_interval_millis)).await;
-    }
+    };
+    Periodic::new(&runtime.health, "storage key file", interval)
+        .run_sync(step)
+        .await;
 }
 
 fn reload(path: &Path, store: &Store) -> Result<KeyTag, Report> {

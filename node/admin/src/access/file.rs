@@ -11,6 +11,7 @@ use tim_catalogue::{Report, configuration};
 use tim_config::secrets::Grant;
 use tim_config::{Administrators, FIRST_ADMINISTRATOR, Role};
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
+use tim_node_runtime::periodic::Periodic;
 use zeroize::Zeroizing;
 
 /// Maximum size of a credentials file.
@@ -100,21 +101,27 @@ impl Access {
     /// Reloads the files periodically until the process ends.
     #[crate::boxed]
     pub async fn follow(self: Arc<Self>, interval: Duration, health: Arc<HealthRegistry>) {
-        loop {
-            self.tell(&health);
-            tokio::time::sleep(interval).await;
-            let config = self.config.clone();
-            // Reading may block on an unresponsive disk.
-            let Ok(known) = tokio::task::spawn_blocking(move || known(&config)).await else {
-                continue;
-            };
-            let known = known.usable(self.has_tenants);
-            if known != **self.known.load() {
-                let (tokens, users) = (known.tokens.len(), known.users.len());
-                tracing::info!(tokens, users, "admin credentials reloaded");
-                self.known.store(Arc::new(known));
-            }
+        self.tell(&health);
+        Periodic::new(&health, "admin credentials", interval)
+            .delayed()
+            .run(|| self.reload(&health))
+            .await;
+    }
+
+    async fn reload(&self, health: &HealthRegistry) -> Result<(), Report> {
+        let config = self.config.clone();
+        // Reading may block on an unresponsive disk.
+        let Ok(known) = tokio::task::spawn_blocking(move || known(&config)).await else {
+            return Ok(());
+        };
+        let known = known.usable(self.has_tenants);
+        if known != **self.known.load() {
+            let (tokens, users) = (known.tokens.len(), known.users.len());
+            tracing::info!(tokens, users, "admin credentials reloaded");
+            self.known.store(Arc::new(known));
         }
+        self.tell(health);
+        Ok(())
     }
 
     fn tell(&self, health: &HealthRegistry) {

@@ -1,8 +1,9 @@
 //! Account replication: the service that merges and creates accounts, and the task that sends owed ones.
 
-mod duplicates;
+pub(super) mod duplicates;
 mod sender;
 
+use super::Border;
 use bytes::Bytes;
 use futures::StreamExt;
 use std::sync::Arc;
@@ -30,14 +31,11 @@ pub(crate) fn service(service: &Service) -> AccountsServer<Handler> {
     AccountsServer::new(Handler(Arc::clone(&service.accounts))).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// Sends owed accounts to every peer and counts duplicate names. Never returns.
-pub(crate) async fn run(service: Arc<Service>) {
-    let runtime = &service.runtime;
-    let Some(data_centers) = &runtime.data_centers else {
-        return std::future::pending().await;
-    };
-    let send = data_centers.for_each_peer(|peer| sender::run(runtime, data_centers, peer));
-    tokio::join!(send, duplicates::run(runtime));
+/// Sends owed accounts to every peer. Never returns.
+#[crate::boxed]
+pub(super) async fn run(border: &Border) {
+    let send = |peer| sender::run(&border.runtime, &border.data_centers, peer);
+    border.data_centers.for_each_peer(send).await;
 }
 
 /// Returns the error, or an empty string.

@@ -25,6 +25,7 @@ pub(crate) fn service(service: &Service) -> AttachmentsServer<Handler> {
 }
 
 /// Copies the peers' attachments for as long as the node runs.
+#[crate::boxed]
 pub(super) async fn run(border: Border) {
     let copies = Arc::clone(&border.service.attachments).run_copies();
     let comparisons = border

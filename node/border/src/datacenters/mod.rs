@@ -14,10 +14,9 @@ mod sessions;
 mod shipping;
 mod states;
 mod sweep;
+pub mod tasks;
 
-use futures::future::BoxFuture;
 use std::sync::Arc;
-use tim_node_runtime::datacenters::Phase;
 use tonic::service::Routes;
 
 pub use handles::{Border, caller};
@@ -36,36 +35,5 @@ impl Border {
     /// Adds the service that the nodes of this data centre call on each other.
     pub fn add_peer_service(&self, routes: Routes) -> Routes {
         routes.add_service(sessions::peer_service(self))
-    }
-
-    /// The tasks to supervise, with their names. None of them returns.
-    pub fn tasks(&self) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
-        vec![
-            (
-                "border shipping",
-                self.when_replicating(shipping::run(self.clone())),
-            ),
-            (
-                "border sweep",
-                self.when_replicating(sweep::run(Arc::clone(&self.runtime))),
-            ),
-            (
-                "border accounts",
-                self.when_replicating(accounts::run(Arc::clone(&self.service))),
-            ),
-            (
-                "border attachments",
-                self.when_replicating(attachments::run(self.clone())),
-            ),
-            ("border sessions", sessions::run(self.clone())),
-        ]
-    }
-
-    fn when_replicating(&self, task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
-        let (data_centers, task) = (Arc::clone(&self.data_centers), Box::pin(task));
-        Box::pin(async move {
-            data_centers.until_phase(Phase::replicates).await;
-            task.await;
-        })
     }
 }

@@ -19,6 +19,7 @@ use tim_core::id::{ConversationId, DatabaseName};
 use tim_core::mutation::Mutations;
 use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::{Backlog, Member, PeerState, PeerStatus};
+use tim_node_runtime::periodic::Periodic;
 use tim_telemetry::{Counter, attribute, counter, names, observe_f64};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -33,6 +34,7 @@ const PURGE_INTERVAL: Duration = Duration::from_mins(1);
 const BLOCKED_FOR: Duration = Duration::from_secs(30);
 
 /// Runs until the process ends.
+#[crate::boxed]
 pub(crate) async fn run(border: Border) {
     observe_backlog(&border);
     let peers = border.data_centers.for_each_peer(|peer| serve(&border, peer));
@@ -67,7 +69,7 @@ fn observe_backlog(border: &Border) {
 async fn serve(border: &Border, peer: Member) {
     let (runtime, mut tasks) = (&border.runtime, JoinSet::new());
     let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
-    loop {
+    let assign = || {
         let mut owned = runtime.databases.migrated();
         owned.retain(|database| runtime.owns(Duty::BorderGateway(database, peer.number)));
         for (_, (_, task)) in running.extract_if(|database, _| !owned.contains(database)) {
@@ -81,11 +83,13 @@ async fn serve(border: &Border, peer: Member) {
         }
         let blocked = running.values().find_map(|(gateway, _)| gateway.blocked());
         border.data_centers.report_error(peer.number, "shipping", blocked);
-        tokio::time::sleep(OWNERSHIP_INTERVAL).await;
         while let Some(result) = tasks.try_join_next() {
             resume_panic(result);
         }
-    }
+    };
+    Periodic::new(&runtime.health, "border gateways", OWNERSHIP_INTERVAL)
+        .run_sync(assign)
+        .await;
 }
 
 /// The gateway from one database to one peer.
@@ -112,13 +116,24 @@ impl Gateway {
 
     async fn run(self: Arc<Self>) {
         let ship = |kind| states::ship(&self.border, &self.peer, &self.database, kind);
+        let runtime = &self.border.runtime;
+        let subject = format!("{} to {}", self.database, self.peer.name);
+        let backlog = Periodic::new(&runtime.health, "border backlog", BACKLOG_INTERVAL)
+            .subject(&subject)
+            .pause_factor(COUNTING_SHARE)
+            .pause_max(BACKLOG_INTERVAL * 10)
+            .run(|| self.report_backlog());
+        let purge = Periodic::new(&runtime.health, "border purge", PURGE_INTERVAL)
+            .subject(&subject)
+            .delayed()
+            .run(|| runtime.databases.purge_owed(&self.database, self.peer.number));
         tokio::join!(
             self.ship_events(),
             Box::pin(ship(states::Kind::Cursors)),
             Box::pin(ship(states::Kind::MemberStates)),
             mailboxes::ship(&self.border, &self.peer, &self.database),
-            self.report_backlog(),
-            self.purge(),
+            backlog,
+            purge,
         );
     }
 
@@ -140,34 +155,23 @@ impl Gateway {
     }
 
     #[crate::boxed]
-    async fn report_backlog(&self) {
-        let (peer, databases) = (self.peer.number, &self.border.runtime.databases);
-        loop {
-            let begun = Instant::now();
-            // `Databases` reports a database that fails.
-            if let Ok(owed) = databases.backlog(&self.database, peer).await {
-                let backlog = Backlog {
-                    owed: owed.rows,
-                    oldest: owed.oldest_ns.map(age).unwrap_or_default(),
-                };
-                self.border
-                    .data_centers
-                    .report_backlog(peer, &self.database, Some(backlog));
-                self.blocked.lock().take_if(|_| owed.rows == 0);
-            }
-            let pause = begun.elapsed() * COUNTING_SHARE;
-            tokio::time::sleep(pause.clamp(BACKLOG_INTERVAL, BACKLOG_INTERVAL * 10)).await;
-        }
-    }
-
-    /// Deletes the rows that were only marked as cleared during a repartition.
-    #[crate::boxed]
-    async fn purge(&self) {
-        loop {
-            tokio::time::sleep(PURGE_INTERVAL).await;
-            let databases = &self.border.runtime.databases;
-            drop(databases.purge_owed(&self.database, self.peer.number).await);
-        }
+    async fn report_backlog(&self) -> Result<(), Report> {
+        let peer = self.peer.number;
+        let owed = self
+            .border
+            .runtime
+            .databases
+            .backlog(&self.database, peer)
+            .await?;
+        let backlog = Backlog {
+            owed: owed.rows,
+            oldest: owed.oldest_ns.map(age).unwrap_or_default(),
+        };
+        self.border
+            .data_centers
+            .report_backlog(peer, &self.database, Some(backlog));
+        self.blocked.lock().take_if(|_| owed.rows == 0);
+        Ok(())
     }
 
     fn block(&self, conversation: ConversationId, blockage: &Blockage) {

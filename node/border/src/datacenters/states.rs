@@ -12,9 +12,9 @@ use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName};
 use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::Member;
+use tim_node_runtime::periodic::Periodic;
 use tim_proto::border::v1::replication_client::ReplicationClient;
 use tim_store::replication::{MAX_OWED_LISTED, Owed, OwedKind, OwedOrder, OwedQuery};
-use tokio::time::MissedTickBehavior;
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -30,10 +30,12 @@ pub(crate) enum Kind {
 
 /// Ships one database's owed rows of one kind to one peer, until it is dropped.
 pub(crate) async fn ship(border: &Border, peer: &Member, database: &DatabaseName, kind: Kind) {
-    let mut interval = tokio::time::interval(INTERVAL);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        interval.tick().await;
+    let health = &border.runtime.health;
+    let task = match kind {
+        Kind::Cursors => Periodic::new(health, "border cursors", INTERVAL),
+        Kind::MemberStates => Periodic::new(health, "border member states", INTERVAL),
+    };
+    let step = || async {
         let pass = Pass {
             border,
             peer,
@@ -41,11 +43,10 @@ pub(crate) async fn ship(border: &Border, peer: &Member, database: &DatabaseName
             kind,
             channel: border.data_centers.connected(peer.number).await,
         };
-        // `Databases` and the link report the errors.
-        if let Err(report) = pass.run().await {
-            tracing::debug!(code = report.cause().code, "{report}");
-        }
-    }
+        pass.run().await
+    };
+    let subject = format!("{database} to {}", peer.name);
+    task.subject(subject).fixed_rate().run(step).await;
 }
 
 /// One pass over the owed rows.

@@ -13,8 +13,8 @@ mod shipping;
 mod signals;
 mod states;
 mod sweep;
+pub mod tasks;
 
-use futures::future::BoxFuture;
 use std::sync::Arc;
 use tim_federation::ClusterId;
 use tim_node_network::Network;
@@ -57,23 +57,6 @@ impl Federation {
     /// Adds the services that the nodes of this cluster call on each other.
     pub fn add_peer_service(&self, routes: Routes) -> Routes {
         routes.add_service(self.network.directory_service())
-    }
-
-    /// The tasks to supervise, with their names. They start once the network is active, and none of them returns.
-    pub fn tasks(&self) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
-        let mut tasks = self.network.tasks();
-        tasks.push(("federation shipping", shipping::run(self.clone())));
-        tasks.push(("federation hosting", hosting::run(self.clone())));
-        tasks.push(("federation attachments", attachments::run(self.clone())));
-        let when_active = |(name, task): (&'static str, BoxFuture<'static, ()>)| {
-            let network = Arc::clone(&self.network);
-            let delayed: BoxFuture<'static, ()> = Box::pin(async move {
-                network.until_active().await;
-                task.await;
-            });
-            (name, delayed)
-        };
-        tasks.into_iter().map(when_active).collect()
     }
 }
 

@@ -15,6 +15,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tim_catalogue::command_line::UNEXPECTED;
 use tim_node_network::{LinkStream, Network, WINDOW_BYTES};
+use tim_node_runtime::periodic::Periodic;
 use tim_telemetry::{names, observe_u64};
 use tim_trust::links::PeerStream;
 use tokio::net::{TcpListener, TcpStream};
@@ -84,12 +85,10 @@ impl Federation {
 
 /// Makes other clusters reconnect through the load balancer. It accepts them again, in case the address has no other node.
 async fn shed_while_cut_off(federation: Federation, connections: Arc<Connections>) {
-    loop {
-        sleep(SHED_INTERVAL).await;
-        if federation.runtime.sheds_replication() {
-            connections.close_all();
-        }
-    }
+    Periodic::new(&federation.runtime.health, "federation shedding", SHED_INTERVAL)
+        .when(|| federation.runtime.sheds_replication())
+        .run_sync(|| connections.close_all())
+        .await;
 }
 
 async fn accept(

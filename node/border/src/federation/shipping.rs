@@ -20,12 +20,15 @@ use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
 use tim_core::duty::Duty;
 use tim_core::id::{ConversationId, DatabaseName};
+use tim_core::map::PartitionMap;
 use tim_core::reachability::{Dependency, Kind};
+use tim_core::view::View;
 use tim_federation::{Address, ClusterId, OWED_FOR_NS};
 use tim_node_network::HostChange;
 use tim_node_runtime::clock;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::expiring::ExpiringCache;
+use tim_node_runtime::periodic::Periodic;
 use tim_store::replication::{Backlog, MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer};
 use tim_telemetry::{counter, names, observe_f64};
 use tokio::sync::broadcast::error::RecvError;
@@ -76,7 +79,7 @@ async fn serve_databases(federation: &Federation) {
     });
     let (runtime, mut tasks) = (&federation.runtime, JoinSet::new());
     let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
-    loop {
+    let assign = || {
         let mut owned = runtime.databases.migrated();
         owned.retain(|database| runtime.owns(Duty::FederationGateway(database)));
         for (_, (_, task)) in running.extract_if(|database, _| !owned.contains(database)) {
@@ -97,11 +100,13 @@ async fn serve_databases(federation: &Federation) {
         let oldest = oldest.map(age).unwrap_or_default();
         *total.lock() = (owed, oldest);
         federation.network.report_backlog(owed, oldest);
-        tokio::time::sleep(OWNERSHIP_INTERVAL).await;
         while let Some(result) = tasks.try_join_next() {
             resume_panic(result);
         }
-    }
+    };
+    Periodic::new(&runtime.health, "federation gateways", OWNERSHIP_INTERVAL)
+        .run_sync(assign)
+        .await;
 }
 
 /// Queues the addresses whose hosts have changed, each once. The sweep repairs what is missed here.
@@ -148,6 +153,15 @@ fn dependency(cluster: ClusterId) -> Dependency {
 async fn pause_after(report: &Report) {
     tracing::debug!(code = report.cause().code, "{report}");
     tokio::time::sleep(RETRY_PAUSE).await;
+}
+
+/// A gateway's last search for rows that its router did not write.
+struct Discovery {
+    map: Arc<PartitionMap>,
+    view: Arc<View>,
+    /// The earlier searches with this map and view.
+    rounds: u32,
+    next: Instant,
 }
 
 /// The gateway of one database.
@@ -238,26 +252,35 @@ impl Gateway {
     /// Takes over the rows of an earlier gateway and of ranges that have moved here, and drops expired rows.
     #[crate::boxed]
     async fn discover(&self) {
-        let runtime = &self.federation.runtime;
-        let layout = || (runtime.databases.map(), runtime.view.load().hash());
-        let (mut known, mut rounds) = (layout(), 0);
-        loop {
-            if let Err(report) = self.discover_once().await {
-                pause_after(&report).await;
-                continue;
-            }
-            let due = Instant::now() + DISCOVERY_INTERVAL.delay(rounds);
-            rounds = rounds.saturating_add(1);
-            while Instant::now() < due {
-                tokio::time::sleep(RETRY_PAUSE).await;
-                let current = layout();
-                if !Arc::ptr_eq(&known.0, &current.0) || known.1 != current.1 {
-                    known = current;
-                    rounds = 0;
-                    break;
-                }
-            }
-        }
+        Periodic::new(
+            &self.federation.runtime.health,
+            "federation discovery",
+            RETRY_PAUSE,
+        )
+        .subject(&self.database)
+        .run_with(None, |last, _| self.discover_if_due(last))
+        .await;
+    }
+
+    #[crate::boxed]
+    async fn discover_if_due(&self, last: &mut Option<Discovery>) -> Result<(), Report> {
+        let map = self.federation.runtime.databases.map();
+        let view = self.federation.runtime.view.load_full();
+        last.take_if(|last| !Arc::ptr_eq(&last.map, &map) || last.view.hash() != view.hash());
+        let rounds = match last {
+            Some(last) if Instant::now() < last.next => return Ok(()),
+            Some(last) => last.rounds.saturating_add(1),
+            None => 0,
+        };
+        self.discover_once().await?;
+        let next = Instant::now() + DISCOVERY_INTERVAL.delay(rounds);
+        *last = Some(Discovery {
+            map,
+            view,
+            rounds,
+            next,
+        });
+        Ok(())
     }
 
     #[crate::boxed]
@@ -281,21 +304,18 @@ impl Gateway {
 
     #[crate::boxed]
     async fn count_backlog(&self) {
-        loop {
-            let begun = Instant::now();
-            // `Databases` reports a database that fails.
-            if let Ok(backlog) = self
-                .federation
-                .runtime
-                .databases
-                .total_backlog(&self.database)
-                .await
-            {
-                *self.backlog.lock() = backlog;
-            }
-            let pause = begun.elapsed() * COUNTING_SHARE;
-            tokio::time::sleep(pause.clamp(BACKLOG_INTERVAL, BACKLOG_INTERVAL * 10)).await;
-        }
+        let runtime = &self.federation.runtime;
+        let count = || async {
+            let backlog = runtime.databases.total_backlog(&self.database).await?;
+            *self.backlog.lock() = backlog;
+            Ok(())
+        };
+        Periodic::new(&runtime.health, "federation backlog", BACKLOG_INTERVAL)
+            .subject(&self.database)
+            .pause_factor(COUNTING_SHARE)
+            .pause_max(BACKLOG_INTERVAL * 10)
+            .run(count)
+            .await;
     }
 }
 

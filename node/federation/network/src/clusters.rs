@@ -12,6 +12,7 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_federation::{ClusterId, ClusterRecord, KeyCertificate, Record as _, Signed, next_version};
 use tim_node_runtime::clock;
+use tim_node_runtime::periodic::Periodic;
 use tim_store::Peer;
 
 const OFFERED_MAX: usize = 4_096;
@@ -202,19 +203,17 @@ impl Network {
 
     /// Reads the record that the directory node has stored. Never returns.
     pub(crate) async fn follow_own_record(&self) {
-        let cluster = self.id();
-        loop {
-            // The database layer reports failures itself.
-            if let Ok(row) = self.runtime.databases.peer(&cluster).boxed().await {
-                *self.identity.record.lock() = row.record;
-            }
-            let has_record = self.identity.record.lock().is_some();
-            tokio::time::sleep(if has_record {
-                POLL_INTERVAL
-            } else {
-                FIRST_POLL_INTERVAL
-            })
+        Periodic::new(&self.runtime.health, "federation record", FIRST_POLL_INTERVAL)
+            .run_with((), |(), task| self.read_own_record(task))
             .await;
-        }
+    }
+
+    #[crate::boxed]
+    async fn read_own_record(&self, task: &mut Periodic<'_>) -> Result<(), Report> {
+        let row = self.runtime.databases.peer(&self.id()).boxed().await;
+        let mut record = self.identity.record.lock();
+        let result = row.map(|row| *record = row.record);
+        task.set_interval(record.as_ref().map_or(FIRST_POLL_INTERVAL, |_| POLL_INTERVAL));
+        result
     }
 }

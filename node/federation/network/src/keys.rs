@@ -14,6 +14,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_core::feature::Feature;
 use tim_federation::{Address, ClusterId, HostRecord, KeyCertificate, Peer as Quota};
 use tim_node_runtime::log_limit::LogLimit;
+use tim_node_runtime::periodic::Periodic;
 use tim_store::Peer;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -260,26 +261,33 @@ impl Network {
     }
 
     /// Closes links whose key another node has seen replaced, and announces this cluster's rotations. Never returns.
-    pub(crate) async fn follow_keys(self: Arc<Self>) {
-        loop {
-            // The databases report their own failures.
-            let own = self.identity.key_certificate();
-            let _ = self.learn_key(self.id(), own.as_ref()).boxed().await;
-            let has_rotated = timeout(CHECK_INTERVAL, self.keys.rotated.notified())
-                .await
-                .is_ok();
-            let mut clusters = BTreeSet::new();
-            for link in self.keys.links.lock().iter() {
-                clusters.extend(Some(link.cluster).filter(|_| !link.closed.is_cancelled()));
-            }
-            if has_rotated {
-                self.announce_key(clusters).boxed().await;
-                continue;
-            }
+    #[crate::boxed]
+    pub(crate) async fn follow_keys(&self) {
+        Periodic::new(&self.runtime.health, "federation keys", CHECK_INTERVAL)
+            .woken_by(&self.keys.rotated)
+            .run_with((), |(), task| self.check_keys(task.was_woken()))
+            .await;
+    }
+
+    #[crate::boxed]
+    async fn check_keys(&self, has_rotated: bool) -> Result<(), Report> {
+        let mut clusters = BTreeSet::new();
+        for link in self.keys.links.lock().iter() {
+            clusters.extend(Some(link.cluster).filter(|_| !link.closed.is_cancelled()));
+        }
+        let mut error = None;
+        if has_rotated {
+            self.announce_key(clusters).boxed().await;
+        } else {
             for cluster in clusters {
-                let _ = self.learn_key(cluster, None).boxed().await;
+                error = error.or(self.learn_key(cluster, None).boxed().await.err());
                 self.watch_key(cluster);
             }
+        }
+        let own = self.identity.key_certificate();
+        match error.or(self.learn_key(self.id(), own.as_ref()).boxed().await.err()) {
+            Some(Error::Storage(report)) => Err(report),
+            _ => Ok(()),
         }
     }
 

@@ -20,6 +20,7 @@ mod refresh;
 mod settings;
 mod status;
 mod stream;
+pub mod tasks;
 
 use tim_macros::boxed;
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use tim_core::backoff::Backoff;
 use tim_core::reachability::Probe;
 use tim_federation::ClusterId;
+use tim_node_runtime::periodic::Periodic;
 use tim_proto::federation::v1::HelloRequest;
 use tim_proto::federation::v1::records_client::RecordsClient;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -238,16 +239,19 @@ impl Network {
     }
 
     /// Drops idle links. Each connection closes once its calls have finished.
-    pub(crate) async fn close_idle_links(self: Arc<Self>) {
-        loop {
-            sleep(IDLE_TIMEOUT / 4).await;
+    #[crate::boxed]
+    pub(crate) async fn close_idle_links(&self) {
+        let close = || {
             for (_, slot) in self.links.0.lock().iter() {
                 let mut state = slot.state.lock();
                 if matches!(&*state, State::Open { used, .. } if used.elapsed() >= IDLE_TIMEOUT) {
                     *state = State::Closed;
                 }
             }
-        }
+        };
+        Periodic::new(&self.runtime.health, "federation links", IDLE_TIMEOUT / 4)
+            .run_sync(close)
+            .await;
     }
 }
 

@@ -7,8 +7,6 @@ use crate::refresh::Refreshes;
 use crate::settings::Settings;
 use crate::status::Stats;
 use crate::{Identity, Invitation, Via, clusters, directory, keys};
-use futures::FutureExt as _;
-use futures::future::BoxFuture;
 use lru::LruCache;
 use parking_lot::Mutex;
 use std::hash::Hash;
@@ -177,18 +175,6 @@ impl Network {
     async fn until_activated(&self) {
         // The sender lives as long as `self`.
         let _ = self.has_databases.subscribe().wait_for(|has| *has).await;
-    }
-
-    /// The tasks to supervise, with their names. Run them once the network is active. None of them returns.
-    pub fn tasks(self: &Arc<Self>) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
-        let this = || Arc::clone(self);
-        vec![
-            ("federation directory", this().stand_for_directory().boxed()),
-            ("federation keys", this().follow_keys().boxed()),
-            ("federation publications", this().forward_publications().boxed()),
-            ("federation refreshes", this().run_refreshes().boxed()),
-            ("federation links", this().close_idle_links().boxed()),
-        ]
     }
 
     /// Reports a long wait for the feature level. Never returns.

@@ -98,6 +98,7 @@ impl Network {
         }
     }
 
+    #[crate::boxed]
     pub(crate) async fn run_refreshes(self: Arc<Self>) {
         let (network, mut receiver) = (&*self, self.refreshes.receiver.lock().await);
         let jobs = futures::stream::poll_fn(|context| receiver.poll_recv(context));

@@ -2,6 +2,7 @@
 
 use super::Databases;
 use super::manager::{Manager, keep};
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use tim_config::Storage;
 use tim_core::id::DatabaseName;
 use tim_store::{Database, Limits};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 /// The declared databases and their state.
 #[derive(Debug, Default)]
@@ -116,6 +117,25 @@ impl Databases {
     /// Watches the declared databases that have been opened and migrated.
     pub fn opened(&self) -> watch::Receiver<BTreeSet<DatabaseName>> {
         self.declared.opened.subscribe()
+    }
+
+    /// Spawns the tasks that `start` returns for each database, when it first opens. They keep running after
+    /// it is closed, so that they can finish their work. Returns only if one of them ends.
+    pub async fn spawn_for_each(&self, start: impl Fn(&DatabaseName) -> Vec<BoxFuture<'static, ()>>) {
+        let mut opened = self.opened();
+        let mut started = BTreeSet::new();
+        let mut tasks = JoinSet::new();
+        loop {
+            let names = opened.borrow_and_update().clone();
+            for task in names.difference(&started).flat_map(&start) {
+                tasks.spawn(task);
+            }
+            started.extend(names);
+            tokio::select! {
+                _ = opened.changed() => {}
+                Some(_) = tasks.join_next() => return,
+            }
+        }
     }
 
     /// Returns whether a declared database has been opened and migrated.

@@ -511,7 +511,6 @@ pub(super) async fn keep(manager: Manager) {
     // Before the database counts as open, so that the status of an open database always has its schema version.
     stats::learn_schema(&manager.databases, &manager.name).await;
     manager.databases.is_open_now(&manager.name);
-    let stats = stats::follow(Arc::clone(&manager.databases), manager.name.clone());
     let monitoring = async {
         let (databases, mut opened) = (&manager.databases, first);
         loop {
@@ -525,7 +524,7 @@ pub(super) async fn keep(manager: Manager) {
         }
     };
     tokio::select! {
-        () = stats => {}
+        () = stats::follow(&manager.databases, &manager.name) => {}
         () = stats::analyze_outgrown(&manager.databases, &manager.name) => {}
         () = Box::pin(monitoring) => {}
         () = manager.databases.follow_departures() => {}

@@ -11,6 +11,7 @@ mod repair;
 use super::Databases;
 use crate::engine::{Engine, Input};
 use crate::health::{Component, Effect};
+use crate::periodic::Periodic;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -385,26 +386,40 @@ impl Databases {
 
 /// Rereads the fences after every refusal, and posts new maps to the engine. Never returns.
 #[crate::boxed]
-pub async fn follow(databases: Arc<Databases>, engine: Engine) {
-    let (mut closings, mut gap) = (Closings::new(), None);
-    loop {
-        // A cutover is polled until it ends, even if no more writes arrive.
-        let watched = match (closings.is_empty(), gap) {
-            (false, _) => RETRY_INTERVAL,
-            (true, Some(_)) => GAP_INTERVAL,
-            (true, None) => POLL_INTERVAL,
-        };
-        let _ = tokio::time::timeout(watched, databases.need_map.notified()).await;
-        let (newer, complete) = databases.refresh(&mut closings, &mut gap).await;
-        if let Some(map) = newer {
-            engine.post(Input::Map(map));
-        }
-        if !complete {
-            // The next refusal, or the recovery of a database, triggers another read.
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        }
-        tokio::time::sleep(REFRESH_INTERVAL).await;
+pub async fn follow(databases: &Databases, engine: &Engine) {
+    Periodic::new(&databases.registry, "partition map", POLL_INTERVAL)
+        .delayed()
+        .woken_by(&*databases.need_map)
+        .pause_min(REFRESH_INTERVAL)
+        .run_with((Closings::new(), None), |(closings, gap), task| {
+            reread(databases, engine, closings, gap, task)
+        })
+        .await;
+}
+
+#[crate::boxed]
+async fn reread(
+    databases: &Databases,
+    engine: &Engine,
+    closings: &mut Closings,
+    gap: &mut Option<Slot>,
+    task: &mut Periodic<'_>,
+) -> Result<(), Report> {
+    let (newer, complete) = databases.refresh(closings, gap).await;
+    if let Some(map) = newer {
+        engine.post(Input::Map(map));
     }
+    if !complete {
+        // The next refusal, or the recovery of a database, triggers another read.
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    // A cutover is polled until it ends, even if no more writes arrive.
+    task.set_interval(match (closings.is_empty(), gap) {
+        (false, _) => RETRY_INTERVAL,
+        (true, Some(_)) => GAP_INTERVAL,
+        (true, None) => POLL_INTERVAL,
+    });
+    Ok(())
 }
 
 #[cfg(test)]

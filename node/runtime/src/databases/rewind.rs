@@ -3,6 +3,7 @@
 use super::Databases;
 use super::agreement::User;
 use super::forward::forward;
+use crate::periodic::Periodic;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -260,29 +261,39 @@ impl Databases {
     /// Advances a database's high-water mark. Of the nodes that write, one is enough. Never returns.
     #[crate::boxed]
     pub(super) async fn advance_high_water_marks(&self, name: &DatabaseName) {
-        let (mut previous, mut interval) = (HighWaterMark::default(), MARK_INTERVAL);
-        loop {
-            tokio::time::sleep(interval).await;
-            let Ok(database) = self.store.database(name) else {
-                continue;
-            };
-            if (previous == HighWaterMark::default() || database.high_water_mark() == previous)
-                && self.error_at(name).is_none()
-                && let Err(error) = database.advance_high_water_mark().await
-            {
-                tracing::debug!(database = %name, %error, "the mark cannot be advanced yet");
-            }
-            if database.has_old_receipts()
-                && self.error_at(name).is_none()
-                && let Err(error) = database.raise_high_water_mark().await
-            {
-                tracing::debug!(database = %name, %error, "the mark cannot replace the receipts yet");
-            }
-            previous = database.high_water_mark();
-            interval = match database.timeline() {
-                Some(row) if crate::clock::wall_ms() < row.switchover_until_ms => SWITCHOVER_MARK_INTERVAL,
-                _ => MARK_INTERVAL,
-            };
+        Periodic::new(&self.registry, "high-water mark", MARK_INTERVAL)
+            .subject(name)
+            .delayed()
+            .run_with(HighWaterMark::default(), |previous, task| {
+                self.advance_mark(name, previous, task)
+            })
+            .await;
+    }
+
+    #[crate::boxed]
+    async fn advance_mark(
+        &self,
+        name: &DatabaseName,
+        previous: &mut HighWaterMark,
+        task: &mut Periodic<'_>,
+    ) -> Result<(), Report> {
+        let Ok(database) = self.store.database(name) else {
+            return Ok(());
+        };
+        let mut result = Ok(());
+        if (*previous == HighWaterMark::default() || database.high_water_mark() == *previous)
+            && self.error_at(name).is_none()
+        {
+            result = database.advance_high_water_mark().await.map(drop);
         }
+        if database.has_old_receipts() && self.error_at(name).is_none() {
+            result = result.and(database.raise_high_water_mark().await.map(drop));
+        }
+        *previous = database.high_water_mark();
+        task.set_interval(match database.timeline() {
+            Some(row) if crate::clock::wall_ms() < row.switchover_until_ms => SWITCHOVER_MARK_INTERVAL,
+            _ => MARK_INTERVAL,
+        });
+        result.map_err(|error| error.report())
     }
 }

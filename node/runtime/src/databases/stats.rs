@@ -4,13 +4,15 @@ use super::Databases;
 use super::durability::DurabilityWatch;
 use super::old_snapshot::SnapshotWatch;
 use super::tables::TableWatch;
+use crate::periodic::Periodic;
 use parking_lot::RwLock;
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
 use tim_core::id::DatabaseName;
 use tim_store::repartition::Standbys;
-use tim_store::{RareRows, StoreError};
+use tim_store::{Database, RareRows, StoreError};
 
 /// Timeout of one statistic. A server that has to sum thousands of files leaves it unknown.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -19,6 +21,7 @@ const SIZE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The least time, and the fewest statements, between two checks for grown tables.
 const GROWTH_INTERVAL: Duration = Duration::from_secs(5);
+const ANALYZE_BACKOFF: Backoff = Backoff::from_millis(5_000, 300_000);
 const GROWTH_STATEMENTS: u64 = 200;
 
 /// Statistics of a database. A field is `None` until its query has succeeded.
@@ -79,73 +82,93 @@ pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
 
 /// Polls the statistics of an open database until it is closed.
 #[crate::boxed]
-pub(super) async fn follow(databases: Arc<Databases>, name: DatabaseName) {
+pub(super) async fn follow(databases: &Databases, name: &DatabaseName) {
+    if let Ok(database) = databases.store.database(name) {
+        let messages = ok_or_log(name, database.message_count(QUERY_TIMEOUT).await).flatten();
+        databases.stats.change(name, |stats| stats.messages = messages);
+    }
+    let health = &databases.registry;
+    let watches = Watches {
+        snapshots: SnapshotWatch::new(health, name),
+        tables: TableWatch::new(health, name),
+        durability: DurabilityWatch::new(health, name),
+    };
+    Periodic::new(health, "database statistics", SIZE_INTERVAL)
+        .subject(name)
+        .run_with(watches, |watches, _| poll(databases, name, watches))
+        .await;
+}
+
+struct Watches<'a> {
+    snapshots: SnapshotWatch<'a>,
+    tables: TableWatch<'a>,
+    durability: DurabilityWatch<'a>,
+}
+
+/// Only the check of the tables fails the step, because a server may deny access to its statistics.
+#[crate::boxed]
+async fn poll(databases: &Databases, name: &DatabaseName, watches: &mut Watches<'_>) -> Result<(), Report> {
     let known = &databases.stats;
-    if let Ok(database) = databases.store.database(&name) {
-        let messages = ok_or_log(&name, database.message_count(QUERY_TIMEOUT).await).flatten();
-        known.change(&name, |stats| stats.messages = messages);
+    if let Some(database) = healthy(databases, name) {
+        ok_or_log(name, watches.durability.check(&database).await);
     }
-    let mut snapshots = SnapshotWatch::new(&databases.health.registry, &name);
-    let tables = TableWatch::new(&databases.health.registry, &name);
-    let durability = DurabilityWatch::new(&databases.health.registry, &name);
-    loop {
-        if let Ok(database) = databases.store.database(&name)
-            && databases.error_at(&name).is_none()
-        {
-            ok_or_log(&name, durability.check(&database).await);
-        }
-        let size_bytes = size(&databases, &name).await;
-        known.change(&name, |stats| stats.size_bytes = size_bytes);
-        let standbys = standbys(&databases, &name).await;
-        known.change(&name, |stats| stats.standbys = standbys);
-        if let Ok(database) = databases.store.database(&name)
-            && databases.error_at(&name).is_none()
-            && let Some(age) = ok_or_log(&name, snapshots.check(&database).await)
-        {
-            known.change(&name, |stats| stats.snapshot_age = age);
-        }
-        if let Ok(database) = databases.store.database(&name)
-            && databases.error_at(&name).is_none()
-        {
-            ok_or_log(&name, tables.check(&database).await);
-        }
-        tokio::time::sleep(SIZE_INTERVAL).await;
+    let size_bytes = size(databases, name).await;
+    known.change(name, |stats| stats.size_bytes = size_bytes);
+    let standbys = standbys(databases, name).await;
+    known.change(name, |stats| stats.standbys = standbys);
+    if let Some(database) = healthy(databases, name)
+        && let Some(age) = ok_or_log(name, watches.snapshots.check(&database).await)
+    {
+        known.change(name, |stats| stats.snapshot_age = age);
     }
+    let Some(database) = healthy(databases, name) else {
+        return Ok(());
+    };
+    let checked = watches.tables.check(&database).await;
+    checked.map_err(|error| error.report())
+}
+
+/// Returns a database unless it has an error, so that the statistics add no load to an unhealthy one.
+fn healthy(databases: &Databases, name: &DatabaseName) -> Option<Database> {
+    let database = databases.store.database(name).ok()?;
+    databases.error_at(name).is_none().then_some(database)
 }
 
 /// Keeps the planner's statistics current while this node uses the database. Never returns.
 #[crate::boxed]
 pub(super) async fn analyze_outgrown(databases: &Databases, name: &DatabaseName) {
-    let mut checked_at = 0;
-    loop {
-        tokio::time::sleep(GROWTH_INTERVAL).await;
-        if let Ok(database) = databases.store.database(name)
-            && databases.error_at(name).is_none()
-            && database.statements_sent().abs_diff(checked_at) >= GROWTH_STATEMENTS
-        {
-            checked_at = database.statements_sent();
-            if let Err(error) = database.analyze_outgrown().await {
-                tracing::debug!(database = %name, %error, "grown tables are analysed later");
-            }
-        }
+    Periodic::new(&databases.registry, "planner statistics", GROWTH_INTERVAL)
+        .subject(name)
+        .delayed()
+        .backoff(ANALYZE_BACKOFF)
+        .run_with(0, |checked_at, _| analyze(databases, name, checked_at))
+        .await;
+}
+
+#[crate::boxed]
+async fn analyze(databases: &Databases, name: &DatabaseName, checked_at: &mut u64) -> Result<(), Report> {
+    let Some(database) = healthy(databases, name) else {
+        return Ok(());
+    };
+    let sent = database.statements_sent();
+    if sent.abs_diff(*checked_at) >= GROWTH_STATEMENTS {
+        database
+            .analyze_outgrown()
+            .await
+            .map_err(|error| error.report())?;
+        *checked_at = sent;
     }
+    Ok(())
 }
 
 async fn size(databases: &Databases, name: &DatabaseName) -> Option<u64> {
-    if databases.error_at(name).is_some() {
-        // Adds no load to an unhealthy database.
-        return None;
-    }
-    let database = databases.store.database(name).ok()?;
+    let database = healthy(databases, name)?;
     ok_or_log(name, database.size_bytes(QUERY_TIMEOUT).await)
 }
 
 #[crate::boxed]
 async fn standbys(databases: &Databases, name: &DatabaseName) -> Option<Standbys> {
-    if databases.error_at(name).is_some() {
-        return None;
-    }
-    let database = databases.store.database(name).ok()?;
+    let database = healthy(databases, name)?;
     ok_or_log(name, database.standbys().await)
 }
 

@@ -4,9 +4,11 @@
 //! A node that cannot close its row leaves its receipts there and with its peers.
 
 use super::Databases;
+use crate::periodic::Periodic;
 use futures::future::join_all;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
 use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Writer, WriterState};
@@ -61,35 +63,47 @@ impl Databases {
     /// Registers this process, looks up the receipts that no commit covers, and closes the rows of stopped and dead nodes. Never returns.
     #[crate::boxed]
     pub(super) async fn keep_writers(&self, name: &DatabaseName) {
-        let mut suspects = Suspects::new();
-        let mut reviewed: Option<(u64, Instant)> = None;
-        loop {
-            if let Ok(database) = self.store.database(name)
-                && database.keeps_receipts()
-                && self.error_at(name).is_none()
+        Periodic::new(&self.registry, "writers", TICK)
+            .subject(name)
+            .run_with((Suspects::new(), None), |(suspects, reviewed), _| {
+                self.check_writers(name, suspects, reviewed)
+            })
+            .await;
+    }
+
+    /// `reviewed` has the epoch and the time of the last review.
+    #[crate::boxed]
+    async fn check_writers(
+        &self,
+        name: &DatabaseName,
+        suspects: &mut Suspects,
+        reviewed: &mut Option<(u64, Instant)>,
+    ) -> Result<(), Report> {
+        if let Ok(database) = self.store.database(name)
+            && database.keeps_receipts()
+            && self.error_at(name).is_none()
+        {
+            // A rewind may have lost this node's row.
+            let epoch = database.high_water_mark().epoch();
+            let mut result = self.check_receipts(&database).await;
+            if result.is_ok()
+                && reviewed.is_none_or(|(then, at)| then != epoch || at.elapsed() >= REVIEW_INTERVAL)
             {
-                // A rewind may have lost this node's row.
-                let epoch = database.high_water_mark().epoch();
-                let mut result = self.check_receipts(&database).await;
-                if result.is_ok()
-                    && reviewed.is_none_or(|(then, at)| then != epoch || at.elapsed() >= REVIEW_INTERVAL)
-                {
-                    result = self.review_writers(&database, &mut suspects).await;
-                    reviewed = result.is_ok().then(|| (epoch, Instant::now()));
-                }
-                if let Err(error) = result {
-                    if matches!(error, StoreError::ServerChanged { .. }) {
-                        self.probe_now();
-                    }
-                    suspects.clear();
-                    tracing::debug!(database = %name, %error, "its writers cannot be checked yet");
-                }
-            } else {
-                // The suspects may be unable to write too.
-                suspects.clear();
+                result = self.review_writers(&database, suspects).await;
+                *reviewed = result.is_ok().then(|| (epoch, Instant::now()));
             }
-            sleep(TICK).await;
+            if let Err(error) = result {
+                if matches!(error, StoreError::ServerChanged { .. }) {
+                    self.probe_now();
+                }
+                suspects.clear();
+                return Err(error.report());
+            }
+        } else {
+            // The suspects may be unable to write too.
+            suspects.clear();
         }
+        Ok(())
     }
 
     #[crate::boxed]

@@ -6,6 +6,7 @@
 use super::TlsSource;
 use crate::clock;
 use crate::health::{Component, Effect, HealthRegistry};
+use crate::periodic::Periodic;
 use crate::supervisor::Supervisor;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -69,7 +70,7 @@ impl ListenersTls {
             let _ = listener.node.set(trust.clone());
             if listener.files.is_some() {
                 let following = Arc::clone(listener).follow(trust.clone(), interval, Arc::clone(health));
-                supervisor.run("certificate of a listener", following);
+                supervisor.run("listener certificate", following);
             }
         }
     }
@@ -122,16 +123,27 @@ impl ListenerTls {
 
     /// Reloads the files periodically until the process ends.
     async fn follow(self: Arc<Self>, trust: Trust, interval: Duration, health: Arc<HealthRegistry>) {
-        let mut failures = 0;
-        loop {
-            let (listener, trust) = (Arc::clone(&self), trust.clone());
-            // Reading may block on an unresponsive disk. An error means that the runtime is shutting down.
-            if let Ok(looked) = tokio::task::spawn_blocking(move || listener.look(&trust)).await {
-                failures = if looked.is_ok() { 0 } else { failures + 1 };
-                self.tell(looked, failures, &health);
-            }
-            tokio::time::sleep(interval).await;
+        Periodic::new(&health, "listener certificate", interval)
+            .run_with(0, |failures, _| {
+                Arc::clone(&self).reload(trust.clone(), &health, failures)
+            })
+            .await;
+    }
+
+    #[crate::boxed]
+    async fn reload(
+        self: Arc<Self>,
+        trust: Trust,
+        health: &HealthRegistry,
+        failures: &mut u32,
+    ) -> Result<(), Report> {
+        let listener = Arc::clone(&self);
+        // Reading may block on an unresponsive disk. An error means that the runtime is shutting down.
+        if let Ok(looked) = tokio::task::spawn_blocking(move || listener.look(&trust)).await {
+            *failures = if looked.is_ok() { 0 } else { *failures + 1 };
+            self.tell(looked, *failures, health);
         }
+        Ok(())
     }
 
     /// Loads the certificate from its files if it has changed and is valid. A node without one tries the copy.

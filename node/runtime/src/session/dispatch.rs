@@ -1,6 +1,8 @@
 //! Drives the node's [`Dispatcher`], and posts its events to the sessions.
 
 use super::{Input, Mailbox, SessionTable, Traces};
+use crate::health::HealthRegistry;
+use crate::periodic::Periodic;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::delivery::Push;
@@ -20,11 +22,12 @@ impl SessionTable {
     }
 
     /// Repairs lost deliveries and paces searches. Never returns.
-    pub async fn repair(self: Arc<Self>) {
-        loop {
-            tokio::time::sleep(Duration::from_millis(TICK_MS)).await;
-            self.dispatch(&Traces::new(), Dispatcher::tick);
-        }
+    #[crate::boxed]
+    pub(crate) async fn repair(&self, health: &HealthRegistry) {
+        Periodic::new(health, "delivery repair", Duration::from_millis(TICK_MS))
+            .delayed()
+            .run_sync(|| self.dispatch(&Traces::new(), Dispatcher::tick))
+            .await;
     }
 
     fn dispatch(&self, traces: &Traces, step: impl FnOnce(&mut Dispatcher, &mut Posts)) {

@@ -11,14 +11,14 @@ use super::{deletion, revocation, users};
 use crate::accounts::Accounts;
 use crate::error::Error;
 use crate::withdrawal;
-use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, NodeName, SessionId};
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::peers::Ending;
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::session::Input;
-use tim_node_runtime::{Runtime, clock, random};
+use tim_node_runtime::{Runtime, clock};
 use tim_store::Block;
 use tokio::time::Instant;
 
@@ -28,7 +28,7 @@ const NOTICE_LIFETIME: Duration = Duration::from_secs(120);
 /// Timeout for another node to end an account's sessions.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Mean interval between polls for blocks whose notification was missed.
-const POLL_INTERVAL_MS: u64 = 30_000;
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// A poll reads the blocks written within this time, which allows for clock skew and database outages.
 const POLL_WINDOW_MS: i64 = 15 * 60 * 1_000;
 /// Maximum blocks read from one database per poll or listing.
@@ -223,29 +223,33 @@ async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
 
 /// Polls for blocks whose notification this node missed, until the process ends.
 #[crate::boxed]
-pub async fn follow(runtime: Arc<Runtime>) {
-    loop {
-        let wait = random::jittered_ms(POLL_INTERVAL_MS);
-        tokio::time::sleep(Duration::from_millis(wait)).await;
-        let written_after_ms = clock::wall_ms() - POLL_WINDOW_MS;
-        for name in runtime.databases.migrated() {
-            if runtime.databases.error_at(&name).is_some() {
-                continue;
-            }
-            match runtime
-                .databases
-                .list_blocks(&name, written_after_ms, LISTED_MAX)
-                .await
-            {
-                Ok(blocks) => {
-                    for block in blocks {
-                        end_if_blocked(&runtime, &block.account).await;
-                    }
+pub(crate) async fn follow(runtime: &Runtime) {
+    Periodic::new(&runtime.health, "blocks", POLL_INTERVAL)
+        .delayed()
+        .jittered()
+        .pause_max(revocation::DEADLINE)
+        .run(|| poll(runtime))
+        .await;
+}
+
+async fn poll(runtime: &Runtime) -> Result<(), Report> {
+    let databases = &runtime.databases;
+    let written_after_ms = clock::wall_ms() - POLL_WINDOW_MS;
+    let mut result = Ok(());
+    for name in databases.migrated() {
+        if databases.error_at(&name).is_some() {
+            continue;
+        }
+        match databases.list_blocks(&name, written_after_ms, LISTED_MAX).await {
+            Ok(blocks) => {
+                for block in blocks {
+                    end_if_blocked(runtime, &block.account).await;
                 }
-                Err(report) => tracing::debug!(database = %name, %report, "blocks are looked for later"),
             }
+            Err(report) => result = Err(report),
         }
     }
+    result
 }
 
 #[cfg(test)]

@@ -11,21 +11,23 @@ use crate::error::Error;
 use crate::invalidations::AccountInvalidations;
 use crate::withdrawal;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::device::DeviceList;
 use tim_core::id::{AccountId, DeviceClass, SessionId};
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::session::{CloseReason, Input};
-use tim_node_runtime::{Runtime, clock, random};
+use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, SecurityStamp};
 
 /// Mean interval between checks of this node's sessions.
-const CHECK_INTERVAL_MS: u64 = 30_000;
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// The longest pause between two checks, and thus how long a session outlasts a missed notification.
+pub(super) const DEADLINE: Duration = Duration::from_secs(45);
 /// Every this many checks, about daily, all sessions are covered. That finds rows that were edited outside the cluster.
 const FULL_CHECK_EVERY: u64 = 2_880;
 /// Mean wait before a failed check after a rewind is repeated.
-const REWOUND_RETRY_MS: u64 = 2_000;
+const REWOUND_RETRY: Duration = Duration::from_secs(2);
 /// Sessions per query.
 const CHECK_BATCH: usize = 256;
 
@@ -91,18 +93,33 @@ pub(super) fn mark_if_provisional(
 
 /// Closes sessions whose revocation this node missed, or whose account or device a rewind has lost, until the process ends.
 #[crate::boxed]
-pub async fn follow(accounts: Arc<Accounts>) {
-    let mut rewinds = accounts.runtime.databases.store().rewinds();
-    // Set until a check after a rewind has covered every session.
-    let mut is_rewound = false;
-    let invalidations = AccountInvalidations::listen(&accounts.runtime);
-    for round in 1_u64.. {
-        let wait_ms = random::jittered_ms(if is_rewound {
-            REWOUND_RETRY_MS
-        } else {
-            CHECK_INTERVAL_MS
-        });
-        if let Ok(Ok(())) = tokio::time::timeout(Duration::from_millis(wait_ms), rewinds.changed()).await {
+pub(crate) async fn follow(accounts: &Accounts) {
+    let checks = Checks {
+        invalidations: AccountInvalidations::listen(&accounts.runtime),
+        round: 0,
+        is_rewound: false,
+    };
+    Periodic::new(&accounts.runtime.health, "revocations", CHECK_INTERVAL)
+        .delayed()
+        .jittered()
+        .pause_max(DEADLINE)
+        .woken_by(accounts.runtime.databases.store().rewinds())
+        .run_with(checks, |checks, task| checks.step(accounts, task))
+        .await;
+}
+
+struct Checks {
+    invalidations: AccountInvalidations,
+    round: u64,
+    /// Set until a check after a rewind has covered every session.
+    is_rewound: bool,
+}
+
+impl Checks {
+    #[crate::boxed]
+    async fn step(&mut self, accounts: &Accounts, task: &mut Periodic<'_>) -> Result<(), Report> {
+        self.round += 1;
+        if task.was_woken() {
             for session in accounts.grants.provisional() {
                 let _ = accounts
                     .runtime
@@ -110,29 +127,34 @@ pub async fn follow(accounts: Arc<Accounts>) {
                     .post(session, Input::Close(CloseReason::TryLater));
             }
             accounts.forget_all();
-            is_rewound = true;
+            self.is_rewound = true;
         }
-        let mut invalidated = invalidations.take(&accounts.runtime);
-        invalidated.is_all |= is_rewound || round.is_multiple_of(FULL_CHECK_EVERY);
+        let mut invalidated = self.invalidations.take(&accounts.runtime);
+        invalidated.is_all |= self.is_rewound || self.round.is_multiple_of(FULL_CHECK_EVERY);
         // An address also depends on its host row and its owner.
         let mut sessions = accounts
             .grants
             .take_due(|account| invalidated.contains(account.as_bytes()) || accounts.is_address(account));
         // In slot order a batch rarely spans databases, so an outage of one delays few sessions of the others.
         sessions.sort_by_cached_key(|(_, account)| tim_core::placement::slot(account.as_bytes()));
-        let mut has_failed = false;
+        let mut result = Ok(());
         for batch in sessions.chunks(CHECK_BATCH) {
-            let mut checked = close_revoked(&accounts, batch).await;
-            if is_rewound && checked.is_ok() {
-                checked = close_lost_devices(&accounts, batch).await;
+            let mut checked = close_revoked(accounts, batch).await;
+            if self.is_rewound && checked.is_ok() {
+                checked = close_lost_devices(accounts, batch).await;
             }
-            if let Err(report) = checked {
-                has_failed = true;
+            if checked.is_err() {
                 accounts.grants.postpone(batch);
-                tracing::debug!(%report, "the check for revoked sessions is postponed");
+                result = checked;
             }
         }
-        is_rewound &= has_failed;
+        self.is_rewound &= result.is_err();
+        task.set_interval(if self.is_rewound {
+            REWOUND_RETRY
+        } else {
+            CHECK_INTERVAL
+        });
+        result
     }
 }
 

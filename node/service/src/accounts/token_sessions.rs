@@ -8,15 +8,17 @@ use super::grants::{Grant, TokenUse};
 use super::named_devices::LoginDevice;
 use super::{Accounts, Requester};
 use crate::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
 use tim_core::id::SessionId;
 use tim_node_runtime::databases::token_record::{DeviceDigest, Holder, TokenRecord};
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::session::Input;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{SecurityStamp, TokenRow};
 use tim_wire::{LoginToken, TimAuth};
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 /// A holder's node that does not respond within this time counts as failed.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,7 +32,7 @@ const RENEWALS_PER_LEASE: u32 = 3;
 /// Tokens per transaction.
 const LEASE_BATCH: usize = 64;
 /// Pause before retrying logouts that could not be stored.
-const RELEASE_RETRY: Duration = Duration::from_secs(1);
+const RELEASE_RETRY: Backoff = Backoff::from_millis(1_000, 1_000);
 
 /// A known token in a login that is not decided yet.
 #[derive(Debug)]
@@ -182,19 +184,22 @@ fn lease_end_ms(runtime: &Runtime, holder: &Holder) -> i64 {
         .min(after(holder.first_used_ms, sessions.token_resume_max_age_seconds))
 }
 
-/// Renews the leases of open sessions and ends those of logged-out ones, until the process ends.
+pub(crate) fn has_leases(runtime: &Runtime) -> bool {
+    !lease(runtime).is_zero()
+}
+
+/// Renews the leases of open sessions, until the process ends.
 #[crate::boxed]
-pub async fn maintain_leases(accounts: Arc<Accounts>) {
-    if lease(&accounts.runtime).is_zero() {
-        return std::future::pending().await;
-    }
-    futures::future::join(renew_leases(&accounts), release_leases(&accounts)).await;
+pub(crate) async fn renew_leases(accounts: &Accounts) {
+    let interval = lease(&accounts.runtime) / RENEWALS_PER_LEASE;
+    Periodic::new(&accounts.runtime.health, "lease renewal", interval)
+        .fixed_rate()
+        .run(|| renew_held(accounts))
+        .await;
 }
 
 #[crate::boxed]
-async fn renew_leases(accounts: &Accounts) {
-    let mut interval = tokio::time::interval(lease(&accounts.runtime) / RENEWALS_PER_LEASE);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+async fn renew_held(accounts: &Accounts) -> Result<(), Report> {
     let renew = |record: TokenRecord, row: &mut TokenRow| {
         let end_ms = record
             .state
@@ -202,24 +207,41 @@ async fn renew_leases(accounts: &Accounts) {
             .map_or(0, |holder| lease_end_ms(&accounts.runtime, &holder));
         std::mem::replace(&mut row.expires_ms, end_ms) != end_ms
     };
-    loop {
-        interval.tick().await;
-        for batch in batches(accounts.grants.held_tokens()) {
-            let Some(rows) = change_leases(&accounts.runtime, &batch, &renew).await else {
+    let mut result = Ok(());
+    for batch in batches(accounts.grants.held_tokens()) {
+        let rows = match change_leases(&accounts.runtime, &batch, &renew).await {
+            Ok(rows) => rows,
+            Err(report) => {
+                result = Err(report);
                 continue;
-            };
-            for ((_, session), row) in batch.iter().zip(rows) {
-                // Another session took the token over while this node was unreachable.
-                if row.is_some_and(|row| holder_session(&row) != Some(*session)) {
-                    let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
-                }
+            }
+        };
+        for ((_, session), row) in batch.iter().zip(rows) {
+            // Another session took the token over while this node was unreachable.
+            if row.is_some_and(|row| holder_session(&row) != Some(*session)) {
+                let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
             }
         }
     }
+    result
+}
+
+/// Ends the leases of logged-out sessions, until the process ends.
+#[crate::boxed]
+pub(crate) async fn release_leases(accounts: &Accounts) {
+    Periodic::new(
+        &accounts.runtime.health,
+        "lease release",
+        lease(&accounts.runtime),
+    )
+    .woken_by(&accounts.grants.released)
+    .backoff(RELEASE_RETRY)
+    .run(|| release_pending(accounts))
+    .await;
 }
 
 #[crate::boxed]
-async fn release_leases(accounts: &Accounts) {
+async fn release_pending(accounts: &Accounts) -> Result<(), Report> {
     let grants = &accounts.grants;
     // Without a holder, a renewal that is in progress cannot revive the lease.
     let release = |mut record: TokenRecord, row: &mut TokenRow| {
@@ -228,24 +250,16 @@ async fn release_leases(accounts: &Accounts) {
         row.expires_ms = 0;
         true
     };
-    loop {
-        let pending = grants.pending_releases(lease(&accounts.runtime));
-        if pending.is_empty() {
-            grants.released.notified().await;
-        }
-        let mut has_failed = false;
-        for batch in batches(pending) {
-            match change_leases(&accounts.runtime, &batch, &release).await {
-                Some(_) => batch
-                    .iter()
-                    .for_each(|(_, session)| grants.finish_release(*session)),
-                None => has_failed = true,
-            }
-        }
-        if has_failed {
-            tokio::time::sleep(RELEASE_RETRY).await;
+    let mut result = Ok(());
+    for batch in batches(grants.pending_releases(lease(&accounts.runtime))) {
+        match change_leases(&accounts.runtime, &batch, &release).await {
+            Ok(_) => batch
+                .iter()
+                .for_each(|(_, session)| grants.finish_release(*session)),
+            Err(report) => result = Err(report),
         }
     }
+    result
 }
 
 /// Splits leases into batches in slot order, so that a batch rarely spans databases.
@@ -254,14 +268,13 @@ fn batches(mut leases: Vec<(LoginToken, SessionId)>) -> Vec<Vec<(LoginToken, Ses
     leases.chunks(LEASE_BATCH).map(<[_]>::to_vec).collect()
 }
 
-/// Applies `change` to each token whose holder is still the session listed with it. Returns the rows afterwards, or `None` if a
-/// database failed.
+/// Applies `change` to each token whose holder is still the session listed with it. Returns the rows afterwards.
 #[crate::boxed]
 async fn change_leases(
     runtime: &Runtime,
     leases: &[(LoginToken, SessionId)],
     change: &(dyn Fn(TokenRecord, &mut TokenRow) -> bool + Send + Sync),
-) -> Option<Vec<Option<TokenRow>>> {
+) -> Result<Vec<Option<TokenRow>>, Report> {
     let tokens: Vec<LoginToken> = leases.iter().map(|(token, _)| *token).collect();
     let if_held = |row: &mut TokenRow| {
         let is_held = |record: &TokenRecord| {
@@ -273,7 +286,5 @@ async fn change_leases(
             .filter(is_held)
             .is_some_and(|record| change(record, row))
     };
-    let rows = runtime.databases.change_tokens(&tokens, &if_held).await;
-    rows.inspect_err(|report| tracing::debug!(%report, "the update of token leases is postponed"))
-        .ok()
+    runtime.databases.change_tokens(&tokens, &if_held).await
 }

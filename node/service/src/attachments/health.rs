@@ -8,8 +8,8 @@ use tim_catalogue::{Report, storage};
 use tim_core::backoff::Backoff;
 use tim_core::reachability::{Dependency, Kind, Probe};
 use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::periodic::Periodic;
 use tim_telemetry::{names, observe_u64};
-use tokio::time::{sleep, timeout};
 
 /// The interval while the store works. It is long because requests are billed, and a versioned bucket keeps each probe.
 const INTERVAL: Duration = Duration::from_secs(300);
@@ -46,39 +46,40 @@ impl Attachments {
             vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
         });
         self.errors.add(0, &[]);
-        let (health, name) = (&self.runtime.health, format!("probe-{}", self.runtime.name));
+        Periodic::new(&self.runtime.health, "attachment store", INTERVAL)
+            .backoff(BACKOFF)
+            .woken_by(&self.failed)
+            .pause_min(BACKOFF.min)
+            .run(|| self.probe_and_report(&is_up))
+            .await;
+    }
+
+    #[crate::boxed]
+    async fn probe_and_report(&self, is_up: &AtomicBool) -> Result<(), Report> {
+        let runtime = &self.runtime;
+        let name = format!("probe-{}", runtime.name);
         let store = Dependency::new(Kind::AttachmentStore, "");
-        let mut failures = 0;
-        loop {
-            let probed = self
-                .runtime
-                .suspicions
-                .watch(&store, self.probe(&name), Result::is_err)
-                .await;
-            is_up.store(probed.is_ok(), Ordering::Relaxed);
-            if let Err(error) = &probed {
+        let probed = runtime
+            .suspicions
+            .watch(&store, self.probe(&name), Result::is_err)
+            .await;
+        is_up.store(probed.is_ok(), Ordering::Relaxed);
+        let problem = match &probed {
+            Ok(true) => None,
+            Ok(false) => {
+                let observed = "the credentials for the attachment bucket lack s3:ListBucket";
+                Some(Report::new(&storage::ATTACHMENT_BUCKET_NOT_LISTABLE, observed))
+            }
+            Err(error) => {
                 // The text of an S3 error varies, and the health registry would log each change.
                 self.log.warn(&report(error));
                 let observed = "the attachment store is unusable; the node's log has the reason";
-                health.raise(
-                    Component::Attachments,
-                    Effect::Told,
-                    Report::new(&storage::ATTACHMENT_STORE, observed),
-                );
-                sleep(BACKOFF.delay(failures)).await;
-                failures = failures.saturating_add(1);
-            } else {
-                if matches!(probed, Ok(true)) {
-                    health.clear(&Component::Attachments);
-                } else {
-                    let observed = "the credentials for the attachment bucket lack s3:ListBucket";
-                    let report = Report::new(&storage::ATTACHMENT_BUCKET_NOT_LISTABLE, observed);
-                    health.raise(Component::Attachments, Effect::Told, report);
-                }
-                failures = 0;
-                sleep(BACKOFF.min).await;
-                let _ = timeout(INTERVAL, self.failed.notified()).await;
+                Some(Report::new(&storage::ATTACHMENT_STORE, observed))
             }
-        }
+        };
+        runtime
+            .health
+            .observe(Component::Attachments, Effect::Told, problem.clone());
+        problem.filter(|_| probed.is_err()).map_or(Ok(()), Err)
     }
 }

@@ -10,11 +10,12 @@ use tim_catalogue::{Report, node, protocol};
 use tim_core::budget::{self, Shortage};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::periodic::Periodic;
 use tim_store::Pool;
 use tim_telemetry::{attribute, names, observe_u64};
 use tim_wire::ErrorCode;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// The least pause between two measurements.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -133,25 +134,20 @@ impl Ceiling {
     }
 
     async fn follow(&self, runtime: &Runtime) {
-        let mut has_refused = false;
-        loop {
+        Periodic::new(&runtime.health, "storage ceiling", PAUSE_MIN)
+            .subject(self.names().0)
+            .woken_by(&self.refused)
+            .pause_min(PAUSE_MIN)
             // Before that, the databases may not be open.
-            let age = if runtime.takes_logins() {
-                self.measure(runtime, has_refused).await
-            } else {
-                None
-            };
-            sleep(PAUSE_MIN).await;
-            if let Some(age) = age {
-                has_refused = timeout(IDLE_PAUSE.saturating_sub(age), self.refused.notified())
-                    .await
-                    .is_ok();
-            }
-        }
+            .when(|| runtime.takes_logins())
+            .run_with((), |(), task| self.measure(runtime, task))
+            .await;
     }
 
-    /// Returns how old the measurement may be, or `None` if it has failed.
-    async fn measure(&self, runtime: &Runtime, has_refused: bool) -> Option<Duration> {
+    #[crate::boxed]
+    async fn measure(&self, runtime: &Runtime, task: &mut Periodic<'_>) -> Result<(), Report> {
+        task.set_interval(PAUSE_MIN);
+        let has_refused = task.was_woken();
         let before = *self.state.lock();
         let (bytes, age) = self.sum(runtime, has_refused || before.has_stored()).await?;
         self.state.lock().record_measurement(&before, bytes);
@@ -163,7 +159,8 @@ impl Ceiling {
         runtime
             .health
             .observe(Component::Ceiling(name), Effect::Told, report);
-        Some(age)
+        task.set_interval(PAUSE_MIN + IDLE_PAUSE.saturating_sub(age));
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_core::id::NodeName;
 use tim_core::mailbox::MailboxId;
 use tim_core::placement;
@@ -15,6 +16,7 @@ use tim_core::view::View;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::peers::caller;
+use tim_node_runtime::periodic::Periodic;
 use tim_proto::peer::v1::mailboxes_server::{self, MailboxesServer};
 use tim_proto::peer::v1::{AnnounceMailboxesReply, AnnounceMailboxesRequest};
 use tokio::task::{AbortHandle, JoinSet};
@@ -117,30 +119,37 @@ impl Mailboxes {
         }
     }
 
-    /// Forgets the nodes that have left, and registers with new owners.
     async fn follow_view(&self) {
-        let (runtime, mut previous) = (&self.runtime, Arc::new(View::new(Vec::new())));
-        loop {
-            tokio::time::sleep(VIEW_INTERVAL).await;
-            let view = runtime.view.load_full();
-            self.send_queues.lock().retain(&view);
-            if !runtime.journal.is_active() || Arc::ptr_eq(&view, &previous) {
-                continue;
-            }
-            self.readers
-                .lock()
-                .retain(|id, node| view.may_have_sessions(node) && owner(id, &view) == Some(&runtime.name));
-            let mut moved = self.subscribers.mailboxes();
-            // This also compares the boot generations, because a restarted owner has lost its registrations.
-            moved.retain(|id| placement::best(&id.0, &view) != placement::best(&id.0, &previous));
-            for ids in moved.chunks(REGISTRATIONS_AT_ONCE) {
-                for id in ids {
-                    self.subscribers.register(*id);
-                }
-                tokio::time::sleep(RETRY).await;
-            }
-            previous = view;
+        let empty = Arc::new(View::new(Vec::new()));
+        Periodic::new(&self.runtime.health, "mailbox owners", VIEW_INTERVAL)
+            .delayed()
+            .run_with(empty, |previous, _| self.apply_view(previous))
+            .await;
+    }
+
+    /// Forgets the nodes that have left, and registers with new owners.
+    #[crate::boxed]
+    async fn apply_view(&self, previous: &mut Arc<View>) -> Result<(), Report> {
+        let runtime = &self.runtime;
+        let view = runtime.view.load_full();
+        self.send_queues.lock().retain(&view);
+        if !runtime.journal.is_active() || Arc::ptr_eq(&view, previous) {
+            return Ok(());
         }
+        self.readers
+            .lock()
+            .retain(|id, node| view.may_have_sessions(node) && owner(id, &view) == Some(&runtime.name));
+        let mut moved = self.subscribers.mailboxes();
+        // This also compares the boot generations, because a restarted owner has lost its registrations.
+        moved.retain(|id| placement::best(&id.0, &view) != placement::best(&id.0, previous));
+        for ids in moved.chunks(REGISTRATIONS_AT_ONCE) {
+            for id in ids {
+                self.subscribers.register(*id);
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+        *previous = view;
+        Ok(())
     }
 }
 

@@ -5,9 +5,11 @@ use super::silence::{self, Span, Wake};
 use super::{POLL, Push, obsolete, ringing};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::push::{Audience, Change, GIVE_UP_MS, Missed, Notice, Registration};
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::push::{Checked, DeviceId, QueuedNotice};
 use tim_store::{Database, PollPosition};
@@ -28,20 +30,28 @@ struct Candidate<'a> {
 /// Runs until the process ends.
 #[crate::boxed]
 pub(super) async fn run(push: Arc<Push>, name: DatabaseName) {
-    let mut limit = PAGE_MAX;
     let position = PollPosition::default();
-    loop {
-        let has_more = match push.served(&name) {
-            Some(database) => check_page(&push, &database, &mut limit, &position).await,
-            None => Ok(false),
-        };
-        if let Err(report) = &has_more {
-            tracing::debug!(database = name.as_str(), %report, "failed to check for missed messages");
-        }
-        if !matches!(has_more, Ok(true)) {
-            tokio::time::sleep(POLL).await;
-        }
+    Periodic::new(&push.runtime.health, "push checks", POLL)
+        .subject(&name)
+        .run_with(PAGE_MAX, |limit, task| step(&push, &name, limit, &position, task))
+        .await;
+}
+
+#[crate::boxed]
+async fn step(
+    push: &Push,
+    name: &DatabaseName,
+    limit: &mut usize,
+    position: &PollPosition,
+    task: &mut Periodic<'_>,
+) -> Result<(), Report> {
+    task.set_interval(POLL);
+    if let Some(database) = push.served(name)
+        && check_page(push, &database, limit, position).await?
+    {
+        task.set_interval(Duration::ZERO);
     }
+    Ok(())
 }
 
 /// Returns whether more notices may be due. Failures shrink `limit`, until a notice that always fails is alone and is postponed.

@@ -12,6 +12,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::{Change, Outcome, Provider, Registration};
 use tim_core::tenant::Tenant;
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
 use tim_store::push::DeviceId;
@@ -39,28 +40,34 @@ struct Sender {
 /// Runs until the process ends.
 #[crate::boxed]
 pub(super) async fn run(push: Arc<Push>, name: DatabaseName, provider: Provider) {
-    let mut sender = Sender {
-        push,
+    let sender = Sender {
+        push: Arc::clone(&push),
         provider,
         position: tim_store::PollPosition::default(),
         unfinished: HashMap::new(),
         requests: JoinSet::new(),
         outcomes: Vec::new(),
     };
-    loop {
-        let mut result = sender.store_outcomes().await;
-        if let (Ok(()), Some(database)) = (&result, sender.push.served(&name)) {
-            result = sender.start_due(&database).await;
-        }
-        if let Err(report) = &result {
-            tracing::debug!(database = name.as_str(), %report, "push notifications are postponed");
-        }
-        let is_busy = result.is_ok() && !sender.unfinished.is_empty();
-        tokio::time::sleep(if is_busy { GATHER } else { POLL }).await;
-    }
+    Periodic::new(&push.runtime.health, "push delivery", POLL)
+        .subject(format!("{name} to {}", provider.name()))
+        .run_with(sender, |sender, task| sender.step(&name, task))
+        .await;
 }
 
 impl Sender {
+    #[crate::boxed]
+    async fn step(&mut self, name: &DatabaseName, task: &mut Periodic<'_>) -> Result<(), Report> {
+        task.set_interval(POLL);
+        self.store_outcomes().await?;
+        if let Some(database) = self.push.served(name) {
+            self.start_due(&database).await?;
+        }
+        if !self.unfinished.is_empty() {
+            task.set_interval(GATHER);
+        }
+        Ok(())
+    }
+
     #[crate::boxed]
     async fn store_outcomes(&mut self) -> Result<(), Report> {
         while let Some(joined) = self.requests.try_join_next() {

@@ -145,6 +145,7 @@ impl Streams {
 }
 
 /// Handles the signals of all nodes. Never returns.
+#[crate::boxed]
 pub(crate) async fn serve_stops(streams: &Streams) {
     let inbox = Arc::new(Mailbox::default());
     streams

@@ -23,6 +23,7 @@ use tim_core::id::AccountId;
 use tim_core::tenant::{Tenant, is_below_share};
 use tim_node_runtime::databases::{BotWebhook, BotWebhooks};
 use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, random};
 use tim_wire::ErrorCode;
 use tokio::task::JoinSet;
@@ -182,10 +183,15 @@ pub async fn run(runtime: Arc<Runtime>) {
     let shared = Arc::<Shared>::default();
     let watches = Arc::clone(&shared.watches);
     runtime.journal.listen(move |_, update| watches.apply(update));
-    tokio::join!(
-        run_feeds(&runtime, &shared),
-        read_journals_while_active(&runtime, &shared)
-    );
+    let feeds = Feeds {
+        owned: Owned::new(&runtime),
+        poster: None,
+        running: BTreeMap::new(),
+    };
+    let refresh = Periodic::new(&runtime.health, "bot webhook owners", REFRESH_INTERVAL)
+        .delayed()
+        .run_with(feeds, |feeds, _| feeds.refresh(&runtime, &shared));
+    tokio::join!(refresh, read_journals_while_active(&runtime, &shared));
 }
 
 async fn read_journals_while_active(runtime: &Runtime, shared: &Shared) {
@@ -199,27 +205,32 @@ async fn read_journals_while_active(runtime: &Runtime, shared: &Shared) {
     }
 }
 
-async fn run_feeds(runtime: &Arc<Runtime>, shared: &Arc<Shared>) {
-    let mut owned = Owned::new(runtime);
-    let timeout = Duration::from_millis(runtime.config.webhooks.timeout_millis);
-    let mut poster: Option<Poster> = None;
-    let mut running: BTreeMap<AccountId, Running> = BTreeMap::new();
-    loop {
-        tokio::time::sleep(REFRESH_INTERVAL).await;
+/// The feeds that this node runs.
+struct Feeds {
+    owned: Owned,
+    poster: Option<Poster>,
+    running: BTreeMap<AccountId, Running>,
+}
+
+impl Feeds {
+    #[crate::boxed]
+    async fn refresh(&mut self, runtime: &Arc<Runtime>, shared: &Arc<Shared>) -> Result<(), Report> {
+        let timeout = Duration::from_millis(runtime.config.webhooks.timeout_millis);
+        let running = &mut self.running;
         running.retain(|bot, _| owned::owns(runtime, bot));
-        // A database's outage is reported elsewhere.
-        if let Ok(wanted) = owned.active(runtime).await {
+        let result = self.owned.active(runtime).await.map(|wanted| {
             running.retain(|bot, task| wanted.get(bot) == Some(&task.feed.webhook));
             for (bot, webhook) in wanted {
-                let poster = poster.get_or_insert_with(|| Poster::new(timeout));
+                let poster = self.poster.get_or_insert_with(|| Poster::new(timeout));
                 running
                     .entry(bot.clone())
                     .or_insert_with(|| Running::start(runtime, shared, poster.clone(), bot, webhook));
             }
-        }
+        });
         let problem = running.values().find_map(Running::problem);
         runtime
             .health
             .observe(Component::Webhook("bots"), Effect::Told, problem);
+        result
     }
 }

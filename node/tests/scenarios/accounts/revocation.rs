@@ -2,14 +2,16 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
-use crate::support::TestCluster;
 use crate::support::administered::{Administered, JSON};
 use crate::support::databases::Databases;
 use crate::support::raw::{DOMAIN, Raw};
 use crate::support::thrift_client::{ThriftClient, texts};
+use crate::support::{TestCluster, sqlite};
 use serde_json::json;
+use std::time::Duration;
 use tim_core::id::AccountId;
-use tim_store::Account;
+use tim_store::{Account, Block};
+use tokio::time::Instant;
 
 /// Opens one session of alice on each node.
 async fn sessions(cluster: &TestCluster, password: &str) -> Vec<Raw> {
@@ -85,7 +87,7 @@ async fn node_finds_a_revocation_that_it_was_not_notified_of() {
     let mut open = sessions(&cluster, "secret").await;
     // Past the check that follows each login.
     for _ in 0..5 {
-        cluster.advance(std::time::Duration::from_secs(10)).await;
+        cluster.advance(Duration::from_secs(10)).await;
         for session in open.iter_mut().chain([&mut changer]) {
             session.ping().await;
         }
@@ -99,4 +101,36 @@ async fn node_finds_a_revocation_that_it_was_not_notified_of() {
     database.change_account(epoch, &alice, &revoke).await.unwrap();
     assert_logged_out(open).await;
     changer.ping().await;
+}
+
+#[tim_macros::scenario]
+async fn failing_check_for_blocks_is_shown_and_keeps_its_deadline() {
+    let cluster = TestCluster::start(1, &["d0"]).await;
+    let alice = AccountId::new(cluster.register(0, "alice").await).unwrap();
+    let mut session = sessions(&cluster, "secret").await.remove(0);
+    let (database, epoch) = Databases::of(&cluster).await.at(alice.as_bytes());
+    let sql = |text| sqlite::query(&cluster.directory.path().join("data/d0.db"), text);
+    sql("ALTER TABLE tim_account_block RENAME TO away");
+    for _ in 0..16 {
+        cluster.advance(Duration::from_secs(10)).await;
+        session.ping().await;
+    }
+    let status = cluster.status(0).await;
+    let task = &status["failingTasks"][0];
+    assert_eq!(task["name"], "blocks", "{status}");
+    assert!(task["problem"].as_str().unwrap().starts_with("TIM-S"), "{task}");
+    assert_eq!(status["causes"], json!([]));
+    cluster.until_text(0, "/metrics", "tim_task_failing 1").await;
+
+    sql("ALTER TABLE away RENAME TO tim_account_block");
+    let now_ms = tim_node_runtime::clock::wall_ms();
+    let block = Block {
+        account: alice,
+        until_ms: now_ms + 3_600_000,
+    };
+    database.block_account(epoch, &block, now_ms).await.unwrap();
+    let blocked_at = Instant::now();
+    session.logged_out().await;
+    assert!(blocked_at.elapsed().as_secs() <= 45, "on virtual time");
+    assert_eq!(cluster.status(0).await["failingTasks"], json!([]));
 }

@@ -5,11 +5,13 @@ use bytes::Bytes;
 use std::collections::HashMap;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_core::backoff::Backoff;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::datacenters::{DataCenters, Member};
 use tim_node_runtime::log_limit::LogLimit;
+use tim_node_runtime::periodic::Periodic;
 use tim_proto::border::v1::MergeAccountsRequest;
 use tim_proto::border::v1::accounts_client::AccountsClient;
 use tim_store::StoreError;
@@ -17,45 +19,60 @@ use tim_store::replication::{Owed, OwedKind, OwedOrder, OwedPosition, OwedQuery,
 use tonic::transport::Channel;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const BACKOFF: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::from_millis(500, 500);
 /// A request ends with the record that exceeds this size.
 const REQUEST_BYTES: usize = 4 << 20;
 
 #[crate::boxed]
 pub(super) async fn run(runtime: &Runtime, data_centers: &DataCenters, peer: Member) {
     let log = LogLimit::default();
-    // Where the pass over each database's backlog continues.
-    let mut positions: HashMap<DatabaseName, OwedPosition> = HashMap::new();
-    loop {
-        let channel = data_centers.connected(peer.number).await;
-        let map = runtime.databases.map();
-        let mut senders = Vec::new();
-        for database in map.databases() {
-            let duty = Duty::BorderAccounts(database, peer.number);
-            if runtime.owns(duty) && runtime.databases.error_at(database).is_none() {
-                senders.push(Sender {
-                    runtime,
-                    peer: &peer,
-                    channel: channel.clone(),
-                    database,
-                    after: positions.remove(database),
-                });
-            }
-        }
-        let results = futures::future::join_all(senders.iter_mut().map(Sender::step)).await;
-        let unfinished = senders
-            .into_iter()
-            .filter_map(|sender| Some((sender.database.clone(), sender.after?)));
-        positions = unfinished.collect();
-        let error = results.into_iter().find_map(Result::err);
-        data_centers.report_error(peer.number, "accounts", error.clone());
-        if let Some(report) = error {
-            log.warn(&report);
-            tokio::time::sleep(BACKOFF).await;
-        } else if positions.is_empty() {
-            tokio::time::sleep(POLL_INTERVAL).await;
+    Periodic::new(&runtime.health, "border accounts", POLL_INTERVAL)
+        .subject(&peer.name)
+        .backoff(BACKOFF)
+        .run_with(HashMap::new(), |positions, task| {
+            send_owed(runtime, data_centers, &peer, &log, positions, task)
+        })
+        .await;
+}
+
+/// Sends one page of each database's backlog. `positions` has where the unfinished ones continue.
+#[crate::boxed]
+async fn send_owed(
+    runtime: &Runtime,
+    data_centers: &DataCenters,
+    peer: &Member,
+    log: &LogLimit,
+    positions: &mut HashMap<DatabaseName, OwedPosition>,
+    task: &mut Periodic<'_>,
+) -> Result<(), Report> {
+    let channel = data_centers.connected(peer.number).await;
+    let map = runtime.databases.map();
+    let mut senders = Vec::new();
+    for database in map.databases() {
+        let duty = Duty::BorderAccounts(database, peer.number);
+        if runtime.owns(duty) && runtime.databases.error_at(database).is_none() {
+            senders.push(Sender {
+                runtime,
+                peer,
+                channel: channel.clone(),
+                database,
+                after: positions.remove(database),
+            });
         }
     }
+    let results = futures::future::join_all(senders.iter_mut().map(Sender::step)).await;
+    let unfinished = senders
+        .into_iter()
+        .filter_map(|sender| Some((sender.database.clone(), sender.after?)));
+    *positions = unfinished.collect();
+    let error = results.into_iter().find_map(Result::err);
+    data_centers.report_error(peer.number, "accounts", error.clone());
+    task.set_interval(if positions.is_empty() {
+        POLL_INTERVAL
+    } else {
+        Duration::ZERO
+    });
+    error.inspect(|report| log.warn(report)).map_or(Ok(()), Err)
 }
 
 struct Sender<'a> {

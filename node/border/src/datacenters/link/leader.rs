@@ -9,12 +9,14 @@ use super::record::Record;
 use super::storage::{attempt, open};
 use crate::datacenters::{join, sweep};
 use std::sync::Arc;
+use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
 use tim_core::feature::Feature;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{Phase, Topology};
-use tokio::time::{sleep, timeout};
+use tim_node_runtime::periodic::Periodic;
+use tokio::time::sleep;
 
 /// Nodes learn of a retirement at different times, so its owed rows are dropped repeatedly, at doubling intervals.
 const CLEANUP_INTERVAL: Backoff = Backoff::from_millis(2_000, 600_000);
@@ -119,28 +121,34 @@ impl BorderLink {
 
     #[crate::boxed]
     async fn drop_retired(&self) {
-        let databases = &self.border.runtime.databases;
-        let mut changes = self.data_centers().watch();
-        let mut rounds = 0;
-        loop {
-            let mut members = self
-                .record
-                .lock()
-                .await
-                .clone()
-                .map(|record| record.members)
-                .unwrap_or_default();
-            members.retain(|_, member| member.retired);
-            for number in members.into_keys().map(DataCenterNumber) {
-                for database in databases.migrated() {
-                    // After an error the next round drops the rest.
-                    let _ = databases.drop_owed(&database, number).await;
-                }
-            }
-            rounds = match timeout(CLEANUP_INTERVAL.delay(rounds), changes.changed()).await {
-                Ok(_) => 0,
-                Err(_) => rounds.saturating_add(1),
-            };
+        Periodic::new(
+            &self.border.runtime.health,
+            "retired backlog",
+            CLEANUP_INTERVAL.min,
+        )
+        .woken_by(self.data_centers().watch())
+        .run_with(0, |rounds, task| self.drop_owed(rounds, task))
+        .await;
+    }
+
+    /// `rounds` counts the steps since the topology changed.
+    #[crate::boxed]
+    async fn drop_owed(&self, rounds: &mut u32, task: &mut Periodic<'_>) -> Result<(), Report> {
+        if task.was_woken() {
+            *rounds = 0;
         }
+        task.set_interval(CLEANUP_INTERVAL.delay(*rounds));
+        *rounds = rounds.saturating_add(1);
+        let databases = &self.border.runtime.databases;
+        let record = self.record.lock().await.clone();
+        let mut members = record.map(|record| record.members).unwrap_or_default();
+        members.retain(|_, member| member.retired);
+        let mut result = Ok(());
+        for number in members.into_keys().map(DataCenterNumber) {
+            for database in databases.migrated() {
+                result = result.and(databases.drop_owed(&database, number).await);
+            }
+        }
+        result
     }
 }

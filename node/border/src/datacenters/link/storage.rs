@@ -3,13 +3,13 @@
 use super::record::Record;
 use super::waiting;
 use futures::future::join_all;
-use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::databases::Databases;
+use tim_node_runtime::periodic::Periodic;
 use tim_store::{Database, RareRows, StoreError};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// A database that takes longer is skipped.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -127,15 +127,21 @@ pub async fn check_unconfigured(runtime: &Runtime) -> Result<(), Report> {
 
 /// Repeats [`check_unconfigured`] until it fails, for a node that started just as the cluster began to replicate.
 #[crate::boxed]
-pub async fn watch_unconfigured(runtime: Arc<Runtime>) {
-    loop {
-        sleep(UNCONFIGURED_INTERVAL).await;
-        let may_replicate = open(&runtime.databases)
-            .iter()
-            .any(|database| database.may_have(RareRows::DataCenterRecord));
-        if may_replicate && let Err(report) = check_unconfigured(&runtime).await {
-            tracing::error!(code = report.cause().code, "{report}");
-            return;
-        }
+pub async fn watch_unconfigured(runtime: &Runtime) {
+    Periodic::new(&runtime.health, "data centre check", UNCONFIGURED_INTERVAL)
+        .delayed()
+        .run_with((), |(), task| stop_if_replicating(runtime, task))
+        .await;
+}
+
+#[crate::boxed]
+async fn stop_if_replicating(runtime: &Runtime, task: &mut Periodic<'_>) -> Result<(), Report> {
+    let may_replicate = open(&runtime.databases)
+        .iter()
+        .any(|database| database.may_have(RareRows::DataCenterRecord));
+    if may_replicate && let Err(report) = check_unconfigured(runtime).await {
+        tracing::error!(code = report.cause().code, "{report}");
+        task.stop();
     }
+    Ok(())
 }

@@ -1,18 +1,19 @@
 //! Turns the rows that are owed to [`OwedPeer::Router`] into one row per cluster.
 
+use super::Gateway;
 use super::routes::Route;
 use super::worker::Job;
-use super::{Gateway, pause_after};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
 use tim_core::border::shipping::{LogRange, Page};
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{ConversationId, Seq};
 use tim_core::inbox::shares_receipts;
 use tim_federation::{Address, ClusterId};
+use tim_node_runtime::periodic::Periodic;
 use tim_store::replication::{Owed, OwedKind, OwedOrder, OwedPeer, Routed, Subject};
-use tokio::time::Instant;
 
 const PAGE_ROWS: usize = 256;
 /// The shortest time between two passes, so that a busy database routes in batches.
@@ -21,6 +22,7 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// The interval for cursors and member states, and for events in a cluster of one node.
 const SLOW_INTERVAL: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::from_millis(1_000, 2_000);
 /// Read positions are not relayed, so they stay on the reader's hosts in a room that spans more clusters.
 const RECEIPT_CLUSTERS_MAX: usize = 32;
 
@@ -29,29 +31,34 @@ type Targets = Vec<(ClusterId, Seq, Seq)>;
 #[crate::boxed]
 pub(super) async fn route_events(gateway: &Gateway) {
     let runtime = &gateway.federation.runtime;
-    let mut commits = runtime.databases.owed_to_router.subscribe();
-    loop {
-        let begun = Instant::now();
-        if let Err(report) = pass(gateway, OwedKind::Conversation).await {
-            pause_after(&report).await;
-        }
-        tokio::time::sleep(BATCH_INTERVAL.saturating_sub(begun.elapsed())).await;
-        let is_alone = runtime.view.load().with_sessions().count() <= 1;
-        let interval = if is_alone { SLOW_INTERVAL } else { POLL_INTERVAL };
-        let _ = tokio::time::timeout(interval, commits.changed()).await;
-    }
+    Periodic::new(&runtime.health, "federation events", POLL_INTERVAL)
+        .subject(&gateway.database)
+        .fixed_rate()
+        .backoff(BACKOFF)
+        .woken_by(runtime.databases.owed_to_router.subscribe())
+        .pause_min(BATCH_INTERVAL)
+        .run_with((), |(), task| {
+            let is_alone = runtime.view.load().with_sessions().count() <= 1;
+            task.set_interval(if is_alone { SLOW_INTERVAL } else { POLL_INTERVAL });
+            pass(gateway, OwedKind::Conversation)
+        })
+        .await;
 }
 
 #[crate::boxed]
 pub(super) async fn route_states(gateway: &Gateway) {
-    loop {
+    let health = &gateway.federation.runtime.health;
+    let step = || async {
+        let mut result = Ok(());
         for kind in Job::States.kinds() {
-            if let Err(report) = pass(gateway, *kind).await {
-                pause_after(&report).await;
-            }
+            result = result.and(pass(gateway, *kind).await);
         }
-        tokio::time::sleep(SLOW_INTERVAL).await;
-    }
+        result
+    };
+    Periodic::new(health, "federation states", SLOW_INTERVAL)
+        .subject(&gateway.database)
+        .run(step)
+        .await;
 }
 
 /// Routes all rows of one kind, oldest first.

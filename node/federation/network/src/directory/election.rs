@@ -97,6 +97,7 @@ impl Network {
     }
 
     /// Runs the directory while this node is elected. Never returns.
+    #[crate::boxed]
     pub(crate) async fn stand_for_directory(self: Arc<Self>) {
         loop {
             tokio::select! {

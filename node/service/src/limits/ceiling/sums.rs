@@ -3,6 +3,7 @@
 use super::{Ceiling, PAUSE_MIN};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tim_node_runtime::peers::caller;
@@ -18,10 +19,9 @@ const PAUSE_MAX: Duration = Duration::from_mins(5);
 const REUSE_FOR: Duration = Duration::from_secs(5);
 
 /// The latest sum that this node has computed.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Sum {
-    /// `None` if it failed. `Databases` reports the error.
-    bytes: Option<u64>,
+    bytes: Result<u64, Report>,
     begun: Instant,
     /// The end of the pause after it.
     next: Instant,
@@ -30,7 +30,7 @@ pub(super) struct Sum {
 impl Ceiling {
     /// Returns the pool's size, from its owner if that responds, and its greatest age. A `fresh` sum begins after this call.
     #[crate::boxed]
-    pub(super) async fn sum(&self, runtime: &Runtime, fresh: bool) -> Option<(u64, Duration)> {
+    pub(super) async fn sum(&self, runtime: &Runtime, fresh: bool) -> Result<(u64, Duration), Report> {
         let (pool, view) = (self.names().0.to_owned(), runtime.view.load_full());
         if runtime.databases.store().features().enables(Feature::Journal)
             && let Some(owner) = Duty::CeilingSum(&pool).owner(&view)
@@ -44,28 +44,32 @@ impl Ceiling {
                     .ok()
             };
             if let Ok(Some(reply)) = timeout(2 * PAUSE_MAX, Box::pin(call)).await {
-                return Some((
+                return Ok((
                     reply.get_ref().bytes,
                     if fresh { Duration::ZERO } else { REUSE_FOR },
                 ));
             }
         }
-        Some((self.sum_here(runtime, true).await?, Duration::ZERO))
+        Ok((self.sum_here(runtime, true).await?, Duration::ZERO))
     }
 
-    async fn sum_here(&self, runtime: &Runtime, fresh: bool) -> Option<u64> {
+    async fn sum_here(&self, runtime: &Runtime, fresh: bool) -> Result<u64, Report> {
         let arrived = clock::ordered_now();
         let mut latest = self.sum.lock().await;
-        if let Some(sum) = *latest {
-            if sum.begun > arrived || (!fresh && sum.bytes.is_some() && sum.begun + REUSE_FOR > arrived) {
-                return sum.bytes;
+        if let Some(sum) = &*latest {
+            if sum.begun > arrived || (!fresh && sum.bytes.is_ok() && sum.begun + REUSE_FOR > arrived) {
+                return sum.bytes.clone();
             }
             sleep_until(sum.next).await;
         }
         let begun = clock::ordered_now();
-        let bytes = runtime.databases.measure_pool(self.pool).await.ok();
+        let bytes = runtime.databases.measure_pool(self.pool).await;
         let next = Instant::now() + (begun.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
-        *latest = Some(Sum { bytes, begun, next });
+        *latest = Some(Sum {
+            bytes: bytes.clone(),
+            begun,
+            next,
+        });
         bytes
     }
 }
@@ -85,7 +89,7 @@ impl ceilings_server::Ceilings for SumService {
         let ceiling = self.ceilings.iter().find(|ceiling| ceiling.names().0 == pool);
         let ceiling = ceiling.ok_or_else(|| Status::invalid_argument("unknown pool"))?;
         let bytes = ceiling.sum_here(&self.runtime, fresh).await;
-        let bytes = bytes.ok_or_else(|| Status::unavailable("a database has failed"))?;
+        let bytes = bytes.map_err(|_| Status::unavailable("a database has failed"))?;
         Ok(Response::new(SumPoolReply { bytes }))
     }
 }

@@ -1,0 +1,28 @@
+//! The background tasks of replication between federated clusters.
+
+use super::{Federation, attachments, hosting, shipping};
+
+type Task = tim_node_runtime::task::Task<Federation>;
+
+pub fn list() -> Vec<Task> {
+    vec![
+        Task::driver("federation shipping", "Sends changes to other clusters")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| shipping::run(Federation::clone(federation))),
+        Task::driver("federation hosting", "Runs the queued work of hosted addresses")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| hosting::run(Federation::clone(federation))),
+        Task::driver("federation attachments", "Copies files from other clusters")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| attachments::run(Federation::clone(federation))),
+        // The node or a task above starts these.
+        Task::driver("federation listener", "Serves other clusters"),
+        Task::periodic("federation shedding", "Disconnects clusters from a cut-off node"),
+        Task::periodic("federation gateways", "Starts and stops this node's gateways"),
+        // Each gateway has these.
+        Task::periodic("federation events", "Routes new events to their clusters"),
+        Task::periodic("federation states", "Routes changed states to their clusters"),
+        Task::periodic("federation discovery", "Takes over other gateways' backlog"),
+        Task::periodic("federation backlog", "Counts the unsent changes"),
+    ]
+}

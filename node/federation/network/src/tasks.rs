@@ -1,0 +1,30 @@
+//! The background tasks of a node's access to the open network.
+
+use crate::Network;
+use std::sync::Arc;
+
+type Task = tim_node_runtime::task::Task<Network>;
+
+pub fn list() -> Vec<Task> {
+    vec![
+        Task::driver("federation start", "Reports a long wait for the feature level")
+            .runs(|network| Arc::clone(network).report_inactivity()),
+        Task::driver("federation directory", "Runs the directory on the elected node")
+            .after(|network| network.until_active())
+            .runs(|network| Arc::clone(network).stand_for_directory()),
+        Task::driver("federation publications", "Hands records to the directory")
+            .after(|network| network.until_active())
+            .runs(|network| Box::pin(Arc::clone(network).forward_publications())),
+        Task::driver("federation refreshes", "Looks up outdated records")
+            .after(|network| network.until_active())
+            .runs(|network| Arc::clone(network).run_refreshes()),
+        Task::periodic("federation keys", "Closes links whose key was replaced")
+            .after(|network| network.until_active())
+            .runs(|network| network.follow_keys()),
+        Task::periodic("federation links", "Closes idle links")
+            .after(|network| network.until_active())
+            .runs(|network| network.close_idle_links()),
+        // The directory's task starts these.
+        Task::periodic("federation record", "Reads this cluster's published record"),
+    ]
+}
