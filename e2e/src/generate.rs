@@ -9,6 +9,7 @@ mod errors;
 mod frames;
 mod ports;
 mod schema;
+mod tasks;
 mod telemetry;
 
 use std::path::{Path, PathBuf};
@@ -34,6 +35,7 @@ pub fn all() -> Vec<Generated> {
         page("command-line.md", command_line::render()),
         page("telemetry.md", telemetry::render()),
         page("access.md", access::render()),
+        page("tasks.md", tasks::render()),
         page("ports.md", ports::render()),
         page("schema.md", schema::render()),
         page("administrators-api.json", tim_node::administrators_api()),

@@ -16,4 +16,5 @@ mod monitoring;
 mod release;
 mod released_paths;
 mod selectors;
+mod tasks;
 mod workflows;
