@@ -15,7 +15,7 @@ use tim_config::{LoadError, NodeConfig};
 use tim_core::id::DatabaseName;
 use tim_node_network::Identity;
 use tim_store::backup::Restore;
-use tim_store::{Limits, Store, StoreConfig};
+use tim_store::{Limits, Store, StoreConfig, migration};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// A restore that makes no progress for this long is taken over.
@@ -225,7 +225,7 @@ async fn restore(
         lease_timeout: LEASE_TIMEOUT,
         skip,
     };
-    target.databases.store().protect(protections(config));
+    migration::protect(target.databases.store(), protections(config));
     let restored = tim_backup::restore(&target, place).await;
     let _ = tokio::time::timeout(END_TIMEOUT, target.databases.store().close()).await;
     let restored = restored?;

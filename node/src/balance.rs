@@ -8,7 +8,7 @@ use std::time::Duration;
 use tim_cluster::control::ControlGroup;
 use tim_node_runtime::{Runtime, clock};
 use tim_proto::control::v1::{BalanceReply, BalanceRequest, Cause, SlotUsage};
-use tim_store::sample::{Bucket, Periods, Sample};
+use tim_store::sample::{self, Bucket, Periods, Sample};
 use tim_store::{Priority, StoreError};
 use tim_telemetry::{Kind, Span, names};
 use tokio::sync::Notify;
@@ -121,7 +121,7 @@ async fn measure(node: &Runtime) -> Result<Option<SlotUsage>, StoreError> {
         expiring_until_ns: (now_ns + PERIOD_DAYS * DAY_NS).saturating_sub(kept_ns),
     };
     let mut span = Span::root_always(&names::BALANCE_SAMPLE, Kind::Internal);
-    let sampled = node.databases.store().sample(&map, periods).await;
+    let sampled = sample::take(node.databases.store(), &map, periods).await;
     let sample = sampled.inspect_err(|error| span.fail(error.report().cause().name))?;
     Ok((node.databases.map().version() == map.version()).then(|| usage(&sample, now_ns)))
 }

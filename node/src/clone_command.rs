@@ -3,7 +3,7 @@
 use crate::backup_commands::{dsns, limits, store_config};
 use tim_catalogue::{Report, command_line::USAGE};
 use tim_config::NodeConfig;
-use tim_store::{Content, Database, Store, StoreConfig, StoreError};
+use tim_store::{Content, Database, Store, StoreConfig, StoreError, migration, rewind};
 
 /// Changes nothing unless every database is a copy. Returns how many it has bound. Safe to repeat.
 pub(crate) fn run(config: &NodeConfig, original: &str) -> anyhow::Result<usize> {
@@ -44,8 +44,7 @@ async fn bind_all(config: &NodeConfig, store: &Store) -> anyhow::Result<usize> {
         }
     }
     for database in &copies {
-        database
-            .bind_clone(cluster)
+        rewind::bind_clone(database, cluster)
             .await
             .map_err(|error| error.report())?;
     }
@@ -53,15 +52,15 @@ async fn bind_all(config: &NodeConfig, store: &Store) -> anyhow::Result<usize> {
 }
 
 async fn needs_binding(database: &Database, cluster: &str) -> Result<bool, Report> {
-    match database.content().await {
+    match migration::content(database).await {
         Err(StoreError::ForeignCluster { bound_to, .. }) if bound_to == cluster => return Ok(false),
         Err(error) => return Err(error.report()),
         Ok(Content::Empty | Content::Partial(_)) => {
-            return Err(database.empty("holds no complete copy").report());
+            return Err(migration::empty(database, "holds no complete copy").report());
         }
         Ok(Content::Outdated | Content::Current) => {}
     }
-    if database.is_copy().await.map_err(|error| error.report())? {
+    if rewind::is_copy(database).await.map_err(|error| error.report())? {
         return Ok(true);
     }
     let observed = format!(

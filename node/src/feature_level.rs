@@ -17,7 +17,7 @@ use tim_node_runtime::databases::Databases;
 use tim_node_runtime::datacenters::DataCenters;
 use tim_node_runtime::health::HealthRegistry;
 use tim_node_runtime::periodic::Periodic;
-use tim_store::StoreError;
+use tim_store::{StoreError, level};
 use tokio::sync::watch;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -149,14 +149,14 @@ impl LevelCoordinator {
             .collect();
         let stored: Vec<_> = databases
             .iter()
-            .map(|database| database.as_ref()?.stored_level())
+            .map(|database| level::stored(database.as_ref()?))
             .collect();
         let wanted = upgrade.decide(clock::now(), active, nodes, &stored);
         for (database, stored) in databases.iter().zip(stored) {
             let (Some(database), Some(stored)) = (database, stored.filter(|stored| *stored != wanted)) else {
                 continue;
             };
-            if !database.replace_level(stored, wanted).await? {
+            if !level::replace(database, stored, wanted).await? {
                 // Another leader has written since, so the decision is outdated.
                 break;
             }

@@ -7,7 +7,7 @@ use tim_core::control::ControlState;
 use tim_core::id::{NodeName, Term};
 use tim_core::map::PartitionMap;
 use tim_node_runtime::databases::Databases;
-use tim_store::{Bootstrap, StoreError};
+use tim_store::{Bootstrap, StoreError, repartition};
 
 /// Reads and writes the bootstrap record and the fences.
 #[derive(Debug)]
@@ -52,18 +52,20 @@ impl Founder for DatabaseFounder {
 
     async fn term(&self) -> Result<Term, FounderError> {
         let map = self.map().await?;
-        self.databases.store().highest_term(&map).await.map_err(failed)
+        repartition::highest_term(self.databases.store(), &map)
+            .await
+            .map_err(failed)
     }
 
     async fn restore(&self, state: ControlState, term: Term) -> Result<ControlState, FounderError> {
         let map = self.map().await?;
-        self.databases
-            .store()
-            .raise_terms(&map, term)
+        repartition::raise_terms(self.databases.store(), &map, term)
             .await
             .map_err(failed)?;
         // An old coordinator may have completed a cut-over until now.
         let map = self.map().await?;
-        self.databases.store().reconcile(state, map).await.map_err(failed)
+        repartition::reconcile(self.databases.store(), state, map)
+            .await
+            .map_err(failed)
     }
 }

@@ -10,6 +10,7 @@ use tim_core::feature::FeatureLevel;
 use tim_core::schedule::{Counts, Priority};
 use tim_node_runtime::{clock, jobs};
 use tim_node_service::tenants::CrossingCount;
+use tim_store::rotation;
 use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64, observe_u64_counter};
 
 /// Values with their attributes.
@@ -161,7 +162,9 @@ fn rebalance(node: &Layers) {
 fn storage_key(node: &Arc<Layers>) {
     let weak = Arc::downgrade(node);
     observe_u64(&names::STORAGE_KEY_GENERATION, move || {
-        Weak::upgrade(&weak).map_or_else(Vec::new, |node| plain(node.databases.store().key_count().into()))
+        Weak::upgrade(&weak).map_or_else(Vec::new, |node| {
+            plain(rotation::key_count(node.databases.store()).into())
+        })
     });
     let weak = Arc::downgrade(node);
     observe_u64(&names::STORAGE_KEY_COMPLETED, move || {

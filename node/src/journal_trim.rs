@@ -9,7 +9,7 @@ use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::clock;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
-use tim_store::JournalTrimmer;
+use tim_store::{JournalTrimmer, journal};
 
 /// The pause before the first pass, and between two passes.
 const FIRST: Duration = Duration::from_secs(2);
@@ -49,7 +49,7 @@ impl Trimming {
     async fn trim(&self, run: &Run<'_>) -> Result<(), Stopped> {
         let database = run.store()?;
         let mut trimmer = self.trimmers.lock().remove(database.name()).unwrap_or_default();
-        let trimmed = database.trim_journal(&mut trimmer, clock::now()).await;
+        let trimmed = journal::trim(&database, &mut trimmer, clock::now()).await;
         self.trimmers.lock().insert(run.database(), trimmer);
         trimmed.map(drop).map_err(|error| error.report().into())
     }

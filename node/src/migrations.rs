@@ -6,7 +6,7 @@ use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
-use tim_store::migration::online::{Event, Pace, STEPS};
+use tim_store::migration::online::{self, Event, Pace, STEPS};
 use tim_telemetry::{attribute, counter, gauge, names};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -74,7 +74,7 @@ async fn migrate(run: &Run<'_>) -> Result<(), Stopped> {
     // The series starts at 0, so that the first batch shows as an increase.
     observe(Event::Updated(0));
     observe(Event::Pending(STEPS.len()));
-    let Err(error) = database.migrate_online(STEPS, Pace::default(), &observe).await else {
+    let Err(error) = online::migrate(&database, STEPS, Pace::default(), &observe).await else {
         return Ok(());
     };
     tracing::warn!(code = error.cause().code, database = %name, "online migration failed and will be retried: {error}");

@@ -11,6 +11,7 @@ use tim_catalogue::Report;
 use tim_catalogue::storage::PROTECTION_UNRECORDED;
 use tim_core::id::NodeName;
 use tim_node_runtime::periodic::Periodic;
+use tim_store::migration;
 use tim_store::store::Protections;
 use tokio::time::timeout;
 
@@ -67,7 +68,7 @@ async fn record(node: &Layers) -> Result<bool, Report> {
         let database = node.databases.store().database(&name).ok();
         // The database's own probe reports an outage.
         is_complete &= match database.filter(|_| node.databases.is_open(&name)) {
-            Some(database) => database.keep_protections().await.is_ok(),
+            Some(database) => migration::keep_protections(&database).await.is_ok(),
             None => false,
         };
     }

@@ -10,7 +10,7 @@ use tim_core::id::DatabaseName;
 use tim_node_runtime::databases::Databases;
 use tim_proto::control::v1::StorageKeyStatus;
 use tim_store::keys::KeyTag;
-use tim_store::rotation::KeyState;
+use tim_store::rotation::{self, KeyState};
 
 pub(crate) use coordinator::Coordinator;
 pub(crate) use file::{follow, load};
@@ -44,7 +44,7 @@ impl Rotation {
             generations.min().unwrap_or(0)
         };
         Status {
-            loaded: databases.store().key_count(),
+            loaded: rotation::key_count(databases.store()),
             active: lowest(|state| state.active),
             completed: lowest(|state| state.completed),
             activity: self.activity.lock().clone(),
@@ -56,7 +56,7 @@ impl Rotation {
 pub(crate) fn states(databases: &Databases) -> Vec<(DatabaseName, Option<KeyState>)> {
     let states = databases.declared().into_iter().map(|name| {
         let database = databases.store().database(&name).ok();
-        (name, database.and_then(|database| database.key_state()))
+        (name, database.and_then(|database| rotation::key_state(&database)))
     });
     states.collect()
 }

@@ -5,8 +5,8 @@ use crate::segments::{compute, to_batch, to_record};
 use std::collections::{BTreeSet, VecDeque};
 use tim_backup_format::{Chunk, Delta, Error, Layer, Object, Record, Stamps};
 use tim_catalogue::Report;
-use tim_store::Store;
 use tim_store::backup::Batch;
+use tim_store::{Store, attachment};
 
 const LENGTH_BYTES: usize = 4;
 const MALFORMED: Error = Error::Damaged("its rows are malformed");
@@ -23,11 +23,9 @@ pub(crate) fn frame(batch: Batch) -> Result<Vec<u8>, Error> {
 /// Removes the rows of the `omitted` attachments.
 pub(crate) fn omit(store: &Store, omitted: &BTreeSet<[u8; 16]>, batch: &mut Batch) {
     if batch.is_of_attachments() && !omitted.is_empty() {
-        batch.rows.retain(|row| {
-            store
-                .stored_attachment(row)
-                .is_none_or(|file| !omitted.contains(&file.id.0))
-        });
+        batch
+            .rows
+            .retain(|row| attachment::stored(store, row).is_none_or(|file| !omitted.contains(&file.id.0)));
     }
 }
 

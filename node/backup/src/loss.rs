@@ -7,8 +7,8 @@ use tim_backup_format::{Loss, Manifest, Record};
 use tim_blobs::Check;
 use tim_catalogue::{Report, storage};
 use tim_store::Store;
-use tim_store::attachment::{StoredFile, object_name};
-use tim_store::backup::Batch;
+use tim_store::attachment::{self, StoredFile, object_name};
+use tim_store::backup::{self, Batch};
 
 /// The log names this many items of each kind.
 const LOGGED_MAX: u64 = 100;
@@ -71,13 +71,13 @@ impl Audit<'_> {
     /// Takes the next batch, and the number of files before it.
     #[crate::boxed]
     pub(crate) async fn add_batch(&mut self, batch: &Batch, files_before: u64) -> Result<(), Report> {
-        self.findings.add_damaged(self.store.damaged_rows(batch));
+        self.findings.add_damaged(backup::damaged_rows(self.store, batch));
         if !batch.is_of_attachments() {
             return Ok(());
         }
         let mut expected = BTreeMap::new();
         for row in &batch.rows {
-            if let Some(file) = self.store.stored_attachment(row) {
+            if let Some(file) = attachment::stored(self.store, row) {
                 expected.insert(file.id.0, file);
             }
         }

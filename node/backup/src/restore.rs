@@ -20,6 +20,7 @@ use tim_core::id::MessageKey;
 use tim_core::map::PartitionMap;
 use tim_store::attachment::object_name;
 use tim_store::backup::{Checked, Lease, Restore, Settings, Writer};
+use tim_store::migration;
 use tim_telemetry::{Kind, Span, names};
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Instant, sleep};
@@ -227,7 +228,7 @@ impl Target {
     /// Checks that the cluster is configured for this backup.
     fn settings(&self, place: &Place, manifest: &Manifest) -> Result<Settings, Report> {
         let refused = |reason: &str, remedy: &str| Err(incompatible(place, reason).with_remedy(remedy));
-        let rule = hex(self.databases.store().account_rule_check());
+        let rule = hex(migration::account_rule_check(self.databases.store()));
         if manifest
             .account_rule
             .as_ref()
@@ -239,7 +240,7 @@ impl Target {
             );
         }
         let protections = manifest.protections.clone().unwrap_or_default();
-        if let Some(omitted) = self.databases.store().omitted_protections(&protections) {
+        if let Some(omitted) = migration::omitted_protections(self.databases.store(), &protections) {
             let observed =
                 format!("the configuration omits {omitted}, which the backup at {place} has recorded");
             return Err(Report::new(&storage::PROTECTION_OMITTED, observed));

@@ -9,16 +9,14 @@ use tim_backup_format::segment::{self, Sequence};
 use tim_backup_format::{self as format, Cipher, Error, Record, Tally};
 use tim_catalogue::{Report, command_line, storage};
 use tim_store::Store;
-use tim_store::backup::{Batch, Cell};
+use tim_store::backup::{self, Batch, Cell};
 use tokio::time::Instant;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the cipher of the segments with this ID.
 pub(crate) fn cipher(store: &Store, generation: u32, id: &str) -> Result<Arc<Cipher>, Report> {
-    let cipher = store
-        .backup_key(generation, id)
-        .and_then(|key| Cipher::new(&key).ok());
+    let cipher = backup::key(store, generation, id).and_then(|key| Cipher::new(&key).ok());
     let missing = || {
         Report::new(
             &storage::BACKUP_KEY_MISSING,

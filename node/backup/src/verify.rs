@@ -12,8 +12,8 @@ use tim_backup_format::{Catalogue, Cipher, Error, Index, Manifest, ManifestFile,
 use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_store::Store;
-use tim_store::backup::{Batch, Checked};
-use tim_store::migration::SCHEMA_VERSION;
+use tim_store::backup::{self, Batch, Checked};
+use tim_store::migration::{self, SCHEMA_VERSION};
 use tim_telemetry::{Kind, Span, names};
 
 const CATALOGUE_REMEDY: &str = "this is the backup's catalogue, which cannot be skipped; replace it from a copy of .shared or of the backup, or use another backup";
@@ -83,15 +83,14 @@ fn check_keys(place: &Place, manifest: &Manifest, store: &Store) -> Result<(), R
             format!("{place} needs {reason}"),
         ))
     };
-    if manifest.key_check != hex(store.storage_key_check()) {
+    if manifest.key_check != hex(migration::storage_key_check(store)) {
         let (key, cluster) = (manifest.newest_key(), &manifest.cluster);
         return refused(format!(
             "storage key {key} of cluster {cluster}, but the key file is another cluster's"
         ));
     }
     for key in &manifest.keys {
-        if store
-            .key_hash(key.generation)
+        if backup::key_hash(store, key.generation)
             .map(|hash| format!("{hash:08x}"))
             .as_ref()
             != Some(&key.hash)

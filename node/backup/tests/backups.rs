@@ -23,9 +23,11 @@ use tim_config::{Attachments, Backup, S3, S3Checksum};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, MessageKey};
 use tim_core::map::{HomePlacement, PartitionMap};
-use tim_store::attachment::{Attachment, AttachmentState, Quota, object_name};
-use tim_store::backup::Restore;
-use tim_store::{Account, Announce, Database, Limits, StorageKeys, Store, StoreConfig};
+use tim_store::attachment::{self, Attachment, AttachmentState, Quota, object_name};
+use tim_store::backup::{self, Restore};
+use tim_store::{
+    Account, Announce, Database, Limits, StorageKeys, Store, StoreConfig, account, migration, rotation,
+};
 use tim_test_support::STALL_LIMIT;
 use tim_test_support::database::Seaweed;
 
@@ -116,8 +118,8 @@ impl Site {
         store.configure(self.dsns()).unwrap();
         for name in store.databases() {
             let database = store.database(&name).unwrap();
-            database.prepare().await.unwrap();
-            database.create_fences(&self.map).await.unwrap();
+            migration::prepare(&database).await.unwrap();
+            migration::create_fences(&database, &self.map).await.unwrap();
         }
         store
     }
@@ -153,8 +155,7 @@ impl Site {
             name: None,
             domain: None,
         };
-        self.database_of(store, id)
-            .create_account(EPOCH, &account)
+        account::create(&self.database_of(store, id), EPOCH, &account)
             .await
             .unwrap();
     }
@@ -186,8 +187,7 @@ impl Site {
                 pending,
             },
         );
-        database
-            .reserve_attachment(EPOCH, &attachment, quota)
+        attachment::reserve(&database, EPOCH, &attachment, quota)
             .await
             .unwrap()
             .unwrap();
@@ -197,8 +197,7 @@ impl Site {
     async fn check(&self, sizes: &[Option<usize>]) {
         let database = self.database(&self.open().await);
         assert_eq!(
-            database
-                .find_account(EPOCH, &alice())
+            account::find(&database, EPOCH, &alice())
                 .await
                 .unwrap()
                 .unwrap()
@@ -208,7 +207,7 @@ impl Site {
         let blobs = Blobs::open(&self.cluster.attachments).unwrap();
         for (index, size) in (0..).zip(sizes) {
             let id = MessageKey([index; 16]);
-            let found = database.find_attachment(EPOCH, &alice(), id).await.unwrap();
+            let found = attachment::find(&database, EPOCH, &alice(), id).await.unwrap();
             match (found.map(|found| found.state), *size) {
                 (Some(_), None) => {}
                 (Some(AttachmentState::Stored { key, .. }), Some(size)) => {
@@ -254,7 +253,9 @@ impl Site {
         assert!(!self.directory.path().join("files").exists(), "{code}");
         self.cluster.id = "any other".to_owned();
         assert!(
-            !self.database(&self.open().await).holds_data().await.unwrap(),
+            !migration::holds_data(&self.database(&self.open().await))
+                .await
+                .unwrap(),
             "{code}"
         );
         code
@@ -340,7 +341,7 @@ async fn attachment_deleted_after_the_snapshot_is_left_out() {
     // The backup calls this between its snapshot and its first read.
     source.cluster.data_center = Arc::new(move |_: &[String]| {
         let (runtime, owner) = (tokio::runtime::Handle::current(), alice());
-        let delete = || runtime.block_on(database.delete_attachment(EPOCH, &owner, id));
+        let delete = || runtime.block_on(attachment::delete(&database, EPOCH, &owner, id));
         tokio::task::block_in_place(delete).unwrap();
         std::fs::remove_file(&file).unwrap();
         Ok(None)
@@ -357,8 +358,7 @@ async fn attachment_deleted_after_the_snapshot_is_left_out() {
     target.restore(&place).await.unwrap();
     let database = target.database(&target.open().await);
     assert!(
-        database
-            .find_attachment(EPOCH, &alice(), id)
+        attachment::find(&database, EPOCH, &alice(), id)
             .await
             .unwrap()
             .is_none()
@@ -410,7 +410,7 @@ async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_0_3_0() 
         loss: None,
         ..source.back_up(&store, &place).await.unwrap()
     };
-    let cipher = Cipher::new(&store.backup_key(1, &released.id).unwrap()).unwrap();
+    let cipher = Cipher::new(&backup::key(&store, 1, &released.id).unwrap()).unwrap();
     std::fs::write(
         directory.join("manifest.jsonl"),
         released.encode(&cipher).unwrap(),
@@ -556,7 +556,7 @@ async fn wrong_key_or_settings_and_a_used_target_are_refused() {
     source.keys.push([2; 32]);
     let store = source.fill(&[100]).await;
     for _ in 0..2 {
-        source.database(&store).rotate(2).await.unwrap();
+        rotation::rotate(&source.database(&store), 2).await.unwrap();
     }
     let place = place(&source.directory.path().join("backup"));
     assert_eq!(
@@ -645,7 +645,7 @@ async fn failed_restore_and_a_killed_one_can_be_repeated() {
     let killed = target.target(&place, Duration::from_millis(100));
     let lease = killed.databases.inspect().await.unwrap().unwrap();
     assert!(!lease.is_held());
-    let (_, settings) = store.backup_snapshot().await.unwrap();
+    let (_, settings) = backup::snapshot(&store).await.unwrap();
     killed
         .databases
         .claim(lease, &killed.map, &settings)

@@ -19,7 +19,7 @@ use tim_core::id::DatabaseName;
 use tim_core::journal::{Reader, Update};
 use tim_core::map::PartitionMap;
 use tim_core::time::Moment;
-use tim_store::StoreError;
+use tim_store::{StoreError, journal};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -175,7 +175,7 @@ impl Journal {
     ) -> Result<&'static str, StoreError> {
         let database = self.databases.store().database(name)?;
         let began = self.databases.index.write().begin_read();
-        let update = Box::pin(database.read_journal(reader)).await?;
+        let update = Box::pin(journal::read(&database, reader)).await?;
         self.databases.index.write().apply(name, began, &update);
         let notify = |update: &Update| {
             self.listeners

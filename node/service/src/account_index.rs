@@ -17,7 +17,7 @@ use tim_core::conversation::Room;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::account_index::{Indexed, Kind, Subject};
+use tim_store::account_index::{Indexed, Kind, Subject, names};
 use tim_store::{Account, AccountPosition, AccountRow};
 use tokio::sync::Notify;
 
@@ -65,7 +65,7 @@ pub struct ListedRoom {
 impl AccountIndex {
     pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>, access: &Arc<AccessControl>) -> Self {
         if runtime.config.has_directory() {
-            runtime.databases.store().flag_changed_names();
+            names::flag_changes(runtime.databases.store());
         }
         Self {
             runtime: Arc::clone(runtime),

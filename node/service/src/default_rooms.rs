@@ -20,6 +20,7 @@ use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::log_limit::LogLimit;
+use tim_store::account_index::names;
 use tokio::sync::{Mutex, mpsc};
 
 const WAITING_MAX: usize = 10_000;
@@ -113,7 +114,7 @@ impl DefaultRooms {
     async fn join_named(&self, person: &Principal, name: &str) -> Result<(), Error> {
         let (databases, tenant) = (&self.runtime.databases, person.tenant());
         for generation in 0..GENERATIONS {
-            let seed = databases.store().default_room_seed(tenant, name, generation);
+            let seed = names::default_room_seed(databases.store(), tenant, name, generation);
             let id = RoomId::new(self.runtime.ids.room_id(seed, tenant.as_str()))
                 .map_err(|_| Error::NoSuchRoom(None))?;
             let found = databases.rooms(std::slice::from_ref(&id)).await?.pop().flatten();

@@ -12,7 +12,7 @@ use tim_core::reachability::Dependency;
 use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_node_runtime::random::jittered_ms;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::{Event, MAX_EVENTS_READ, PollPosition, Recipient};
+use tim_store::{Event, MAX_EVENTS_READ, PollPosition, Recipient, outbox};
 use tokio::time::Instant;
 
 /// How often the length of a non-empty outbox is checked against its limit.
@@ -162,9 +162,14 @@ impl Outbox {
         } else {
             &start
         };
-        let read = database
-            .waiting_events_after(self.consumer.recipient(), step.after, step.limit, position)
-            .await;
+        let read = outbox::waiting_events_after(
+            &database,
+            self.consumer.recipient(),
+            step.after,
+            step.limit,
+            position,
+        )
+        .await;
         let mut events = read.ok()?;
         events.retain(|event| step.until.is_none_or(|until| event.position() <= until));
         if step.kind == Kind::Head {
@@ -193,7 +198,7 @@ impl Outbox {
             result,
         } = delivery.map_err(|reason| waiting.refusal = Some(reason)).ok()?;
         if !accepted.is_empty() {
-            database.move_events(&accepted, &copies).await.ok()?;
+            outbox::move_events(&database, &accepted, &copies).await.ok()?;
         }
         let reason = result.as_ref().err().map(|(_, reason)| reason.clone());
         match (step.kind, reason) {
@@ -225,17 +230,19 @@ impl Outbox {
     /// Counts the outbox and drops the excess. Returns whether more may remain, or `None` after a database error.
     async fn drop_counted(&self, waiting_max: u32, dropped: &mut u64) -> Option<bool> {
         let database = self.runtime.databases.store().database(&self.database).ok()?;
-        let count =
-            database.count_waiting_events(self.consumer.recipient(), waiting_max.saturating_add(EXCESS_MAX));
+        let count = outbox::count_waiting_events(
+            &database,
+            self.consumer.recipient(),
+            waiting_max.saturating_add(EXCESS_MAX),
+        );
         let excess = u32::try_from(count.await.ok()?).ok()?.saturating_sub(waiting_max);
         let mut remaining = excess;
         while remaining > 0 {
-            let oldest = database
-                .waiting_events(self.consumer.recipient(), remaining)
+            let oldest = outbox::waiting_events(&database, self.consumer.recipient(), remaining)
                 .await
                 .ok()?;
             let count = u32::try_from(oldest.len()).ok().filter(|count| *count > 0)?;
-            database.remove_events(&oldest).await.ok()?;
+            outbox::remove_events(&database, &oldest).await.ok()?;
             *dropped += u64::from(count);
             remaining = remaining.saturating_sub(count);
         }

@@ -9,7 +9,7 @@ use tim_core::id::DatabaseName;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::job::KeyCursor;
-use tim_store::{Keep, Retention};
+use tim_store::{Keep, Retention, retention};
 use tim_telemetry::{Counter, attribute, counter, names};
 
 /// The metrics of the retention scans.
@@ -101,7 +101,7 @@ impl Scan {
             let behind = KeyCursor::decode(&run.position().await?);
             let mut page = databases.retention_page(&name, &self.retention, behind).await?;
             while !page.is_done() {
-                run.store()?.trim_batch(&mut page).await;
+                retention::trim_batch(&run.store()?, &mut page).await;
                 self.stats.removed.add(std::mem::take(&mut page.removed), &labels);
                 for (slot, error) in page.skipped.drain(..) {
                     run.skip("a conversation", slot, &error.report());

@@ -7,7 +7,7 @@ use tim_cluster::links::Links;
 use tim_core::feature::FeatureLevel;
 use tim_core::id::NodeName;
 use tim_core::repartition::Plan;
-use tim_store::{Store, StoreError};
+use tim_store::{Store, StoreError, repartition};
 use tokio::time::timeout;
 
 /// Limit for each check. They run concurrently, and the caller waits 5 s for the response.
@@ -21,7 +21,10 @@ pub(super) async fn check(
     plan: &Plan,
 ) -> Result<(), Report> {
     let versions = join_all(peers.iter().map(|peer| check_version(links, peer)));
-    let (versions, schema) = tokio::join!(versions, timeout(CHECK_TIMEOUT, Box::pin(store.check_move(plan))));
+    let (versions, schema) = tokio::join!(
+        versions,
+        timeout(CHECK_TIMEOUT, Box::pin(repartition::check_move(store, plan)))
+    );
     versions.into_iter().collect::<Result<(), _>>()?;
     match schema {
         Ok(Err(

@@ -13,7 +13,7 @@ use tim_core::map::HomePlacement;
 use tim_core::repartition::{ASSUMED_COPY_RATE, OperationId, Plan, Progress, Settings};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
-use tim_store::repartition::Standbys;
+use tim_store::repartition::{self, Standbys};
 use tokio::time::{Instant, timeout};
 
 /// How long a request waits for a just-started node's partition map, or for a newly configured database. Shorter than
@@ -156,10 +156,8 @@ fn unthrottled_rate(state: &ControlState) -> Option<u64> {
 }
 
 async fn count_rows(runtime: &Runtime, plan: &Plan) -> Result<u64, Report> {
-    let counting = runtime
-        .databases
-        .store()
-        .estimate_range(&plan.source, plan.from, plan.until);
+    let counting =
+        repartition::estimate_range(runtime.databases.store(), &plan.source, plan.from, plan.until);
     let Ok(counted) = timeout(ESTIMATE_TIMEOUT, Box::pin(counting)).await else {
         let observed = format!("counting the rows in database {} timed out", plan.source);
         return Err(Report::new(&causes::STEP_TIMED_OUT, observed));

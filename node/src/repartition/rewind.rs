@@ -14,7 +14,7 @@ use tim_core::map::PartitionMap;
 use tim_core::repartition::{Ending, Kind, Phase, Plan};
 use tim_core::rewind::{Record, State, Summary};
 use tim_node_runtime::clock;
-use tim_store::{Store, StoreError};
+use tim_store::{Store, StoreError, repartition};
 
 /// The setting that holds the latest rewind epoch whose cleanup is complete.
 const CLEANED_SETTING: &str = "rewind.cleaned";
@@ -152,7 +152,7 @@ impl Driver {
             let (plan, map) = (&running.progress.plan, self.databases.map());
             for name in [&plan.source, &plan.target] {
                 if !self.is_dispensable(name, &map) {
-                    store.database(name)?.abort_repartitions().await?;
+                    repartition::abort_repartitions(&store.database(name)?).await?;
                 }
             }
         }
@@ -222,9 +222,9 @@ impl Driver {
                 continue;
             }
             let database = self.databases.store().database(&name)?;
-            for fence in database.leftovers().await? {
+            for fence in repartition::leftovers(&database).await? {
                 self.await_standbys(map, fence.from, fence.to).await?;
-                while !database.clean_leftover(&fence).await? {
+                while !repartition::clean_leftover(&database, &fence).await? {
                     tokio::time::sleep(PAUSE).await;
                 }
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 use tim_catalogue::repartition::AWAITING_STANDBYS;
 use tim_core::id::Slot;
-use tim_store::repartition::Standbys;
+use tim_store::repartition::{self, Standbys};
 use tim_store::{Database, StoreError};
 use tokio::time::Instant;
 
@@ -36,9 +36,9 @@ impl StandbyWait {
         }
         let Some(reason) = self.observe(database.standbys().await?, Instant::now()) else {
             // No standby has the rows of an unlogged table.
-            tim_store::tables::check_durable(database).await?;
+            tim_store::table_checks::check_durable(database).await?;
             // A standby that has just been promoted has none of its own, and may lack the range.
-            let fences = database.current_fences().await?;
+            let fences = repartition::current_fences(database).await?;
             self.is_over = fences
                 .iter()
                 .any(|fence| fence.is_serving() && fence.covers(slot));

@@ -12,7 +12,7 @@ use tim_core::id::Term;
 use tim_core::repartition::{Done, Plan, Settings, Step, StepError};
 use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
-use tim_store::repartition::step_result;
+use tim_store::repartition::{self, step_result};
 use tim_telemetry::{Counter, counter, names};
 use tokio::time::Instant;
 
@@ -163,11 +163,13 @@ impl Steps {
             }
         }
         let streams = self.streams(plan, step);
-        let done = Box::pin(
-            self.databases
-                .store()
-                .run_step_in_streams(plan, term, step, streams),
-        )
+        let done = Box::pin(repartition::run_step_in_streams(
+            self.databases.store(),
+            plan,
+            term,
+            step,
+            streams,
+        ))
         .await?;
         if let Done::Copied { rows, finished } = done {
             self.count(plan, rows, finished).await?;
@@ -181,12 +183,12 @@ impl Steps {
         let counted = self.state.lock().counted;
         // The checkpoints include the chunks of earlier coordinators and those whose commit was in doubt.
         let total = if finished || !counted {
-            store.copied_rows(plan).await?
+            repartition::copied_rows(store, plan).await?
         } else {
             self.recorder.get().rows_copied + rows
         };
         if !counted {
-            match tokio::time::timeout(ESTIMATE_TIMEOUT, store.estimate_rows(plan)).await {
+            match tokio::time::timeout(ESTIMATE_TIMEOUT, repartition::estimate_rows(store, plan)).await {
                 Ok(Ok(estimate)) => self
                     .recorder
                     .update(|measured| measured.rows_estimated = estimate),

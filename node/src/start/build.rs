@@ -43,7 +43,7 @@ use tim_node_service::accounts::Accounts;
 use tim_node_service::push::Push;
 use tim_node_service::webhooks::Webhooks;
 use tim_node_service::{Service, presence_notifier, push};
-use tim_store::{Announce, StorageKeys, Store, StoreConfig};
+use tim_store::{Announce, StorageKeys, Store, StoreConfig, migration};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -214,7 +214,7 @@ fn runtime(
     );
     let runtime = Arc::new(Runtime::from(Handles {
         addresses,
-        ids: id_scheme(&config, databases.store().login_names_key()),
+        ids: id_scheme(&config, migration::login_names_key(databases.store())),
         session_cursors: cursor_sets(&config.sessions),
         journal: Journal::new(&databases, &metrics),
         metrics,
@@ -312,7 +312,7 @@ fn databases(
 ) -> anyhow::Result<Arc<Databases>> {
     let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
     let rule = crate::recorded_settings::deferred(super::derived::protections(config), settings_agreed);
-    databases.store().protect(rule);
+    migration::protect(databases.store(), rule);
     let databases = databases.with_clock_grace(config.storage.retention.clock_grace_seconds);
     Ok(Arc::new(databases.with_tenants(config.tenants.enabled)))
 }

@@ -17,7 +17,7 @@ use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
 use tim_store::StoreError;
 use tim_store::keys::KeyTag;
-use tim_store::rotation::RotationStep;
+use tim_store::rotation::{self, RotationStep};
 use tim_telemetry::{attribute, counter, names};
 use tokio::sync::watch;
 use tracing::Instrument as _;
@@ -49,7 +49,7 @@ impl Job for Reencryption {
     fn may_run(&self, database: &DatabaseName) -> bool {
         let handle = self.coordinator.runtime.databases.store().database(database).ok();
         let completed = handle
-            .and_then(|handle| handle.key_state())
+            .and_then(|handle| rotation::key_state(&handle))
             .map_or(1, |state| state.completed);
         self.coordinator.control.borrow().is_leader && completed < self.generation.load(Ordering::Relaxed)
     }
@@ -141,7 +141,9 @@ impl Coordinator {
     async fn step(&self, name: &DatabaseName, generation: u32) -> Result<RotationStep, StoreError> {
         let database = self.runtime.databases.store().database(name)?;
         let span = tracing::debug_span!("tim.storage.key.rotate", database = %name, generation);
-        let step = Box::pin(database.rotate(generation)).instrument(span).await?;
+        let step = Box::pin(rotation::rotate(&database, generation))
+            .instrument(span)
+            .await?;
         if let RotationStep::Reencrypted { rows, .. } = step {
             let labels = [attribute(&names::DATABASE_NAME, name.as_str().to_owned())];
             counter(&names::STORAGE_KEY_ROWS).add(rows, &labels);

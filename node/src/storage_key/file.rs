@@ -12,7 +12,7 @@ use tim_node_runtime::Runtime;
 use tim_node_runtime::health::Component;
 use tim_node_runtime::periodic::Periodic;
 use tim_store::keys::{BadStorageKeys, KeyTag, STORAGE_KEY_BYTES, StorageKey};
-use tim_store::{StorageKeys, Store};
+use tim_store::{StorageKeys, Store, rotation};
 use zeroize::Zeroizing;
 
 /// Reads the ring at startup. The last working copy replaces a file that lacks its first or newest key, which
@@ -50,7 +50,7 @@ pub(crate) async fn follow(runtime: &Runtime, rotation: &Rotation) {
 }
 
 fn reload(path: &Path, store: &Store) -> Result<KeyTag, Report> {
-    store.extend_keys(&read(path)?).map_err(|error| match error {
+    rotation::extend_keys(store, &read(path)?).map_err(|error| match error {
         BadStorageKeys::Replaced { .. } => {
             let observed = format!("{}: {error} after this node loaded it", path.display());
             Report::new(&storage::KEY_RING_INCOMPLETE, observed)

@@ -4,122 +4,88 @@
 //! expects its range to have. The range's fence, a row in the database, refuses the operation if the epoch differs.
 //! [`Database`] describes the errors that all operations share.
 //!
+//! A feature is a module of functions, which take the store, a database or a transaction first:
+//!
 //! ```text
-//! store.configure(...)          names and DSNs
-//! database.prepare()            connect, migrate, bind to the cluster; retry until it succeeds
-//! database.create_fences(...)   once, when the cluster is founded
-//! database.append(...)          the group commit of a home
-//! database.open_conversations, entries_after, history, positions, advance_cursors, …
-//! store.run_step(...)           the steps of a repartition
+//! store.configure(..)                       names and DSNs
+//! migration::prepare(&database)             connect, migrate, bind to the cluster; retry until it succeeds
+//! migration::create_fences(&database, ..)   once, when the cluster is founded
+//! append::commit(&database, ..)             the group commit of a home
+//! history::page(&database, ..)              a read
+//! repartition::run_step(&store, ..)         the steps of a repartition
 //! ```
+//!
+//! The modules form five layers. From the bottom, they are `sql`, `system`, `tables`, `operations` and
+//! `maintenance`; see `docs/design/storage.md`. Other crates name a module without its layer.
 
 #![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]
 
-pub mod account;
-pub mod account_index;
-mod annotation;
-pub mod append;
-pub mod attachment;
-mod backlog;
-pub mod backup;
-pub mod block;
-mod budget;
-pub mod cursor;
-pub mod erase;
-mod expiry;
-pub mod figures;
-pub mod foreign;
-mod gap;
-mod grant;
-mod heads;
-pub mod history;
-mod host;
-pub mod hosting_task;
-pub mod import;
-pub mod inbox;
-pub mod job;
-mod journal;
-mod level;
-mod live;
-pub mod load;
-pub mod mailbox;
-mod member_state;
-pub mod migration;
-pub mod old_snapshot;
-pub mod outbox;
-mod peer;
-mod poll;
-mod probe;
-pub mod push;
-mod reference;
-pub mod repartition;
-pub mod replication;
-pub mod report;
-pub mod retention;
-mod rewind;
-pub mod room;
-pub mod roster;
-pub mod rotation;
-pub mod sample;
-mod sent;
+mod maintenance;
+mod operations;
 mod sql;
-mod statistics;
-pub mod tables;
-mod throttle;
-pub mod token;
+mod system;
+mod tables;
 
+pub use maintenance::{backup, expiry, import, probe, repartition, retention, rewind, rotation, sample};
+pub use operations::{account, append, backlog, erase, gap, heads, history, inbox, load, replication, sent};
 #[cfg(feature = "explain")]
 pub use sql::explain;
-use sql::{
-    admit, column, contents, decode, entity, entry, model, page, projection, queries, read, schema,
-    statement, transaction,
-};
 pub use sql::{connection, dsn, error, fence, keys, seal, store};
+pub use system::{
+    figures, foreign, job, journal, level, migration, old_snapshot, poll, reference, statistics,
+    table_checks, throttle,
+};
+pub use tables::{
+    account_index, account_row, annotation, attachment, block, budget, cursor, deletion, device, grant, host,
+    hosting_task, ids, live, mailbox, member_state, message, outbox, owed, peer, push, remote_usage, report,
+    room, roster, segment, token,
+};
 
-pub use account::{
-    ADDRESS_CREDENTIAL, Account, AccountDigest, AccountPosition, AccountRow, BOT_CREDENTIAL, Created,
-    DeviceChange, Merged, ProfileUpdate, PutKeys, ScannedAccount, SecurityStamp,
+pub use maintenance::probe::RareRows;
+pub use maintenance::repartition::step_result;
+pub use maintenance::retention::{Keep, Retention, TrimmedPage};
+pub use maintenance::rewind::{Ancestry, ChangedConversation, ScanPosition, ScannedPage};
+pub use operations::account::{
+    AccountDigest, AccountRow, Created, DeviceChange, Merged, ProfileUpdate, PutKeys, ScannedAccount,
 };
-pub use admit::Admitted;
-pub use annotation::Annotated;
-pub use append::{AppendTime, batch_result};
-pub use block::{Block, BlockCursor, BlockQuery};
-pub use budget::{CountPosition, Pool};
-pub use connection::Limits;
-pub use cursor::{Advanced, CursorAdvance};
-pub use dsn::{Dsn, Engine};
-pub use entry::MAX_BODY_BYTES;
-pub use erase::{DeletedId, Deletion, Detached, Removal};
-pub use error::{Changed, DriverError, Retry, StoreError};
-pub use fence::{Access, Fence, FenceState, Moving};
-pub use foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
-pub use gap::AroundGap;
-pub use grant::Grant;
-pub use history::{AnnotatedPage, HistoryQuery, HistoryReader, PageShape};
-pub use host::{Claim, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, QueuingChange};
-pub use inbox::{InboxDetails, InboxKey, InboxList, InboxQuery};
-pub use journal::JournalTrimmer;
-pub use keys::StorageKeys;
-pub use load::{EntriesAfter, Position, PositionQuery};
-pub use member_state::{MAX_RECEIPTS, MemberStateId, MemberStateOutcome, ReceiptPage};
-pub use migration::{Bootstrap, BootstrapReplica, BootstrapReplicas, Content};
-pub use outbox::{
-    Announce, Event, EventBody, MAX_EVENTS_READ, MessageChange, MessageChanges, Recipient, RoomEvent,
-};
-pub use peer::{DIRECTORY_PEERS_ID, Peer};
-pub use poll::PollPosition;
-pub use probe::RareRows;
-pub use reference::schema_reference;
-pub use repartition::step_result;
-pub use retention::{Keep, Retention, TrimmedPage};
-pub use rewind::{Ancestry, ChangedConversation, ScanPosition, ScannedPage};
-pub use room::StandingQuery;
-pub use roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation, Listing};
+pub use operations::append::{AppendTime, batch_result};
+pub use operations::erase::{DeletedId, Detached};
+pub use operations::gap::AroundGap;
+pub use operations::history::{AnnotatedPage, HistoryQuery, HistoryReader, PageShape};
+pub use operations::inbox::{InboxDetails, InboxKey, InboxList, InboxQuery};
+pub use operations::load::{EntriesAfter, Position, PositionQuery};
+pub use sql::admit::Admitted;
+pub use sql::announce::{Announce, MessageChanges};
+pub use sql::connection::Limits;
+pub use sql::dsn::{Dsn, Engine};
+pub use sql::entry::MAX_BODY_BYTES;
+pub use sql::error::{Changed, DriverError, Retry, StoreError};
+pub use sql::fence::{Access, Fence, FenceState, Moving, Removal};
+pub use sql::keys::StorageKeys;
 #[cfg(feature = "planted-bugs")]
 pub use sql::planted::PlantedBug;
 pub use sql::queue::{Permit, Priority, Scoped};
+pub use sql::store::{Database, Store, StoreConfig};
 pub use sql::usage::{ConnectionObserver, ConnectionUse, PoolSize};
-pub use store::{Database, Store, StoreConfig};
-pub use throttle::Throttle;
-pub use token::TokenRow;
+pub use system::foreign::{Foreign, ForeignError, ForeignValue, Reads, StatementError};
+pub use system::journal::JournalTrimmer;
+pub use system::migration::{Bootstrap, BootstrapReplica, BootstrapReplicas, Content};
+pub use system::poll::PollPosition;
+pub use system::reference::schema_reference;
+pub use system::throttle::Throttle;
+pub use tables::account_row::{ADDRESS_CREDENTIAL, Account, AccountPosition, BOT_CREDENTIAL, SecurityStamp};
+pub use tables::annotation::Annotated;
+pub use tables::block::{Block, BlockCursor, BlockQuery};
+pub use tables::budget::{CountPosition, Pool};
+pub use tables::cursor::{Advanced, CursorAdvance};
+pub use tables::deletion::Deletion;
+pub use tables::grant::Grant;
+pub use tables::host::{Claim, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, QueuingChange};
+pub use tables::ids::MemberStateId;
+pub use tables::member_state::{MAX_RECEIPTS, MemberStateOutcome, ReceiptPage};
+pub use tables::outbox::{Event, EventBody, MAX_EVENTS_READ, MessageChange, Recipient, RoomEvent};
+pub use tables::peer::{DIRECTORY_PEERS_ID, Peer};
+pub use tables::room::StandingQuery;
+pub use tables::roster::{AccountList, ClassEntry, ListEntry, Listed, ListedConversation, Listing};
+pub use tables::token::TokenRow;

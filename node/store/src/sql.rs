@@ -1,7 +1,7 @@
 //! The base of the store: connections, statements, transactions, fences and encryption.
 //!
-//! Nothing here imports a module outside `sql`; a repository test checks that. The crate root re-exports these modules, so
-//! `crate::fence` is `crate::sql::fence`.
+//! Nothing here imports a module outside `sql`, and only this layer defines methods of `Store`, `Database` and
+//! `Transaction`. Repository tests check both rules.
 
 pub(crate) mod admit;
 pub(crate) mod announce;
@@ -37,6 +37,7 @@ pub(crate) mod planted;
 pub(crate) mod projection;
 pub(crate) mod queries;
 pub(crate) mod queue;
+mod range;
 pub(crate) mod read;
 pub(crate) mod receipts;
 pub(crate) mod rows;

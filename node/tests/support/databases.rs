@@ -4,7 +4,7 @@ use super::{CLUSTER, TestCluster};
 use tim_core::id::{DatabaseName, Epoch};
 use tim_core::placement;
 use tim_store::replication::Topology;
-use tim_store::{Database, Fence, FenceState, StorageKeys, Store, StoreConfig};
+use tim_store::{Database, Fence, FenceState, StorageKeys, Store, StoreConfig, migration};
 
 /// Every database, with the fence of its range.
 pub struct Databases(Vec<(Database, Fence)>);
@@ -35,7 +35,7 @@ impl Databases {
         let mut fences = Vec::new();
         for name in store.databases() {
             let database = store.database(&name).unwrap();
-            database.prepare().await.unwrap();
+            migration::prepare(&database).await.unwrap();
             for fence in database.fences().await.unwrap() {
                 fences.push((database.clone(), fence));
             }

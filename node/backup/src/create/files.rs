@@ -11,8 +11,8 @@ use tim_backup_format::{Chunk, File, Files, Inventory, Object, Shard};
 use tim_blobs::Check;
 use tim_catalogue::Report;
 use tim_core::placement::SLOT_COUNT;
-use tim_store::attachment::{StoredFile, object_name};
-use tim_store::backup::{Cell, attachment_table};
+use tim_store::attachment::{self, StoredFile, object_name};
+use tim_store::backup::{self, Cell, attachment_table};
 
 /// One shard's list is in memory at a time.
 const SHARD_SLOTS: u32 = SLOT_COUNT / 16;
@@ -86,7 +86,7 @@ impl Run<'_> {
         while let Some(batch) = rows.read().await? {
             for row in batch.rows {
                 if let (Some(&Cell::Number(slot)), Some(file)) =
-                    (row.first(), self.pool.store.stored_attachment(&row))
+                    (row.first(), attachment::stored(&self.pool.store, &row))
                 {
                     shards
                         .entry(slot as u32 / SHARD_SLOTS * SHARD_SLOTS)
@@ -206,7 +206,7 @@ impl Run<'_> {
                 return Ok((file, Outcome::Copied(self.finish(writer).await?, check)));
             }
         }
-        let is_deleted = self.pool.store.is_attachment_deleted(&row).await;
+        let is_deleted = backup::is_attachment_deleted(&self.pool.store, &row).await;
         Ok((
             file,
             if is_deleted {

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_backup_format::{Chunk, Layer, Stamps, Update};
 use tim_catalogue::{Report, storage};
-use tim_store::backup::{ChunkId, Listing, View};
+use tim_store::backup::{self, ChunkId, Listing, View};
 use tim_store::{Database, StoreError, Throttle};
 use tim_telemetry::{gauge, names};
 use tokio::sync::{Mutex, Semaphore};
@@ -65,7 +65,7 @@ impl Run<'_> {
     pub(super) async fn copy_rows(&mut self) -> Result<(), Report> {
         let mut is_last = false;
         loop {
-            let (snapshot, settings) = self.pool.store.backup_snapshot().await?;
+            let (snapshot, settings) = backup::snapshot(&self.pool.store).await?;
             let passes = self.progress.snapshots.fetch_add(1, Ordering::Relaxed);
             gauge(&names::BACKUP_WRITE_PAUSE).record(snapshot.write_pause.as_secs_f64(), &[]);
             is_last &= self.pool.generation == settings.newest_key;
@@ -275,7 +275,8 @@ impl Pass<'_> {
                 .rows
                 .fetch_add(batch.rows.len() as u64, Ordering::Relaxed);
             let store = self.run.pool.store.clone();
-            let (damaged, bytes) = compute(move || (store.damaged_rows(&batch), frame(batch))).await?;
+            let (damaged, bytes) =
+                compute(move || (backup::damaged_rows(&store, &batch), frame(batch))).await?;
             chunk.damaged_rows += damaged.len() as u64;
             self.state.lock().await.findings.add_damaged(damaged);
             let bytes = bytes.map_err(|error| self.run.pool.invalid(writer.object, error))?;

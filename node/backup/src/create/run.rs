@@ -13,8 +13,8 @@ use tim_backup_format::{
     Catalogue, Encoded, FORMAT, Index, Inventory, Key, Loss, Manifest, Object, Reuse, RunId, hex, sha256,
 };
 use tim_catalogue::Report;
-use tim_store::Store;
-use tim_store::backup::Settings;
+use tim_store::backup::{self, Settings};
+use tim_store::{Store, migration};
 use tim_telemetry::{counter, names};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -74,7 +74,7 @@ impl<'a> Run<'a> {
         }
         let store = &self.pool.store;
         let key = |generation| {
-            let hash = format!("{:08x}", store.key_hash(generation)?);
+            let hash = format!("{:08x}", backup::key_hash(store, generation)?);
             Some(Key { generation, hash })
         };
         let records = settings.data_center.iter();
@@ -86,12 +86,12 @@ impl<'a> Run<'a> {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             point_unix_ms: settings.point_ms,
             write_pause_ms: write_pause_ms.max(self.described.write_pause_ms),
-            schema: tim_store::migration::SCHEMA_VERSION,
+            schema: migration::SCHEMA_VERSION,
             feature_level: settings.level.0,
             keys: (settings.oldest_key..=settings.newest_key)
                 .filter_map(key)
                 .collect(),
-            key_check: hex(store.storage_key_check()),
+            key_check: hex(migration::storage_key_check(store)),
             account_rule: settings.account_rule.as_deref().map(hex),
             protections: Some(settings.protections.clone()),
             data_center: records

@@ -13,8 +13,8 @@ use tim_catalogue::Report;
 use tim_config::Backup;
 use tim_core::feature::FeatureLevel;
 use tim_core::id::MessageKey;
-use tim_store::Store;
 use tim_store::attachment::object_name;
+use tim_store::{Store, backup};
 
 /// The code of `tim_trimmed`, which has the model's rows.
 const TRIMMED: i16 = 22;
@@ -82,7 +82,7 @@ impl World {
         let store = Store::new(self.site.config());
         let path = |object: Object| self.config().directory.join(".shared").join(object.name(0));
         let plain = |object: Object| {
-            let cipher = Cipher::new(&store.backup_key(1, &object.run.to_string()).unwrap()).unwrap();
+            let cipher = Cipher::new(&backup::key(&store, 1, &object.run.to_string()).unwrap()).unwrap();
             cipher
                 .decrypt(object.counter(0), std::fs::read(path(object)).unwrap())
                 .unwrap()

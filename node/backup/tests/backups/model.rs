@@ -18,8 +18,8 @@ use tim_config::Backup;
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, MessageKey};
 use tim_core::placement::SLOT_COUNT;
-use tim_store::Store;
-use tim_store::attachment::object_name;
+use tim_store::attachment::{self, object_name};
+use tim_store::{Store, backup, rotation};
 use tim_test_support::database::{Kind, Server};
 
 fn run<T>(work: impl Future<Output = T>) -> T {
@@ -188,9 +188,7 @@ impl World {
                 self.attachments.push((owner, id));
             }
             for (owner, id) in self.attachments.drain(..deletions) {
-                self.site
-                    .database_of(&store, &owner)
-                    .delete_attachment(EPOCH, &owner, id)
+                attachment::delete(&self.site.database_of(&store, &owner), EPOCH, &owner, id)
                     .await
                     .unwrap();
                 std::fs::remove_file(self.site.cluster.attachments.directory.join(object_name(id))).unwrap();
@@ -260,7 +258,8 @@ impl World {
                     .unwrap()
                     .replace("segments-", "")
             };
-            let cipher = Cipher::new(&store.backup_key(1, &name(file.parent().unwrap())).unwrap()).unwrap();
+            let cipher =
+                Cipher::new(&backup::key(&store, 1, &name(file.parent().unwrap())).unwrap()).unwrap();
             let counter = u64::from(Object::number_in(&name(&file)).unwrap()) << 32;
             let bytes = std::fs::read(&file).unwrap();
             all.1 += bytes.len() as u64;
@@ -550,7 +549,7 @@ fn restore_ends_although_every_attempt_fails(rows: usize, server: Option<&Server
     let mut target = site("new", 2, server);
     target.cluster.tuning.checkpoint_interval = Duration::ZERO;
     run(async {
-        let (snapshot, settings) = world.site.open().await.backup_snapshot().await.unwrap();
+        let (snapshot, settings) = backup::snapshot(&world.site.open().await).await.unwrap();
         snapshot.close().await;
         let first = target.target(&place, Duration::ZERO);
         let lease = first.databases.inspect().await.unwrap().unwrap();
@@ -650,9 +649,7 @@ fn resumed_backup_has_format_1_in_key_order(server: Option<&Server>) {
     let world = world.get();
     world.check("held", server);
     let [_, segment]: [PathBuf; 2] = files(&world.config().directory).try_into().unwrap();
-    let key = Store::new(world.site.config())
-        .backup_key(1, &manifest.id)
-        .unwrap();
+    let key = backup::key(&Store::new(world.site.config()), 1, &manifest.id).unwrap();
     let plain = Cipher::new(&key)
         .unwrap()
         .decrypt(0, std::fs::read(segment).unwrap())
@@ -713,7 +710,11 @@ fn backup_starts_over_after_a_lost_segment_or_a_key_rotation() {
     {
         let site = &mut world.get().site;
         site.keys.push([2; 32]);
-        run(async { site.database(&site.open().await).rotate(2).await.unwrap() });
+        run(async {
+            rotation::rotate(&site.database(&site.open().await), 2)
+                .await
+                .unwrap()
+        });
     }
     assert_eq!([copied("e"), copied("f")], [10, 0]);
 }

@@ -14,7 +14,7 @@ use tim_node_runtime::peers::malformed;
 use tim_proto::border::v1::mailboxes_client::MailboxesClient;
 use tim_proto::border::v1::mailboxes_server::{self, MailboxesServer};
 use tim_proto::border::v1::{MergeMailboxesRequest, MergeMailboxesResponse};
-use tim_store::replication::{Owed, OwedKind, OwedOrder, OwedQuery, Subject};
+use tim_store::owed::{Owed, OwedKind, OwedOrder, OwedQuery, Subject};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 

@@ -14,7 +14,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::Member;
 use tim_node_runtime::periodic::Periodic;
 use tim_proto::border::v1::replication_client::ReplicationClient;
-use tim_store::replication::{MAX_OWED_LISTED, Owed, OwedKind, OwedOrder, OwedQuery};
+use tim_store::owed::{MAX_OWED_LISTED, Owed, OwedKind, OwedOrder, OwedQuery};
 use tonic::Status;
 use tonic::transport::Channel;
 

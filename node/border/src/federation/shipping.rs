@@ -29,7 +29,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::periodic::Periodic;
-use tim_store::replication::{Backlog, MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer};
+use tim_store::owed::{Backlog, MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer};
 use tim_telemetry::{counter, names, observe_f64};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc;

@@ -16,7 +16,8 @@ use tim_proto::border::v1::MergeMemberStatesRequest;
 use tim_proto::federation::v1::states_client::StatesClient;
 use tim_proto::federation::v1::{DeviceCursor, DeviceCursors};
 use tim_store::MemberStateId;
-use tim_store::replication::{CursorId, Owed, OwedKind, OwedOrder, OwedPeer, Subject};
+use tim_store::ids::CursorId;
+use tim_store::owed::{Owed, OwedKind, OwedOrder, OwedPeer, Subject};
 use tonic::Status;
 use tonic::transport::Channel;
 

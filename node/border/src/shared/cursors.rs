@@ -4,7 +4,8 @@ use super::shipments::{decode_conversation, decode_heads, encode_conversation, e
 use tim_core::conversation::CursorPosition;
 use tim_core::id::{AccountId, DeviceClass, Seq};
 use tim_proto::border::v1::ShippedCursor;
-use tim_store::replication::{CursorId, ForeignCursor};
+use tim_store::ids::CursorId;
+use tim_store::replication::ForeignCursor;
 
 pub(crate) fn encode(id: &CursorId, position: &CursorPosition) -> ShippedCursor {
     let (heads, seq) = match position {

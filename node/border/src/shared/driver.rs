@@ -11,7 +11,7 @@ use tim_core::border::shipping::{
 use tim_core::id::{ConversationId, DatabaseName};
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
-use tim_store::replication::{self, OwedKind, OwedOrder, OwedPeer, OwedPosition, OwedQuery, Subject};
+use tim_store::owed::{self, OwedKind, OwedOrder, OwedPeer, OwedPosition, OwedQuery, Subject};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -44,7 +44,7 @@ impl Queue {
         kind: OwedKind,
         order: OwedOrder,
         limit: usize,
-    ) -> Result<Vec<replication::Owed>, Report> {
+    ) -> Result<Vec<owed::Owed>, Report> {
         let query = OwedQuery {
             peer: self.peer,
             kind,
@@ -151,9 +151,9 @@ async fn list(
         *position.lock() = rows
             .last()
             .filter(|_| rows.len() >= limit)
-            .map(replication::Owed::position);
+            .map(owed::Owed::position);
     }
-    let convert = |row: replication::Owed| match row.subject {
+    let convert = |row: owed::Owed| match row.subject {
         Subject::Conversation(conversation) => Some(Owed {
             conversation,
             first: row.first,

@@ -9,9 +9,9 @@ use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
-use tim_store::account_index::names::{NameScan, Named, Source, Term};
-use tim_store::account_index::{Filter, Indexed, Kind};
-use tim_store::{AccountPosition, Listed};
+use tim_store::account_index::names::{self, NameScan, Named, Source, Term};
+use tim_store::account_index::{self, Filter, Indexed, Kind};
+use tim_store::{AccountPosition, Listed, block};
 
 const END: Slot = Slot(SLOT_COUNT);
 /// The pending rows of one range that a step completes.
@@ -19,19 +19,25 @@ const PENDING_MAX: usize = 200;
 
 forward! {
     fn indexed_in_range(filter: Filter<'_>, after: AccountPosition, limit: usize) -> (Vec<Indexed>, Slot)
-        => read_slot(after.slot);
-    fn count_in_range(kind: Kind, tenant: &Tenant, from: Slot) -> (u64, Slot) => read_slot(from);
-    fn indexed_until(rewind_epoch: u64) -> Slot => read_slot(Slot(0));
-    fn record_indexed(rewind_epoch: u64, until: Slot) -> () => write_slot(Slot(0));
-    fn index_slots(from: Slot) -> Slot => write_slot(from);
-    fn settle_indexed(settled: &[(Indexed, Option<Tenant>)]) -> () => write_slot(settled[0].0.position.slot);
-    fn unsettle_rooms(rooms: &[ConversationId]) -> Vec<()> => each(|room| &room.0[..]);
+        => account_index::list_in_range, read_slot(after.slot);
+    fn count_in_range(kind: Kind, tenant: &Tenant, from: Slot) -> (u64, Slot)
+        => account_index::count_in_range, read_slot(from);
+    fn indexed_until(rewind_epoch: u64) -> Slot => account_index::indexed_until, read_slot(Slot(0));
+    fn record_indexed(rewind_epoch: u64, until: Slot) -> ()
+        => account_index::record_indexed, write_slot(Slot(0));
+    fn index_slots(from: Slot) -> Slot => account_index::index_slots, write_slot(from);
+    fn settle_indexed(settled: &[(Indexed, Option<Tenant>)]) -> ()
+        => account_index::settle, write_slot(settled[0].0.position.slot);
+    fn unsettle_rooms(rooms: &[ConversationId]) -> Vec<()>
+        => account_index::unsettle_rooms, each(|room| &room.0[..]);
     pub fn named_in_range(source: Source<'_>, after: AccountPosition, limit: usize) -> (Vec<Named>, Slot)
-        => read_slot(after.slot);
-    pub fn replace_terms(subjects: &[(Named, BTreeSet<Term>)]) -> () => write_slot(subjects[0].0.position.slot);
-    pub fn name_scan() -> Option<NameScan> => read_slot(Slot(0));
-    pub fn replace_name_scan(expected: Option<NameScan>, scan: NameScan) -> bool => write_slot(Slot(0));
-    pub fn block_ends(accounts: &[AccountId]) -> Vec<i64> => each(AccountId::as_bytes);
+        => names::list_in_range, read_slot(after.slot);
+    pub fn replace_terms(subjects: &[(Named, BTreeSet<Term>)]) -> ()
+        => names::replace_terms, write_slot(subjects[0].0.position.slot);
+    pub fn name_scan() -> Option<NameScan> => names::scan, read_slot(Slot(0));
+    pub fn replace_name_scan(expected: Option<NameScan>, scan: NameScan) -> bool
+        => names::replace_scan, write_slot(Slot(0));
+    pub fn block_ends(accounts: &[AccountId]) -> Vec<i64> => block::end_times, each(AccountId::as_bytes);
 }
 
 fn start_of(slot: Slot) -> AccountPosition {

@@ -9,31 +9,36 @@ use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, DataCenterNumber, DatabaseName, Epoch, Slot};
 use tim_store::{
     Account, AccountRow, Created, ListEntry, ListedConversation, Listing, Merged, ProfileUpdate,
-    SecurityStamp, StoreError,
+    SecurityStamp, StoreError, account, roster,
 };
 
 forward! {
-    pub fn create_account(account: &Account) -> Created => write(account.id.as_bytes());
-    pub fn find_account(account: &AccountId) -> Option<Account> => read(account.as_bytes());
-    pub fn is_deleted(account: &AccountId) -> bool => read(account.as_bytes());
-    pub fn find_accounts(accounts: &[AccountId]) -> Vec<AccountRow> => each(AccountId::as_bytes);
-    pub fn security_stamps(accounts: &[AccountId]) -> Vec<Option<SecurityStamp>> => each(AccountId::as_bytes);
+    pub fn create_account(account: &Account) -> Created => account::create, write(account.id.as_bytes());
+    pub fn find_account(account: &AccountId) -> Option<Account> => account::find, read(account.as_bytes());
+    pub fn is_deleted(account: &AccountId) -> bool => account::is_deleted, read(account.as_bytes());
+    pub fn find_accounts(accounts: &[AccountId]) -> Vec<AccountRow>
+        => account::find_many, each(AccountId::as_bytes);
+    pub fn security_stamps(accounts: &[AccountId]) -> Vec<Option<SecurityStamp>>
+        => account::security_stamps, each(AccountId::as_bytes);
     pub fn change_account(account: &AccountId, change: &(dyn Fn(&mut Account) -> bool + Send + Sync))
-        -> Option<Account> => write(account.as_bytes());
+        -> Option<Account> => account::change, write(account.as_bytes());
     pub fn change_account_as(
         account: &AccountId,
         kind: CredentialChange,
         change: &(dyn Fn(&mut Account) -> bool + Send + Sync),
-    ) -> Option<Account> => write(account.as_bytes());
-    pub fn update_profile(account: &AccountId, given: &[u8]) -> ProfileUpdate => write(account.as_bytes());
-    pub fn account_record(account: &AccountId) -> Option<AccountRecord> => read(account.as_bytes());
-    pub fn vote(account: &AccountId, request: &Request) -> Reply => write(account.as_bytes());
-    pub fn is_claimed(account: &AccountId) -> bool => read(account.as_bytes());
-    pub fn deleted_accounts(accounts: &[AccountId]) -> Vec<Option<SentMessages>> => each(AccountId::as_bytes);
+    ) -> Option<Account> => account::change_as, write(account.as_bytes());
+    pub fn update_profile(account: &AccountId, given: &[u8]) -> ProfileUpdate
+        => account::update_profile, write(account.as_bytes());
+    pub fn account_record(account: &AccountId) -> Option<AccountRecord>
+        => account::record, read(account.as_bytes());
+    pub fn vote(account: &AccountId, request: &Request) -> Reply => account::vote, write(account.as_bytes());
+    pub fn is_claimed(account: &AccountId) -> bool => account::is_claimed, read(account.as_bytes());
+    pub fn deleted_accounts(accounts: &[AccountId]) -> Vec<Option<SentMessages>>
+        => account::deleted, each(AccountId::as_bytes);
 }
 
 impl Databases {
-    /// Returns the records in rows of one database; see [`tim_store::Database::account_records`].
+    /// Returns the records in rows of one database; see [`tim_store::account::records`].
     #[crate::boxed]
     pub async fn account_records(
         &self,
@@ -44,7 +49,7 @@ impl Databases {
         let with_epoch = |&(slot, key): &(Slot, [u8; 16])| (slot, key, map.range_of(slot).epoch);
         let rows: Vec<_> = rows.iter().map(with_epoch).collect();
         let result = self
-            .timed(name, self.database(name)?.account_records(&rows))
+            .timed(name, account::records(&self.database(name)?, &rows))
             .await;
         self.note(name, &result, false);
         let records = result.map_err(|error| error.report())?;
@@ -57,7 +62,7 @@ impl Databases {
         Ok(records)
     }
 
-    /// Merges a record from another data centre; see [`tim_store::Database::merge_account`].
+    /// Merges a record from another data centre; see [`tim_store::account::merge`].
     #[crate::boxed]
     pub async fn merge_account(
         &self,
@@ -65,9 +70,7 @@ impl Databases {
         from: DataCenterNumber,
     ) -> Result<Merged, Report> {
         self.at(record.id.as_bytes(), true, |database, epoch| async move {
-            database
-                .merge_account(epoch, record, from, crate::clock::wall_ms())
-                .await
+            account::merge(&database, epoch, record, from, crate::clock::wall_ms()).await
         })
         .await
     }
@@ -86,7 +89,7 @@ impl Databases {
                 listed: listed.clone(),
             };
             let entries: Vec<ListEntry> = asked.into_iter().map(entry).collect();
-            database.list_conversations(&entries).await
+            roster::list_conversations(&database, &entries).await
         })
         .await
     }
@@ -107,7 +110,7 @@ impl Databases {
                     listed,
                 };
                 let entries: Vec<ListEntry> = asked.into_iter().map(entry).collect();
-                database.list_conversations(&entries).await
+                roster::list_conversations(&database, &entries).await
             },
         )
         .await

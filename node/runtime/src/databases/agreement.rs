@@ -20,7 +20,7 @@ use tim_core::rewind::continuity::{Claim, Claims, StoppedWriters};
 use tim_core::rewind::{HighWaterMark, Ledger};
 use tim_proto::peer::v1::{CommitClaim, DatabaseUseReply, DatabaseUseRequest};
 use tim_store::connection::within;
-use tim_store::{Database, StoreError};
+use tim_store::{Database, StoreError, probe, rewind};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -114,7 +114,7 @@ impl Peers {
 impl Databases {
     /// Names the peers to consult. Call it before the databases are declared.
     pub fn consult(&self, own: NodeName, links: Links, members: watch::Receiver<Arc<Members>>) {
-        self.store.write_as(&own);
+        rewind::write_as(&self.store, &own);
         let started = Instant::now();
         let _ = self.agreement.peers.set(Peers {
             own,
@@ -218,8 +218,7 @@ impl Databases {
             claims.push((node.to_string(), claim));
             self.store.adopt_ledger(&Ledger::parse(&reply.ledger));
             self.store.expect_high_water_mark(name, HighWaterMark(reply.mark));
-            self.store
-                .adopt_stopped_writers(name, &StoppedWriters::parse(&reply.stopped_writers));
+            rewind::adopt_stopped_writers(&self.store, name, &StoppedWriters::parse(&reply.stopped_writers));
             if !reply.host.is_empty() {
                 let (host, is_leaving) = (reply.host, reply.leaving);
                 users.push(User {
@@ -229,7 +228,7 @@ impl Databases {
                 });
             }
         }
-        claims.push((peers.own.to_string(), self.store.claim(name)));
+        claims.push((peers.own.to_string(), rewind::claim(&self.store, name)));
         (users.into_iter().min_by_key(|user| user.is_leaving), claims)
     }
 
@@ -286,15 +285,14 @@ impl Databases {
         self.store
             .expect_high_water_mark(&name, HighWaterMark(request.mark));
         if let Some(stopped) = &request.stopped_writers {
-            self.store
-                .adopt_stopped_writers(&name, &StoppedWriters::parse(stopped));
+            rewind::adopt_stopped_writers(&self.store, &name, &StoppedWriters::parse(stopped));
             return reply;
         }
         if self.is_open(&name)
             && let Ok(database) = self.store.database(&name)
         {
             let before = self.health.answers(&name);
-            let works = match within(QUERY_TIMEOUT, database.probe()).await {
+            let works = match within(QUERY_TIMEOUT, probe::run(&database)).await {
                 Some(Ok(())) => true,
                 // Its reads would be stale if the peer wrote elsewhere.
                 Some(Err(error)) => error.is_read_only_mode(),
@@ -306,12 +304,12 @@ impl Databases {
             }
         }
         reply.leaving = self.agreement.leaving.lock().contains(&name);
-        reply.claim = self.store.claim(&name).map(|claim| CommitClaim {
+        reply.claim = rewind::claim(&self.store, &name).map(|claim| CommitClaim {
             process: claim.process,
             tags: claim.tags,
             old_tags: claim.old_tags,
         });
-        reply.stopped_writers = self.store.stopped_writers(&name).to_string();
+        reply.stopped_writers = rewind::stopped_writers(&self.store, &name).to_string();
         reply.mark = self.store.high_water_mark_of(&name).0;
         reply.ledger = self.store.rewind_summary().ledger.to_string();
         reply

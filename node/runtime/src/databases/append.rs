@@ -9,7 +9,7 @@ use tim_core::conversation::{
 use tim_core::feature::Feature;
 use tim_core::home::Load;
 use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq, Version};
-use tim_store::{AppendTime, StoreError, batch_result};
+use tim_store::{AppendTime, StoreError, append, batch_result, load};
 
 /// A friend request that creates its conversation finds no cursors, which to a home means that they are unknown. An explicit one
 /// saves the recipient's sessions from reading their position and the notice again.
@@ -68,7 +68,7 @@ impl Databases {
     ) -> Option<Vec<Load>> {
         let database = self.store.database(name).ok()?;
         let result = self
-            .timed(name, database.open_conversations(&conversations))
+            .timed(name, load::open_conversations(&database, &conversations))
             .await;
         self.note(name, &result, false);
         let mut loads = Vec::with_capacity(conversations.len());
@@ -104,7 +104,9 @@ impl Databases {
             event_ns: self.event_clock.now_ns(),
         };
         let commit = async {
-            let result = self.timed(name, database.append_at(&conversations, now)).await;
+            let result = self
+                .timed(name, append::commit_at(&database, &conversations, now))
+                .await;
             self.note_append(name, &result);
             result
         };
@@ -114,7 +116,7 @@ impl Databases {
         if matches!(result, Err(StoreError::DiskFull { .. }))
             && self.store.features().enables(Feature::DiskFullRefusal)
         {
-            let refused = database.refuse_for_full_disk(&conversations).await;
+            let refused = append::refuse_for_full_disk(&database, &conversations).await;
             return (batch_result(refused), cause);
         }
         let fenced = |outcome: &ConversationOutcome| matches!(outcome, ConversationOutcome::Fenced(_));

@@ -6,28 +6,32 @@ use tim_catalogue::Report;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Seq};
 use tim_store::Removal;
-use tim_store::attachment::{Attachment, Carrier, Exceeded, MessageState, Quota, ScanCursor, Usage};
+use tim_store::attachment::{self, Attachment, Carrier, Exceeded, MessageState, Quota, ScanCursor, Usage};
 
 forward! {
     pub fn reserve_attachment(attachment: &Attachment, quota: Quota) -> Result<(), Exceeded>
-        => write(attachment.owner.as_bytes());
-    pub fn attachment_usage(owner: &AccountId) -> Usage => read(owner.as_bytes());
-    pub fn find_attachment(owner: &AccountId, id: MessageKey) -> Option<Attachment> => read(owner.as_bytes());
-    pub fn delete_attachment(owner: &AccountId, id: MessageKey) -> Removal => write(owner.as_bytes());
-    pub fn pending_attachments(owner: &AccountId) -> Vec<Attachment> => read(owner.as_bytes());
+        => attachment::reserve, write(attachment.owner.as_bytes());
+    pub fn attachment_usage(owner: &AccountId) -> Usage => attachment::usage, read(owner.as_bytes());
+    pub fn find_attachment(owner: &AccountId, id: MessageKey) -> Option<Attachment>
+        => attachment::find, read(owner.as_bytes());
+    pub fn delete_attachment(owner: &AccountId, id: MessageKey) -> Removal
+        => attachment::delete, write(owner.as_bytes());
+    pub fn pending_attachments(owner: &AccountId) -> Vec<Attachment>
+        => attachment::pending, read(owner.as_bytes());
     pub fn scan_attachments(name: &DatabaseName, after: Option<ScanCursor>)
-        -> (Vec<Attachment>, Option<ScanCursor>) => read_database;
+        -> (Vec<Attachment>, Option<ScanCursor>) => attachment::scan, read_database;
     pub fn list_attachments(after: ScanCursor) -> (Vec<Attachment>, Option<ScanCursor>)
-        => read_slot(after.slot());
+        => attachment::list, read_slot(after.slot());
     pub fn attachments_of(owner: &AccountId, after: Option<[u8; 16]>) -> (Vec<Attachment>, Option<[u8; 16]>)
-        => read(owner.as_bytes());
+        => attachment::owned_by, read(owner.as_bytes());
     pub fn find_carrier(conversation: &ConversationId, carrier: Carrier) -> (MessageState, Seq)
-        => read(&conversation.0);
+        => attachment::find_carrier, read(&conversation.0);
     pub fn live_carriers(carriers: &[(ConversationId, Carrier)]) -> Vec<bool>
-        => each(|(conversation, _)| &conversation.0[..]);
-    pub fn entry_at(conversation: &ConversationId, seq: Seq) -> Option<Entry> => read(&conversation.0);
+        => attachment::live_carriers, each(|(conversation, _)| &conversation.0[..]);
+    pub fn entry_at(conversation: &ConversationId, seq: Seq) -> Option<Entry>
+        => attachment::entry_at, read(&conversation.0);
     pub fn message_state(conversation: &ConversationId, carrier: Carrier) -> MessageState
-        => read(&conversation.0);
+        => attachment::message_state, read(&conversation.0);
 }
 
 impl Databases {
@@ -37,7 +41,7 @@ impl Databases {
         let record = &*attachment;
         let version = self
             .at(record.owner.as_bytes(), true, |database, epoch| async move {
-                database.replace_attachment(epoch, record).await
+                attachment::replace(&database, epoch, record).await
             })
             .await?;
         attachment.version = version.unwrap_or(attachment.version);

@@ -4,7 +4,7 @@ use super::Databases;
 use tim_catalogue::Report;
 use tim_core::border::account::{COLLISION_BLOCKED_UNTIL_MS, DUPLICATE_BLOCKED_UNTIL_MS};
 use tim_core::id::{AccountId, DatabaseName};
-use tim_store::{Block, BlockQuery};
+use tim_store::{Block, BlockQuery, account, block};
 
 impl Databases {
     /// Blocks an account until a time. A time in the past lifts the block.
@@ -12,7 +12,7 @@ impl Databases {
     pub async fn block_account(&self, block: &Block) -> Result<(), Report> {
         let now_ms = crate::clock::wall_ms();
         self.at(block.account.as_bytes(), true, |database, epoch| async move {
-            database.block_account(epoch, block, now_ms).await
+            account::block(&database, epoch, block, now_ms).await
         })
         .await
     }
@@ -22,7 +22,7 @@ impl Databases {
     pub async fn blocked_until(&self, account: &AccountId) -> Result<Option<i64>, Report> {
         let now_ms = crate::clock::wall_ms();
         self.at(account.as_bytes(), false, |database, epoch| async move {
-            database.blocked_until(epoch, account, now_ms).await
+            block::active_until(&database, epoch, account, now_ms).await
         })
         .await
     }
@@ -31,7 +31,7 @@ impl Databases {
     #[crate::boxed]
     pub async fn are_blocked(&self, accounts: &[AccountId]) -> Result<Vec<bool>, Report> {
         self.of_each(accounts, AccountId::as_bytes, |database, asked| async move {
-            database.are_blocked(&asked, crate::clock::wall_ms()).await
+            block::are_blocked(&database, &asked, crate::clock::wall_ms()).await
         })
         .await
     }
@@ -44,7 +44,7 @@ impl Databases {
             set_after_ms: 0,
             after: None,
         };
-        let page = self.timed(name, self.database(name)?.list_blocks(query)).await;
+        let page = self.timed(name, block::list(&self.database(name)?, query)).await;
         self.note(name, &page, false);
         let (blocks, _) = page.map_err(|error| error.report())?;
         let is_duplicate = |block: &&Block| {
@@ -72,7 +72,7 @@ impl Databases {
         };
         let mut all = Vec::new();
         loop {
-            let page = database.list_blocks(query).await;
+            let page = block::list(&database, query).await;
             self.note(name, &page, false);
             let (blocks, next) = page.map_err(|error| error.report())?;
             all.extend(blocks);

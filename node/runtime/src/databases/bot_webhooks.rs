@@ -4,9 +4,8 @@ use super::Databases;
 use std::collections::BTreeMap;
 use tim_catalogue::Report;
 use tim_core::id::AccountId;
-use tim_store::token::BOT_WEBHOOKS_ID;
-
 pub use tim_store::token::BotWebhook;
+use tim_store::token::{self, BOT_WEBHOOKS_ID};
 
 /// The endpoints by bot.
 pub type BotWebhooks = BTreeMap<AccountId, BotWebhook>;
@@ -15,7 +14,7 @@ impl Databases {
     #[crate::boxed]
     pub async fn bot_webhooks(&self) -> Result<BotWebhooks, Report> {
         let found = self.at(BOT_WEBHOOKS_ID, false, |database, epoch| async move {
-            database.list_items(epoch, BOT_WEBHOOKS_ID).await
+            token::list_items(&database, epoch, BOT_WEBHOOKS_ID).await
         });
         Ok(BotWebhooks::from_iter(found.await?))
     }
@@ -32,7 +31,7 @@ impl Databases {
             Vec::from_iter(webhooks)
         };
         let changed = self.at(BOT_WEBHOOKS_ID, true, |database, epoch| async move {
-            database.change_items(epoch, BOT_WEBHOOKS_ID, change).await
+            token::change_items(&database, epoch, BOT_WEBHOOKS_ID, change).await
         });
         Ok(BotWebhooks::from_iter(changed.await?))
     }

@@ -6,15 +6,17 @@ use tim_catalogue::Report;
 use tim_core::budget::{Charge, Lease, Usage};
 use tim_core::id::{AccountId, ConversationId, Slot};
 use tim_core::placement::SLOT_COUNT;
-use tim_store::{CountPosition, Pool};
+use tim_store::{CountPosition, Pool, budget};
 
 forward! {
-    pub fn storage_usage(account: &AccountId) -> Usage => read(account.as_bytes());
-    pub fn lease_storage(account: &AccountId, charge: Charge, limit: u64) -> Lease => write(account.as_bytes());
-    pub fn record_storage_count(account: &AccountId, before: Usage, bytes: u64) -> () => write(account.as_bytes());
+    pub fn storage_usage(account: &AccountId) -> Usage => budget::storage_usage, read(account.as_bytes());
+    pub fn lease_storage(account: &AccountId, charge: Charge, limit: u64) -> Lease
+        => budget::lease_storage, write(account.as_bytes());
+    pub fn record_storage_count(account: &AccountId, before: Usage, bytes: u64) -> ()
+        => budget::record_storage_count, write(account.as_bytes());
     pub fn count_storage(conversation: &ConversationId, account: &AccountId, position: CountPosition)
-        -> (u64, Option<CountPosition>) => read(&conversation.0);
-    fn pool_bytes(pool: Pool, from: Slot) -> (u64, Slot) => read_slot(from);
+        -> (u64, Option<CountPosition>) => budget::count_storage, read(&conversation.0);
+    fn pool_bytes(pool: Pool, from: Slot) -> (u64, Slot) => budget::pool_bytes, read_slot(from);
 }
 
 impl Databases {

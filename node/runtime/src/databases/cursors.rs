@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::session::Event;
-use tim_store::{Advanced, CursorAdvance, PositionQuery, Priority, StoreError};
+use tim_store::{Advanced, CursorAdvance, PositionQuery, Priority, StoreError, cursor};
 use tokio::time::Instant;
 
 /// How long confirmations are batched. A device that disconnects within this time gets its last messages again, and
@@ -167,7 +167,7 @@ impl Databases {
         let answers = match self.store.database(name) {
             Ok(database) => {
                 let result = self
-                    .timed(name, database.advance_cursors_as_of(rewind_epoch, &advances))
+                    .timed(name, cursor::advance_as_of(&database, rewind_epoch, &advances))
                     .await;
                 self.note(name, &result, true);
                 result

@@ -7,30 +7,39 @@ use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
 use tim_core::placement;
 use tim_store::job::KeyCursor;
-use tim_store::{Account, DeletedId, Deletion, Detached, Removal, Retention, TrimmedPage};
+use tim_store::{
+    Account, DeletedId, Deletion, Detached, Removal, Retention, TrimmedPage, account, deletion, erase, grant,
+    retention,
+};
 
 type IsBot = fn(&Account) -> bool;
 
 forward! {
     fn heirs(conversation: &ConversationId, account: &AccountId, now_ms: i64) -> Vec<AccountId>
-        => read(&conversation.0);
+        => erase::heirs, read(&conversation.0);
     pub fn begin_deletion(wanted: &Deletion, unknown_too: bool) -> Option<Deletion>
-        => write(wanted.account.as_bytes());
-    pub fn deletions(name: &DatabaseName) -> Vec<Deletion> => read_database;
-    pub fn pending_deletion(account: &AccountId) -> Option<Deletion> => read(account.as_bytes());
-    pub fn detach_from_chat(conversation: &ConversationId) -> () => write(&conversation.0);
+        => account::begin_deletion, write(wanted.account.as_bytes());
+    pub fn deletions(name: &DatabaseName) -> Vec<Deletion> => deletion::list, read_database;
+    pub fn pending_deletion(account: &AccountId) -> Option<Deletion>
+        => deletion::pending, read(account.as_bytes());
+    pub fn detach_from_chat(conversation: &ConversationId) -> ()
+        => erase::detach_from_chat, write(&conversation.0);
     pub fn erase_entries(conversation: &ConversationId, deletion: &Deletion, behind: Seq) -> Option<Seq>
-        => write(&conversation.0);
-    pub fn erase_room_details(conversation: &ConversationId, behind: Seq) -> Option<Seq> => write(&conversation.0);
+        => erase::entries, write(&conversation.0);
+    pub fn erase_room_details(conversation: &ConversationId, behind: Seq) -> Option<Seq>
+        => erase::room_details, write(&conversation.0);
     pub fn remove_grants(conversation: &ConversationId, deletion: &Deletion) -> Removal
-        => write(&conversation.0);
+        => grant::remove, write(&conversation.0);
     pub fn remove_traces(conversation: &ConversationId, account: &AccountId) -> Removal
-        => write(&conversation.0);
-    pub fn hide_history(conversation: &ConversationId, account: &AccountId) -> () => write(&conversation.0);
+        => erase::remove_traces, write(&conversation.0);
+    pub fn hide_history(conversation: &ConversationId, account: &AccountId) -> ()
+        => erase::hide_history, write(&conversation.0);
     pub fn remove_listing(account: &AccountId, conversation: &ConversationId) -> Removal
-        => write(account.as_bytes());
-    pub fn remove_conversation(conversation: &ConversationId) -> Removal => write(&conversation.0);
-    pub fn finish_deletion(account: &AccountId, id: DeletedId) -> Removal => write(account.as_bytes());
+        => erase::remove_listing, write(account.as_bytes());
+    pub fn remove_conversation(conversation: &ConversationId) -> Removal
+        => erase::remove_conversation, write(&conversation.0);
+    pub fn finish_deletion(account: &AccountId, id: DeletedId) -> Removal
+        => erase::finish_deletion, write(account.as_bytes());
 }
 
 impl Databases {
@@ -58,9 +67,7 @@ impl Databases {
         let succession = (account, heirs.get(person.unwrap_or(0)), count - heirs.len());
         self.at(&conversation.0, true, |database, epoch| async move {
             let now_ns = crate::clock::wall_ns();
-            database
-                .detach_with_successor(epoch, room, succession, now_ns, announce)
-                .await
+            erase::detach_with_successor(&database, epoch, room, succession, now_ns, announce).await
         })
         .await
     }
@@ -99,10 +106,7 @@ impl Databases {
         behind: Option<KeyCursor>,
     ) -> Result<TrimmedPage, Report> {
         let now_ns = self.expiry_ms(name).await?.saturating_mul(1_000_000);
-        let page = self
-            .database(name)?
-            .retention_page(retention, behind, now_ns)
-            .await;
+        let page = retention::page(&self.database(name)?, retention, behind, now_ns).await;
         let mut page = page.map_err(|error| error.report())?;
         // An outage of another database must not stop this one's scan, so every address then counts as hosted.
         if let Ok(hosted) = self.hosted_among(&page.addresses).await

@@ -7,17 +7,24 @@ use tim_core::device::DeviceList;
 use tim_core::device::sign_on::{Key, SignOns};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Seq};
 use tim_core::placement;
-use tim_store::account::{DeviceAccess, IdentityAccounts};
-use tim_store::{Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, StoreError};
+use tim_store::account::{self, DeviceAccess, IdentityAccounts};
+use tim_store::{
+    Admitted, CursorAdvance, Database, DeviceChange, PositionQuery, StoreError, cursor, device, erase, load,
+};
 
 forward! {
     pub fn remove_cursors(conversations: &[ConversationId], account: &AccountId, removed: &[DeviceClass])
-        -> Vec<tim_store::Removal> => each(|conversation| &conversation.0[..]);
-    pub fn device_lists(accounts: &[AccountId]) -> Vec<DeviceList> => each(AccountId::as_bytes);
-    pub fn device_access(account: &AccountId) -> Option<DeviceAccess> => read(account.as_bytes());
-    pub fn identity_accounts(identity: &Key) -> IdentityAccounts => read(identity.as_slice());
-    pub fn index_identity(identity: &Key, account: &AccountId) -> () => write(identity.as_slice());
-    pub fn erase_from_identity(identity: &Key, account: &AccountId) -> () => write(identity.as_slice());
+        -> Vec<tim_store::Removal> => erase::remove_cursors, each(|conversation| &conversation.0[..]);
+    pub fn device_lists(accounts: &[AccountId]) -> Vec<DeviceList>
+        => device::lists, each(AccountId::as_bytes);
+    pub fn device_access(account: &AccountId) -> Option<DeviceAccess>
+        => account::device_access, read(account.as_bytes());
+    pub fn identity_accounts(identity: &Key) -> IdentityAccounts
+        => account::identity_accounts, read(identity.as_slice());
+    pub fn index_identity(identity: &Key, account: &AccountId) -> ()
+        => account::index_identity, write(identity.as_slice());
+    pub fn erase_from_identity(identity: &Key, account: &AccountId) -> ()
+        => account::erase_from_identity, write(identity.as_slice());
 }
 
 impl Databases {
@@ -50,7 +57,7 @@ impl Databases {
         change: DeviceChange<'_, T>,
     ) -> Result<Option<T>, Report> {
         self.at(account.as_bytes(), true, |database, epoch| async move {
-            database.change_devices(epoch, account, change).await
+            account::change_devices(&database, epoch, account, change).await
         })
         .await
     }
@@ -84,7 +91,7 @@ async fn reset_in(
     };
     let queries: Vec<PositionQuery> = conversations.into_iter().map(query).collect();
     let (mut results, mut indexes, mut advances) = (Vec::new(), Vec::new(), Vec::new());
-    let positions = database.positions(&queries).await?;
+    let positions = load::positions(database, &queries).await?;
     for (query, position) in queries.into_iter().zip(positions) {
         if let Ok(position) = &position {
             let from = position.cursor(account, class);
@@ -105,7 +112,7 @@ async fn reset_in(
         results.push(position.map(drop));
     }
     if !advances.is_empty() {
-        let advanced = database.advance_cursors(&advances).await?;
+        let advanced = cursor::advance(database, &advances).await?;
         for (index, advanced) in indexes.into_iter().zip(advanced) {
             results[index] = advanced.map(drop);
         }

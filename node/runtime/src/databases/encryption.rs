@@ -7,17 +7,23 @@ use tim_catalogue::Report;
 use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate};
 use tim_core::conversation::MemberList;
 use tim_core::id::{AccountId, ConversationId, DatabaseName};
-use tim_store::{Grant, PutKeys};
+use tim_store::{Grant, PutKeys, account, grant, load};
 
 forward! {
-    pub fn account_keys(account: &AccountId) -> Option<AccountKeys> => read(account.as_bytes());
-    pub fn key_records(accounts: &[AccountId]) -> Vec<Option<Bytes>> => each(AccountId::as_bytes);
-    pub fn put_account_keys(account: &AccountId, update: &KeysUpdate) -> PutKeys => write(account.as_bytes());
+    pub fn account_keys(account: &AccountId) -> Option<AccountKeys>
+        => account::keys, read(account.as_bytes());
+    pub fn key_records(accounts: &[AccountId]) -> Vec<Option<Bytes>>
+        => account::key_records, each(AccountId::as_bytes);
+    pub fn put_account_keys(account: &AccountId, update: &KeysUpdate) -> PutKeys
+        => account::put_keys, write(account.as_bytes());
     pub fn grants(conversation: &ConversationId, recipient: &AccountId, sessions: &[(AccountId, String)])
-        -> Vec<Grant> => read(&conversation.0);
-    pub fn member_list(conversation: &ConversationId) -> Option<MemberList> => read(&conversation.0);
-    pub fn pending_rekeys(name: &DatabaseName) -> Vec<(AccountId, KeyGeneration)> => read_database;
-    pub fn finish_rekey(account: &AccountId, generation: KeyGeneration) -> () => write(account.as_bytes());
+        -> Vec<Grant> => grant::list, read(&conversation.0);
+    pub fn member_list(conversation: &ConversationId) -> Option<MemberList>
+        => grant::member_list, read(&conversation.0);
+    pub fn pending_rekeys(name: &DatabaseName) -> Vec<(AccountId, KeyGeneration)>
+        => account::pending_rekeys, read_database;
+    pub fn finish_rekey(account: &AccountId, generation: KeyGeneration) -> ()
+        => account::finish_rekey, write(account.as_bytes());
 }
 
 impl Databases {
@@ -27,7 +33,7 @@ impl Databases {
         let states = self.of_each(
             std::slice::from_ref(conversation),
             |conversation| &conversation.0[..],
-            |database, asked| async move { database.open_conversations(&asked).await },
+            |database, asked| async move { load::open_conversations(&database, &asked).await },
         );
         Ok(states.await?.pop().map_or(0, |state| state.key_epoch))
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use tim_catalogue::{Report, node::CLOCK_JUMP};
 use tim_core::expiry::{RecordedTime, agree};
 use tim_core::id::{AccountId, DatabaseName};
+use tim_store::expiry;
 use tokio::time::Instant;
 
 /// How long a node counts on before it renews a database's record.
@@ -44,10 +45,12 @@ impl Databases {
             });
         }
         let database = self.database(name)?;
-        let stored = database.recorded_time().await.map_err(|error| error.report())?;
+        let stored = expiry::recorded_time(&database)
+            .await
+            .map_err(|error| error.report())?;
         let time = RecordedTime::next(stored, counted, wall_ms, grace_ms);
         // Retention must still run on a full disk.
-        if let Err(error) = database.record_time(time).await {
+        if let Err(error) = expiry::record_time(&database, time).await {
             tracing::debug!(database = %name, %error, "failed to record the time");
         }
         self.expiry

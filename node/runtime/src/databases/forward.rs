@@ -13,11 +13,12 @@ const MAP_ATTEMPTS: u32 = 20;
 /// Wait between attempts, during which a newer map can arrive.
 const MAP_WAIT_MS: u64 = 50;
 
-/// Declares methods of [`Databases`] that call the method of [`Database`] with the same name and arguments.
+/// Declares methods of [`Databases`] that pass their arguments to a function of the store.
 ///
-/// An entry is `pub fn name(arguments) -> T => route;`, and becomes a boxed async method that returns `Result<T, Report>`.
+/// An entry is `pub fn name(arguments) -> T => module::function, route;`, and becomes a boxed async method that
+/// returns `Result<T, Report>`.
 ///
-/// | Route | Runs through | Passes to the store |
+/// | Route | Runs through | Passes after the [`Database`] |
 /// |---|---|---|
 /// | `read(id)`, `write(id)` | [`Databases::at`] | the epoch, then the arguments |
 /// | `read_slot(slot)`, `write_slot(slot)` | [`Databases::at_slot`] | the epoch, then the arguments |
@@ -30,33 +31,33 @@ macro_rules! forward {
     (@write_slot $($call:tt)*) => { forward!(@fenced at_slot, true, $($call)*) };
     (@read_database $($call:tt)*) => { forward!(@named false, $($call)*) };
     (@write_database $($call:tt)*) => { forward!(@named true, $($call)*) };
-    (@fenced $at:ident, $writes:literal, $this:ident.$method:ident($($argument:ident),*), $key:expr) => {
+    (@fenced $at:ident, $writes:literal, $this:ident, $function:path, ($($argument:ident),*), $key:expr) => {
         $this.$at($key, $writes, |database, epoch| async move {
-            database.$method(epoch $(, $argument)*).await
+            $function(&database, epoch $(, $argument)*).await
         })
     };
-    (@each $this:ident.$method:ident($keys:ident $(, $argument:ident)*), $id_of_key:expr) => {
+    (@each $this:ident, $function:path, ($keys:ident $(, $argument:ident)*), $id_of_key:expr) => {
         $this.of_each($keys, $id_of_key, |database, keys| async move {
-            database.$method(&keys $(, $argument)*).await
+            $function(&database, &keys $(, $argument)*).await
         })
     };
-    (@named $writes:literal, $this:ident.$method:ident($name:ident $(, $argument:ident)*)) => {
+    (@named $writes:literal, $this:ident, $function:path, ($name:ident $(, $argument:ident)*)) => {
         $this.on_database($name, $writes, |database| async move {
-            database.$method($($argument),*).await
+            $function(&database $(, $argument)*).await
         })
     };
     ($(
         $visibility:vis fn $method:ident($($argument:ident: $type:ty),* $(,)?) -> $output:ty
-            => $route:ident $(($key:expr))?;
+            => $function:path, $route:ident $(($key:expr))?;
     )+) => {
         impl $crate::databases::Databases {$(
-            #[doc = concat!("See [`tim_store::Database::", stringify!($method), "`].")]
+            #[doc = concat!("See [`", stringify!($function), "`].")]
             #[$crate::boxed]
             $visibility async fn $method(
                 &self,
                 $($argument: $type),*
             ) -> Result<$output, tim_catalogue::Report> {
-                forward!(@$route self.$method($($argument),*) $(, $key)?).await
+                forward!(@$route self, $function, ($($argument),*) $(, $key)?).await
             }
         )+}
     };

@@ -11,7 +11,7 @@ use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::Support;
 use tim_core::id::DatabaseName;
 use tim_core::map::PartitionMap;
-use tim_store::{BootstrapReplica, BootstrapReplicas, StoreError};
+use tim_store::{BootstrapReplica, BootstrapReplicas, StoreError, level};
 
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -66,7 +66,7 @@ impl Databases {
         if self.store.features().level() < FeatureLevel::SUPPORTED
             && let Some(database) = databases.next()
         {
-            let _ = tokio::time::timeout(REFRESH_TIMEOUT, database.refresh_level()).await;
+            let _ = tokio::time::timeout(REFRESH_TIMEOUT, level::refresh(&database)).await;
         }
     }
 

@@ -433,7 +433,7 @@ mod tests {
                 .add(name.clone(), dsn, tim_store::Limits::default())
                 .unwrap();
             database.close().await;
-            let error = database.ping().await.unwrap_err();
+            let error = tim_store::migration::ping(&database).await.unwrap_err();
             health.failed(&name, &error, true, crate::clock::now());
             health.probed(&name, &Err(error), Successes::default(), crate::clock::now());
             assert!(health.is_healthy(), "{:?}", health.at(&name));

@@ -5,23 +5,25 @@ use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName};
 use tim_federation::Address;
-use tim_store::hosting_task::{Kind, Next, Queued, Subject, Task, Work};
-use tim_store::{HostChange, QueuingChange, Removal};
+use tim_store::hosting_task::{self, Kind, Next, Queued, Subject, Task, Work};
+use tim_store::{HostChange, QueuingChange, Removal, erase, host};
 
 /// The most hosted addresses whose named members count for one room at a time.
 const COPYING_PER_ROOM_MAX: usize = 16;
 
 forward! {
-    pub fn remove_devices(account: &AccountId) -> Removal => write(account.as_bytes());
-    pub fn queue_hosting_task(task: &Task) -> () => write_slot(task.subject().slot());
-    pub fn settle_hosting_task(queued: &Queued, next: &Next) -> () => write_slot(queued.slot());
-    pub fn next_hosting_tasks(name: &DatabaseName, limit: usize) -> Vec<Queued> => read_database;
+    pub fn remove_devices(account: &AccountId) -> Removal => erase::remove_devices, write(account.as_bytes());
+    pub fn queue_hosting_task(task: &Task) -> () => hosting_task::queue, write_slot(task.subject().slot());
+    pub fn settle_hosting_task(queued: &Queued, next: &Next) -> ()
+        => hosting_task::settle, write_slot(queued.slot());
+    pub fn next_hosting_tasks(name: &DatabaseName, limit: usize) -> Vec<Queued>
+        => hosting_task::next, read_database;
     pub fn hosting_tasks(subject: Subject, kinds: &[Kind], limit: usize) -> Vec<Task>
-        => read_slot(subject.slot());
+        => hosting_task::list, read_slot(subject.slot());
 }
 
 impl Databases {
-    /// See [`tim_store::Database::change_host_queuing`].
+    /// See [`tim_store::host::change_queuing`].
     #[crate::boxed]
     pub async fn change_host_queuing(
         &self,
@@ -30,19 +32,19 @@ impl Databases {
     ) -> Result<HostChange, Report> {
         let slot = Subject::Address(*address).slot();
         self.at_slot(slot, true, |database, epoch| async move {
-            database.change_host_queuing(epoch, address, change).await
+            host::change_queuing(&database, epoch, address, change).await
         })
         .await
     }
 
-    /// See [`tim_store::Database::find_hosting_tasks`].
+    /// See [`tim_store::hosting_task::find_many`].
     #[crate::boxed]
     pub async fn find_hosting_tasks(&self, like: &[Task]) -> Result<Vec<Task>, Report> {
         let Some(first) = like.first() else {
             return Ok(Vec::new());
         };
         self.at_slot(first.subject().slot(), false, |database, epoch| async move {
-            database.find_hosting_tasks(epoch, like).await
+            hosting_task::find_many(&database, epoch, like).await
         })
         .await
     }

@@ -13,7 +13,10 @@ use tim_catalogue::{Report, Severity};
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq};
 use tim_core::inbox::{Mentions, Summary};
-use tim_store::{Admitted, Annotated, Database, InboxDetails, InboxKey, InboxQuery, Priority, StoreError};
+use tim_store::{
+    Admitted, Annotated, Database, InboxDetails, InboxKey, InboxQuery, Priority, StoreError, annotation,
+    inbox,
+};
 use tim_wire::TimMessage;
 
 /// Conversations per statement.
@@ -92,7 +95,7 @@ impl Databases {
         Ok(None)
     }
 
-    /// Returns a summary for each of an account's conversations. See [`Database::inbox_summaries`].
+    /// Returns a summary for each of an account's conversations. See [`tim_store::inbox::summaries`].
     #[crate::boxed]
     pub async fn inbox_summaries(
         &self,
@@ -108,13 +111,15 @@ impl Databases {
                 Urgency::FullSync => (&reads.full_summaries, Priority::Login, self.first_gather()),
             };
             if !shared.takes(keys.len()) {
-                return priority.at_most(database.inbox_summaries(account, &keys)).await;
+                return priority
+                    .at_most(inbox::summaries(&database, account, &keys))
+                    .await;
             }
             let keys = keys
                 .into_iter()
                 .map(|(key, epoch)| ((account.clone(), key), epoch));
             let read = shared.run(gather, database, keys.collect(), move |database, keys| {
-                Box::pin(async move { priority.at_most(database.mixed_summaries(&keys)).await })
+                Box::pin(async move { priority.at_most(inbox::mixed_summaries(&database, &keys)).await })
             });
             read.await
         };
@@ -122,7 +127,7 @@ impl Databases {
             .await
     }
 
-    /// See [`Database::inbox_details`]. Returns the details of a prefix of the queries, and at least of the first.
+    /// See [`tim_store::inbox::details`]. Returns the details of a prefix of the queries, and at least of the first.
     #[crate::boxed]
     pub async fn inbox_details(
         &self,
@@ -138,7 +143,7 @@ impl Databases {
                     .run_limited(self.next_gather(), database, keys, move |database, keys| {
                         Box::pin(async move {
                             Priority::Interactive
-                                .at_most(database.inbox_details(&keys, reduce, is_mention))
+                                .at_most(inbox::details(&database, &keys, reduce, is_mention))
                                 .await
                         })
                     })
@@ -160,7 +165,7 @@ impl Databases {
                     .run_limited(self.next_gather(), database, keys, |database, keys| {
                         Box::pin(async move {
                             Priority::Interactive
-                                .at_most(database.annotations(&keys, EDIT_BYTES_MAX))
+                                .at_most(annotation::read(&database, &keys, EDIT_BYTES_MAX))
                                 .await
                         })
                     })

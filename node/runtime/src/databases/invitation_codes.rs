@@ -4,14 +4,14 @@ use super::Databases;
 use tim_catalogue::Report;
 use tim_core::invitation_code::{Code, Codes};
 use tim_core::tenant::Tenant;
-use tim_store::token::invitation_codes_id;
+use tim_store::token::{self, invitation_codes_id};
 
 impl Databases {
     #[crate::boxed]
     pub async fn invitation_codes(&self, tenant: Option<&Tenant>) -> Result<Codes, Report> {
         let id: &[u8] = &invitation_codes_id(tenant);
         let found = self.at(id, false, |database, epoch| async move {
-            database.list_items(epoch, id).await
+            token::list_items(&database, epoch, id).await
         });
         found.await.map(Codes)
     }
@@ -38,7 +38,7 @@ impl Databases {
             if change(&mut codes) { codes.0 } else { stored }
         };
         let changed = self.at(id, true, |database, epoch| async move {
-            database.change_items(epoch, id, change).await
+            token::change_items(&database, epoch, id, change).await
         });
         changed.await.map(Codes)
     }

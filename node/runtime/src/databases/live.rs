@@ -3,13 +3,15 @@
 use super::forward::forward;
 use tim_core::conversation::Entry;
 use tim_core::id::{ConversationId, Seq};
+use tim_store::live;
 
 forward! {
-    pub fn is_cancelled_room(conversation: &ConversationId) -> bool => read(&conversation.0);
+    pub fn is_cancelled_room(conversation: &ConversationId) -> bool
+        => live::is_cancelled_room, read(&conversation.0);
     pub fn are_live(entries: &[(ConversationId, Seq)]) -> Vec<bool>
-        => each(|(conversation, _)| &conversation.0[..]);
+        => live::are_live, each(|(conversation, _)| &conversation.0[..]);
     pub fn live_sizes(entries: &[(ConversationId, Seq)]) -> Vec<usize>
-        => each(|(conversation, _)| &conversation.0[..]);
+        => live::sizes, each(|(conversation, _)| &conversation.0[..]);
     pub fn live_entries(entries: &[(ConversationId, Seq)]) -> Vec<Option<Entry>>
-        => each(|(conversation, _)| &conversation.0[..]);
+        => live::entries, each(|(conversation, _)| &conversation.0[..]);
 }

@@ -7,8 +7,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
-use tim_store::token::Witness;
-use tim_store::{Account, RareRows};
+use tim_store::token::{self, Witness};
+use tim_store::{Account, RareRows, erase, rewind};
 
 /// The most lost accounts of one database that are listed and hidden. All are reserved and counted.
 const LISTED_MAX: usize = 100_000;
@@ -27,12 +27,15 @@ pub(super) struct Lost {
 }
 
 forward! {
-    pub fn reserve_lost(account: &AccountId) -> () => write(account.as_bytes());
-    pub fn has_reservation(account: &AccountId) -> bool => write(account.as_bytes());
-    pub fn delete_lost(account: &AccountId, now_ms: i64) -> bool => write(account.as_bytes());
-    pub fn reserved_accounts(name: &DatabaseName, rewind_epoch: u64, limit: usize) -> Vec<AccountId> => read_database;
-    fn count_lost(name: &DatabaseName) -> u64 => read_database;
-    fn lost_accounts(name: &DatabaseName, limit: usize) -> Vec<AccountId> => read_database;
+    pub fn reserve_lost(account: &AccountId) -> () => erase::reserve_lost, write(account.as_bytes());
+    pub fn has_reservation(account: &AccountId) -> bool => rewind::has_reservation, write(account.as_bytes());
+    pub fn delete_lost(account: &AccountId, now_ms: i64) -> bool
+        => erase::delete_lost, write(account.as_bytes());
+    pub fn reserved_accounts(name: &DatabaseName, rewind_epoch: u64, limit: usize) -> Vec<AccountId>
+        => erase::reserved_accounts, read_database;
+    fn count_lost(name: &DatabaseName) -> u64 => erase::count_lost, read_database;
+    fn lost_accounts(name: &DatabaseName, limit: usize) -> Vec<AccountId>
+        => erase::lost_accounts, read_database;
 }
 
 impl Databases {
@@ -111,7 +114,7 @@ impl Databases {
             expires_ms: clock::wall_ms() + WITNESS_LIFETIME_MS,
         };
         self.at(key, true, move |database, epoch| async move {
-            database.put_witness(epoch, key, witness).await
+            token::put_witness(&database, epoch, key, witness).await
         })
         .await
     }
@@ -123,7 +126,7 @@ impl Databases {
             return Ok(None);
         };
         let found = self.at(key, false, move |database, epoch| async move {
-            database.witness(epoch, key, clock::wall_ms()).await
+            token::witness(&database, epoch, key, clock::wall_ms()).await
         });
         found.await
     }
@@ -135,7 +138,7 @@ impl Databases {
             return Ok(());
         };
         let taken = self.at(key, true, move |database, epoch| async move {
-            database.take_token(epoch, key, clock::wall_ms()).await
+            token::take(&database, epoch, key, clock::wall_ms()).await
         });
         taken.await.map(drop)
     }

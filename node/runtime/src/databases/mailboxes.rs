@@ -10,8 +10,8 @@ use tim_catalogue::{Report, node};
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tim_core::mailbox::{Context, MailboxId, Operation, Page, Position, Refusal};
 use tim_store::job::KeyCursor;
-use tim_store::mailbox::{MailboxRead, MailboxScan};
-use tim_store::token::Counter;
+use tim_store::mailbox::{self, MailboxRead, MailboxScan};
+use tim_store::token::{self, Counter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// The most jobs in one transaction.
@@ -82,10 +82,12 @@ fn reply<I, T>(jobs: Vec<Job<I, T>>, result: Result<Vec<Result<T, Refusal>>, Rep
 }
 
 forward! {
-    pub fn count_up(counter: Counter<'_>, amount: u32) -> u32 => write(counter.id);
+    pub fn count_up(counter: Counter<'_>, amount: u32) -> u32 => token::count_up, write(counter.id);
     // Bypasses the queue.
-    pub fn read_mailboxes(reads: &[MailboxRead]) -> Vec<Result<Page, Refusal>> => each(|(id, _)| &id.0[..]);
-    pub fn scan_mailboxes(name: &DatabaseName, after: Option<&KeyCursor>) -> MailboxScan => read_database;
+    pub fn read_mailboxes(reads: &[MailboxRead]) -> Vec<Result<Page, Refusal>>
+        => mailbox::read, each(|(id, _)| &id.0[..]);
+    pub fn scan_mailboxes(name: &DatabaseName, after: Option<&KeyCursor>) -> MailboxScan
+        => mailbox::scan, read_database;
 }
 
 impl Databases {
@@ -142,7 +144,7 @@ impl Databases {
         outcome
     }
 
-    /// See [`tim_store::Database::change_mailboxes`]. It bypasses the queue.
+    /// See [`tim_store::mailbox::change`]. It bypasses the queue.
     #[crate::boxed]
     pub async fn change_mailboxes(
         &self,
@@ -154,7 +156,7 @@ impl Databases {
             .of_each(
                 changes,
                 |(id, _)| &id.0[..],
-                |database, changes| async move { database.change_mailboxes(&changes, context, from).await },
+                |database, changes| async move { mailbox::change(&database, &changes, context, from).await },
             )
             .await;
         for (index, (id, operation)) in changes.iter().enumerate() {

@@ -11,7 +11,7 @@ use tim_catalogue::{Report, storage as causes};
 use tim_config::secrets::{Outbound, files_in_dsn};
 use tim_core::id::DatabaseName;
 use tim_store::connection::within;
-use tim_store::{Content, Database, Limits, Retry, StoreError};
+use tim_store::{Content, Database, Limits, Retry, StoreError, journal, migration, probe, rewind};
 
 /// How often the DSN file is read and a healthy database is probed. With it, `tim status` reports an outage of an idle
 /// database within five seconds.
@@ -89,11 +89,11 @@ impl Manager {
         if let Some(held) = held.filter(|held| held.dsn == dsn) {
             return Ok(held);
         }
-        let database = self
-            .databases
-            .store()
-            .detached(self.name.clone(), &dsn, self.limits)?
-            .unchecked();
+        let database = migration::unchecked(self.databases.store().detached(
+            self.name.clone(),
+            &dsn,
+            self.limits,
+        )?);
         Ok(Opened {
             dsn,
             database,
@@ -103,24 +103,25 @@ impl Manager {
 
     /// Migrates a database unless it lacks data that it should hold. Returns `false` while that is unknown.
     async fn prepare(&self, database: &Database) -> Result<bool, StoreError> {
-        let mut content = database.content().await?;
+        let mut content = migration::content(database).await?;
         if content == Content::Empty {
             let is_new = self.databases.is_new(database).await;
             if !matches!(is_new, Ok(true)) {
                 // Only a read after the verdict proves a loss: a peer may have filled the database meanwhile.
-                content = database.content().await?;
+                content = migration::content(database).await?;
                 if content == Content::Empty {
                     return is_new;
                 }
             }
         }
         match content {
-            Content::Partial(table) => Err(database.empty(&format!(
-                "is incomplete: table {table} is missing or still being loaded"
-            ))),
+            Content::Partial(table) => Err(migration::empty(
+                database,
+                &format!("is incomplete: table {table} is missing or still being loaded"),
+            )),
             content => {
                 if !matches!(content, Content::Empty) {
-                    let stored = database.stored_epoch().await;
+                    let stored = rewind::stored_epoch(database).await;
                     match stored {
                         Ok(Some((epoch, true))) => self.check_whole_restore(epoch).await?,
                         // An old schema has no timeline.
@@ -128,8 +129,8 @@ impl Manager {
                         _ => {}
                     }
                 }
-                database.prepare().await?;
-                database.check_hidden_sequence().await.map(|()| true)
+                migration::prepare(database).await?;
+                journal::check_hidden_sequence(database).await.map(|()| true)
             }
         }
     }
@@ -168,10 +169,10 @@ impl Manager {
             .store()
             .detached(name.clone(), dsn.trim(), self.limits)
             .ok()?;
-        let content = database.content().await.ok();
+        let content = migration::content(&database).await.ok();
         let stored = match content {
             None | Some(Content::Empty) => None,
-            Some(_) => database.stored_epoch().await.ok().flatten(),
+            Some(_) => rewind::stored_epoch(&database).await.ok().flatten(),
         };
         close_later(database);
         stored.map(|(epoch, _)| epoch)
@@ -180,10 +181,10 @@ impl Manager {
     /// Refuses a copy that has run as another cluster, as long as `current` works. Nothing of it may have been adopted yet.
     #[crate::boxed]
     async fn refuse_clone(&self, current: &Database, candidate: &Database) -> Result<(), StoreError> {
-        let Some(theirs) = candidate.ancestry().await? else {
+        let Some(theirs) = rewind::ancestry(candidate).await? else {
             return Ok(());
         };
-        let Some(Ok(Some(own))) = within(SILENCE_MAX, current.ancestry()).await else {
+        let Some(Ok(Some(own))) = within(SILENCE_MAX, rewind::ancestry(current)).await else {
             return Ok(());
         };
         let Some(part) = theirs.foreign_part(&own, self.databases.rewind_epoch()) else {
@@ -191,7 +192,7 @@ impl Manager {
         };
         // If a peer has adopted the candidate, its mark outdates the current database.
         self.databases.other_user(&self.name).await;
-        if !matches!(current.is_intact(true).await, Ok(true)) {
+        if !matches!(rewind::is_intact(current, true).await, Ok(true)) {
             return Ok(());
         }
         Err(StoreError::ServersDiffer {
@@ -222,7 +223,7 @@ impl Manager {
         if self.prepare(database).await? {
             Ok(())
         } else {
-            Err(database.empty("is empty, and may have held a range"))
+            Err(migration::empty(database, "is empty, and may have held a range"))
         }
     }
 
@@ -287,7 +288,7 @@ impl Manager {
             .filter(|_| !self.databases.is_open(&self.name))?;
         let refusal = match attempt {
             // Opening does not need the privileges to store a message.
-            Ok(opened) => opened.as_ref()?.database.probe().await.err()?.report(),
+            Ok(opened) => probe::run(&opened.as_ref()?.database).await.err()?.report(),
             Err((report, _)) => report.clone(),
         };
         let opened = self.handle(dsn, None).ok()?;
@@ -375,7 +376,7 @@ impl Manager {
     /// Keeps the DSN in use for [`Self::refuse_clone_at_start`]. `saved` is the last one, with the generation of its key.
     #[crate::boxed]
     async fn save_dsn(&self, current: &Opened, saved: &mut Option<(String, u32)>) {
-        let wanted = Some((current.dsn.clone(), current.database.dsn_key_generation()));
+        let wanted = Some((current.dsn.clone(), rewind::dsn_key_generation(&current.database)));
         if *saved != wanted
             && let Some(volume) = self.databases.agreement.volume.get()
         {
@@ -426,22 +427,24 @@ impl Manager {
         self.refuse_clone(current, candidate).await?;
         self.prepare_again(candidate).await?;
         // It needs the privileges to store a message.
-        match candidate.probe().await {
+        match probe::run(candidate).await {
             Ok(()) | Err(StoreError::ServerChanged { .. }) => {}
             Err(error) => return Err(error),
         }
         let has_data = self.databases.should_hold_data(&self.name);
         if has_data {
             // Only the same database sees the new mark. This fails if the old DSN no longer works.
-            let _ = within(SILENCE_MAX, current.raise_high_water_mark()).await;
+            let _ = within(SILENCE_MAX, rewind::raise_high_water_mark(current)).await;
         }
-        if candidate.is_intact(has_data).await? && (!has_data || candidate.check_all_receipts().await?) {
+        if rewind::is_intact(candidate, has_data).await?
+            && (!has_data || rewind::check_all_receipts(candidate).await?)
+        {
             return Ok(Replacement::Same);
         }
         self.databases.set_leaving(&self.name, true);
         match self.databases.other_user(&self.name).await {
             // The peer may have adopted this very copy meanwhile.
-            Some(user) if !user.is_leaving && !candidate.is_intact(has_data).await? => {
+            Some(user) if !user.is_leaving && !rewind::is_intact(candidate, has_data).await? => {
                 Err(user.conflict(candidate))
             }
             _ => Ok(Replacement::Copy),
@@ -450,8 +453,8 @@ impl Manager {
 
     /// Probes the database, and handles a change of what its DSN leads to.
     async fn probe_and_settle(&self, database: &Database) -> Result<(), StoreError> {
-        let probed = match database.probe().await {
-            Ok(()) if database.is_timeline_outdated() => database.update_timeline().await,
+        let probed = match probe::run(database).await {
+            Ok(()) if rewind::is_timeline_outdated(database) => rewind::update_timeline(database).await,
             Ok(()) => return Ok(()),
             Err(error) => Err(error),
         };
@@ -459,8 +462,8 @@ impl Manager {
             Ok(()) => {}
             Err(StoreError::ServerChanged { .. }) => self.check_again(database).await?,
             Err(error @ (StoreError::Engine { .. } | StoreError::DamagedRow { .. })) => {
-                match database.content().await {
-                    Ok(Content::Empty) => return Err(database.empty("has become empty")),
+                match migration::content(database).await {
+                    Ok(Content::Empty) => return Err(migration::empty(database, "has become empty")),
                     Ok(Content::Outdated) => self.check_again(database).await?,
                     _ => return Err(error),
                 }

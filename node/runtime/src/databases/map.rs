@@ -22,7 +22,7 @@ use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::SLOT_COUNT;
-use tim_store::{Fence, FenceState, Store, StoreError};
+use tim_store::{Fence, FenceState, Store, StoreError, level, migration, repartition};
 use tokio::time::Instant;
 
 /// The shortest time between two reads of the fences.
@@ -168,7 +168,10 @@ async fn read_fences(store: &Store, names: &[DatabaseName]) -> Seen {
     let asked = names.into_iter().map(|name| async {
         let read = async {
             let database = store.database(&name)?;
-            Ok((database.home_placement(), database.current_fences().await?))
+            Ok((
+                database.home_placement(),
+                repartition::current_fences(&database).await?,
+            ))
         };
         let read: Result<_, StoreError> = read.await;
         (name, read)
@@ -198,7 +201,7 @@ async fn read_fences(store: &Store, names: &[DatabaseName]) -> Seen {
 async fn is_founded(store: &Store, seen: &Seen) -> Result<bool, StoreError> {
     let mut founded = seen.fences.iter().any(|(_, _, fence)| fence.epoch > Epoch(1));
     for name in &seen.answered {
-        founded |= store.database(name)?.has_joined_founded_cluster().await?;
+        founded |= migration::has_joined_founded_cluster(&store.database(name)?).await?;
     }
     Ok(founded)
 }
@@ -218,7 +221,7 @@ pub(super) async fn founding_map(
     if let Err(gap) = assemble(&seen.fences)
         && let Some((source, _)) = newest_moved(&seen.fences, gap)
     {
-        store.finish_move(source, gap).await?;
+        repartition::finish_move(store, source, gap).await?;
         seen = read_fences(store, names).await;
     }
     if let Ok(map) = assemble(&seen.fences) {
@@ -247,13 +250,10 @@ pub(super) async fn founding_map(
         // No node serves before there is a fence, so an older one need not be waited for.
         for name in seen.answered.iter().filter(|_| seen.fences.is_empty()) {
             let base = StoredLevel::at(FeatureLevel::BASE);
-            store
-                .database(name)?
-                .replace_level(base, StoredLevel::at(level))
-                .await?;
+            level::replace(&store.database(name)?, base, StoredLevel::at(level)).await?;
         }
         for name in first.databases() {
-            store.database(name)?.create_fences(&first).await?;
+            migration::create_fences(&store.database(name)?, &first).await?;
         }
     }
     let seen = read_fences(store, &[]).await;
@@ -349,7 +349,7 @@ impl Databases {
             let Ok(opened) = self.store.database(database) else {
                 continue;
             };
-            match opened.reopen_closing(*slot, *number).await {
+            match repartition::reopen_closing(&opened, *slot, *number).await {
                 Ok(true) => tracing::warn!(database = %database, "aborted a stalled cutover"),
                 Ok(false) => {}
                 Err(error) => {
@@ -550,7 +550,7 @@ mod tests {
         for name in &names {
             let dsn = format!("sqlite:{}/{name}.db", directory.path().display());
             let database = store.add(name.clone(), &dsn, tim_store::Limits::default());
-            database.unwrap().prepare().await.unwrap();
+            migration::prepare(&database.unwrap()).await.unwrap();
         }
         let partitioning = tim_config::Partitioning::default();
         founding_map(&store, &partitioning, &names[..1], FeatureLevel::BASE)
@@ -575,7 +575,9 @@ mod tests {
             Step::Close { attempt },
             Step::Move { attempt },
         ] {
-            store.run_step(&plan, Term(1), &step).await.unwrap();
+            repartition::run_step(&store, &plan, Term(1), &step)
+                .await
+                .unwrap();
         }
         let map = founding_map(&store, &partitioning, &names, FeatureLevel::BASE)
             .await

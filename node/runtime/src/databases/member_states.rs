@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tim_catalogue::{Report, storage};
 use tim_core::conversation::{MemberState, MemberStateChange};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
-use tim_store::{MemberStateId, MemberStateOutcome, Priority, ReceiptPage};
+use tim_store::{MemberStateId, MemberStateOutcome, Priority, ReceiptPage, member_state};
 use tokio::sync::oneshot;
 
 /// The most changes in one transaction.
@@ -22,11 +22,11 @@ pub(super) struct MemberStateJob {
 
 forward! {
 pub fn member_states(ids: &[MemberStateId]) -> Vec<Option<MemberState>>
-    => each(|id| &id.conversation.0[..]);
+    => member_state::find_many, each(|id| &id.conversation.0[..]);
 }
 
 impl Databases {
-    /// See [`tim_store::Database::receipts`].
+    /// See [`tim_store::member_state::receipts`].
     #[crate::boxed]
     pub async fn receipts(
         &self,
@@ -36,7 +36,13 @@ impl Databases {
     ) -> Result<ReceiptPage, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
             Priority::Interactive
-                .at_most(database.receipts(epoch, conversation, after, limit))
+                .at_most(member_state::receipts(
+                    &database,
+                    epoch,
+                    conversation,
+                    after,
+                    limit,
+                ))
                 .await
         })
         .await
@@ -89,7 +95,7 @@ impl Databases {
             .of_each(
                 &changes,
                 |(id, _)| &id.conversation.0[..],
-                |database, changes| async move { database.change_member_states(&changes, now_ms).await },
+                |database, changes| async move { member_state::change(&database, &changes, now_ms).await },
             )
             .await;
         for (index, reply) in replies.into_iter().enumerate() {
@@ -108,7 +114,7 @@ impl Databases {
         self.of_each(
             states,
             |(id, _)| &id.conversation.0[..],
-            |database, states| async move { database.merge_member_states(from, &states).await },
+            |database, states| async move { member_state::merge(&database, from, &states).await },
         )
         .await
     }

@@ -10,7 +10,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::{ConversationState, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
-use tim_store::{Database, StandingQuery};
+use tim_store::{Database, StandingQuery, load, room};
 
 /// The size of each cache.
 const CACHE_BYTES_MAX: u64 = 64 << 20;
@@ -72,7 +72,7 @@ impl Databases {
                 .memberships
                 .states
                 .run(self.next_gather(), database, keys, |database, keys| {
-                    Box::pin(async move { database.open_conversations(&keys).await })
+                    Box::pin(async move { load::open_conversations(&database, &keys).await })
                 });
             read.await
         };
@@ -141,7 +141,7 @@ impl Databases {
                         account,
                     };
                     let queries: Vec<StandingQuery> = keys.into_iter().map(query).collect();
-                    Box::pin(async move { database.standings(&queries).await })
+                    Box::pin(async move { room::standings(&database, &queries).await })
                 });
             read.await
         };

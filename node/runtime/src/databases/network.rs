@@ -6,21 +6,27 @@ use bytes::Bytes;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_federation::{Address, ClusterId, ClusterRecord, HostRecord, Signed};
-use tim_store::{ADDRESS_CREDENTIAL, Account, AccountRow, Claim, DIRECTORY_PEERS_ID, Host, HostChange, Peer};
+use tim_store::{
+    ADDRESS_CREDENTIAL, Account, AccountRow, Claim, DIRECTORY_PEERS_ID, Host, HostChange, Peer, account,
+    host, peer,
+};
 
 /// How long a claim excludes other addresses although its join has not finished, in milliseconds.
 const CLAIM_TIMEOUT_MS: i64 = 60_000;
 
 forward! {
-    pub fn hosted_addresses(name: &DatabaseName, after: Option<&Address>) -> Vec<Host> => read_database;
-    pub fn count_hosted(name: &DatabaseName) -> u64 => read_database;
-    pub fn cache_key_record(account: &AccountId, record: &Bytes) -> () => write(account.as_bytes());
-    pub fn peer(cluster: &ClusterId) -> Peer => read(&cluster.0);
-    pub fn directory_peers() -> Vec<String> => read(DIRECTORY_PEERS_ID);
-    pub fn put_directory_peers(peers: &[String]) -> () => write(DIRECTORY_PEERS_ID);
-    fn claim(owner: &AccountId) -> Option<Claim> => read(owner.as_bytes());
+    pub fn hosted_addresses(name: &DatabaseName, after: Option<&Address>) -> Vec<Host>
+        => host::hosted_addresses, read_database;
+    pub fn count_hosted(name: &DatabaseName) -> u64 => host::count_hosted, read_database;
+    pub fn cache_key_record(account: &AccountId, record: &Bytes) -> ()
+        => account::cache_key_record, write(account.as_bytes());
+    pub fn peer(cluster: &ClusterId) -> Peer => peer::find, read(&cluster.0);
+    pub fn directory_peers() -> Vec<String> => peer::directory_peers, read(DIRECTORY_PEERS_ID);
+    pub fn put_directory_peers(peers: &[String]) -> ()
+        => peer::put_directory_peers, write(DIRECTORY_PEERS_ID);
+    fn claim(owner: &AccountId) -> Option<Claim> => host::claim, read(owner.as_bytes());
     fn replace_claim(owner: &AccountId, expected: Option<Claim>, claim: Option<Claim>) -> Option<Claim>
-        => write(owner.as_bytes());
+        => host::replace_claim, write(owner.as_bytes());
 }
 
 impl Databases {
@@ -35,12 +41,12 @@ impl Databases {
     pub async fn hosts(&self, addresses: &[Address]) -> Result<Vec<Option<Host>>, Report> {
         let accounts: Vec<AccountId> = addresses.iter().map(Address::account).collect();
         self.of_each(&accounts, AccountId::as_bytes, |database, asked| async move {
-            database.hosts(&asked).await
+            host::find_many(&database, &asked).await
         })
         .await
     }
 
-    /// See [`tim_store::Database::change_host`].
+    /// See [`tim_store::host::change`].
     #[crate::boxed]
     pub async fn change_host(
         &self,
@@ -49,7 +55,7 @@ impl Databases {
     ) -> Result<HostChange, Report> {
         let account = address.account();
         self.at(account.as_bytes(), true, |database, epoch| async move {
-            database.change_host(epoch, address, change).await
+            host::change(&database, epoch, address, change).await
         })
         .await
     }
@@ -135,7 +141,7 @@ impl Databases {
     pub async fn has_address_like_account(&self) -> Result<bool, Report> {
         let map = self.map();
         for name in map.databases() {
-            let result = self.database(name)?.has_address_like_account().await;
+            let result = account::has_address_like_account(&self.database(name)?).await;
             self.note(name, &result, false);
             if result.map_err(|error| error.report())? {
                 return Ok(true);
@@ -154,7 +160,7 @@ impl Databases {
         self.merge_peer(&record.cluster, &learnt).await
     }
 
-    /// See [`tim_store::Database::change_peer`]. No row is added while the storage for other clusters is full.
+    /// See [`tim_store::peer::change`]. No row is added while the storage for other clusters is full.
     #[crate::boxed]
     pub async fn change_peer(
         &self,
@@ -167,7 +173,7 @@ impl Databases {
             return Ok(unstored);
         }
         self.at(&cluster.0, true, |database, epoch| async move {
-            database.change_peer(epoch, cluster, change).await
+            peer::change(&database, epoch, cluster, change).await
         })
         .await
     }
@@ -190,7 +196,7 @@ impl Databases {
             return Ok(learnt.clone());
         }
         self.at(&cluster.0, true, |database, epoch| async move {
-            database.merge_peer(epoch, cluster, learnt).await
+            peer::merge(&database, epoch, cluster, learnt).await
         })
         .await
     }

@@ -8,7 +8,7 @@
 use super::Databases;
 use super::reads::FetchJob;
 use tim_core::id::{DatabaseName, Seq};
-use tim_store::{Advanced, ClassEntry, CursorAdvance, Position};
+use tim_store::{Advanced, ClassEntry, CursorAdvance, Position, cursor, roster};
 
 /// Most cursors that one transaction creates.
 const CURSORS_PER_TRANSACTION: usize = 2_000;
@@ -25,7 +25,7 @@ impl Databases {
         for some in begun.chunks(CURSORS_PER_TRANSACTION) {
             let answers = match self.store.database(name) {
                 Ok(database) => {
-                    let result = database.advance_cursors(some).await;
+                    let result = cursor::advance(&database, some).await;
                     self.note(name, &result, true);
                     result.unwrap_or_default()
                 }
@@ -52,7 +52,7 @@ impl Databases {
         }
         let answers = match self.store.database(name) {
             Ok(database) => {
-                let result = database.list_classes(entries).await;
+                let result = roster::list_classes(&database, entries).await;
                 self.note(name, &result, true);
                 result.unwrap_or_default()
             }
@@ -79,7 +79,7 @@ impl Databases {
         }
         let (home, epoch) = self.place(job.account.as_bytes());
         let asked = [(job.account.clone(), epoch)];
-        let result = self.store.database(&home).ok()?.lists_of(&asked).await;
+        let result = roster::lists_of(&self.store.database(&home).ok()?, &asked).await;
         self.note(&home, &result, false);
         let list = result.ok()?.into_iter().next()?.ok()?;
         if list.classes.contains(&job.class) {

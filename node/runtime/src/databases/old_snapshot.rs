@@ -4,7 +4,7 @@ use crate::health::{Component, Effect, HealthRegistry};
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
 use tim_core::id::DatabaseName;
-use tim_store::old_snapshot::OpenSnapshot;
+use tim_store::old_snapshot::{self, OpenSnapshot};
 use tim_store::{Database, StoreError};
 
 const AGE_MAX: Duration = Duration::from_secs(30 * 60);
@@ -27,7 +27,7 @@ impl<'a> SnapshotWatch<'a> {
 
     /// Returns the age of the oldest snapshot, or zero.
     pub(super) async fn check(&mut self, database: &Database) -> Result<Duration, StoreError> {
-        self.oldest = database.oldest_snapshot(self.oldest.as_ref()).await?;
+        self.oldest = old_snapshot::find(database, self.oldest.as_ref()).await?;
         let oldest = self.oldest.as_ref();
         self.report(oldest.map(|oldest| (oldest.age, oldest.pid, oldest.application.as_str())));
         Ok(oldest.map_or(Duration::ZERO, |oldest| oldest.age))

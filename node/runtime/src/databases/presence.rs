@@ -4,11 +4,11 @@ use super::Databases;
 use super::forward::forward;
 use std::collections::HashMap;
 use tim_core::id::{AccountId, DatabaseName};
-use tim_store::Recipient;
+use tim_store::{Recipient, outbox};
 
 forward! {
     pub fn put_presence_events(accounts: &[AccountId], online: bool, to: &[Recipient], at_ns: i64)
-        -> Vec<bool> => each(AccountId::as_bytes);
+        -> Vec<bool> => outbox::put_presence_events, each(AccountId::as_bytes);
 }
 
 impl Databases {

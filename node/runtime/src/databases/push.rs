@@ -6,12 +6,12 @@ use crate::clock;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId};
 use tim_core::push::{Change, Registration};
-use tim_store::push::DeviceId;
-use tim_store::{Position, PositionQuery};
+use tim_store::push::{self, DeviceId};
+use tim_store::{Position, PositionQuery, load, room};
 
 forward! {
     pub fn register_push(device: &DeviceId, registration: &Registration) -> bool
-        => write(device.account.as_bytes());
+        => push::register, write(device.account.as_bytes());
 }
 
 impl Databases {
@@ -22,7 +22,7 @@ impl Databases {
             .of_each(
                 rooms,
                 |room| &room.0[..],
-                |database, rooms| async move { database.members_of_rooms(&rooms).await },
+                |database, rooms| async move { room::members_of_each(&database, &rooms).await },
             )
             .await?;
         let mut active = Vec::with_capacity(rooms.len());
@@ -38,7 +38,7 @@ impl Databases {
         let changed = self.of_each(
             changes,
             |(device, _)| device.account.as_bytes(),
-            |database, changes| async move { database.change_push(&changes, clock::wall_ms()).await },
+            |database, changes| async move { push::change(&database, &changes, clock::wall_ms()).await },
         );
         changed.await.map(drop)
     }
@@ -50,7 +50,7 @@ impl Databases {
         accounts: &[AccountId],
     ) -> Result<Vec<Vec<(DeviceId, Registration)>>, Report> {
         self.of_each(accounts, AccountId::as_bytes, |database, accounts| async move {
-            database.push_registrations(&accounts, clock::wall_ms()).await
+            push::registrations(&database, &accounts, clock::wall_ms()).await
         })
         .await
     }
@@ -71,7 +71,7 @@ impl Databases {
                     account,
                 };
                 let queries: Vec<PositionQuery> = members.into_iter().map(query).collect();
-                database.positions(&queries).await
+                load::positions(&database, &queries).await
             },
         )
         .await

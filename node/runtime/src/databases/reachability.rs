@@ -4,8 +4,8 @@ use super::Databases;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_core::reachability::Probe;
-use tim_store::StoreError;
 use tim_store::connection::within;
+use tim_store::{StoreError, probe};
 
 impl Databases {
     /// Returns the databases that this node cannot commit to, for a reason that may not affect other nodes.
@@ -28,7 +28,7 @@ impl Databases {
         };
         let before = self.health.answers(&name);
         // It runs to its own timeout, at which the pool replaces its silent connections.
-        let probe = tokio::spawn(async move { database.probe().await });
+        let probe = tokio::spawn(async move { probe::run(&database).await });
         Probe::of(match within(limit, probe).await {
             // Commits that wait for a standby would wait on any node.
             Some(probed) => matches!(probed, Ok(Ok(()) | Err(StoreError::CommitStalled { .. }))),

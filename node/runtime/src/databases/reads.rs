@@ -14,7 +14,7 @@ use tim_core::placement;
 use tim_core::session::{self, Event};
 use tim_store::{
     Admitted, Annotated, AnnotatedPage, HistoryQuery, HistoryReader, PageShape, Position, PositionQuery,
-    Priority, StoreError,
+    Priority, StoreError, annotation, backlog, history, load,
 };
 
 /// Fetches that run at once per database.
@@ -119,10 +119,12 @@ fn history_query(
 }
 
 forward! {
-    pub fn history_reader(conversation: &ConversationId, account: &AccountId) -> HistoryReader => read(&conversation.0);
-    pub fn entry_by_mid(conversation: &ConversationId, mid: Mid) -> Option<Entry> => read(&conversation.0);
+    pub fn history_reader(conversation: &ConversationId, account: &AccountId) -> HistoryReader
+        => history::reader, read(&conversation.0);
+    pub fn entry_by_mid(conversation: &ConversationId, mid: Mid) -> Option<Entry>
+        => history::entry_by_mid, read(&conversation.0);
     pub fn existing_messages(conversation: &ConversationId, visibility: &Visibility, mids: &[Mid])
-        -> Vec<Mid> => read(&conversation.0);
+        -> Vec<Mid> => history::existing_messages, read(&conversation.0);
 }
 
 impl Databases {
@@ -217,7 +219,9 @@ impl Databases {
             account: job.account.clone(),
         };
         let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
-        let result = self.timed(name, database.reading_positions(&queries)).await;
+        let result = self
+            .timed(name, load::reading_positions(&database, &queries))
+            .await;
         self.note(name, &result, false);
         let positions = match result {
             Ok(positions) => positions,
@@ -233,7 +237,7 @@ impl Databases {
             let (after, count) = page.unwrap_or((Seq(0), 0));
             ranges.push((job.conversation, job.epoch, after, count.min(share)));
         }
-        let result = self.timed(name, database.first_entries(&ranges)).await;
+        let result = self.timed(name, backlog::first_entries(&database, &ranges)).await;
         self.note(name, &result, false);
         Some(result.map(|pages| positions.into_iter().zip(pages).collect()))
     }
@@ -328,7 +332,7 @@ impl Databases {
         self.at(&conversation.0, false, |database, epoch| async move {
             let (query, after) = history_query((*conversation, epoch), range, limit, max_bytes);
             Priority::Interactive
-                .at_most(database.visible_history(query, visibility, after))
+                .at_most(history::visible_page(&database, query, visibility, after))
                 .await
         })
         .await
@@ -348,13 +352,15 @@ impl Databases {
         self.at(&conversation.0, false, |database, epoch| async move {
             let (query, after) = history_query((*conversation, epoch), range, limit, max_bytes);
             Priority::Interactive
-                .at_most(database.annotated_history(query, visibility, after, shape))
+                .at_most(history::annotated_page(
+                    &database, query, visibility, after, shape,
+                ))
                 .await
         })
         .await
     }
 
-    /// See [`tim_store::Database::messages_by_mid`].
+    /// See [`tim_store::history::messages_by_mid`].
     #[crate::boxed]
     pub async fn messages_by_mid(
         &self,
@@ -365,7 +371,7 @@ impl Databases {
     ) -> Result<AnnotatedPage, Report> {
         let max_bytes = max_bytes.min(HISTORY_BYTES_MAX);
         self.at(&conversation.0, false, |database, epoch| async move {
-            let read = database.messages_by_mid(epoch, conversation, visibility, mids, max_bytes);
+            let read = history::messages_by_mid(&database, epoch, conversation, visibility, mids, max_bytes);
             Priority::Interactive.at_most(read).await
         })
         .await
@@ -383,7 +389,7 @@ impl Databases {
             .of_each(
                 messages,
                 |(conversation, _)| &conversation.0[..],
-                |database, messages| async move { database.annotations(&messages, max_bytes).await },
+                |database, messages| async move { annotation::read(&database, &messages, max_bytes).await },
             )
             .await?;
         Ok(found.into_iter().map_while(|annotated| annotated).collect())

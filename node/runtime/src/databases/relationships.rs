@@ -7,7 +7,9 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::ConversationState;
 use tim_core::id::{AccountId, ConversationId, Epoch};
-use tim_store::{AccountRow, Database, ListEntry, ListedConversation, Listing, StoreError};
+use tim_store::{
+    AccountRow, Database, ListEntry, ListedConversation, Listing, StoreError, account, load, roster,
+};
 
 /// Larger requests run alone.
 const SHARED_KEYS_MAX: usize = 16;
@@ -48,7 +50,7 @@ fn add(database: Database, additions: Vec<(Addition, Epoch)>) -> BoxFuture<'stat
         )
     };
     let (entries, needs_previous): (Vec<_>, Vec<_>) = additions.into_iter().map(split).unzip();
-    Box::pin(async move { database.list_dependent(&entries, &needs_previous).await })
+    Box::pin(async move { roster::list_dependent(&database, &entries, &needs_previous).await })
 }
 
 impl Databases {
@@ -72,7 +74,7 @@ impl Databases {
             self.share(
                 (database, keys),
                 |queues| &queues.accounts,
-                |database, keys| Box::pin(async move { database.find_accounts(&keys).await }),
+                |database, keys| Box::pin(async move { account::find_many(&database, &keys).await }),
             )
         };
         let rows = self.of_each(std::slice::from_ref(account), AccountId::as_bytes, read);
@@ -99,7 +101,7 @@ impl Databases {
             self.share(
                 (database, keys),
                 |queues| &queues.states,
-                |database, keys| Box::pin(async move { database.open_conversations(&keys).await }),
+                |database, keys| Box::pin(async move { load::open_conversations(&database, &keys).await }),
             )
         };
         self.of_each(conversations, |id| &id.0[..], read).await
@@ -112,7 +114,7 @@ impl Databases {
             self.share(
                 (database, keys),
                 |queues| &queues.lengths,
-                |database, keys| Box::pin(async move { database.list_lengths(&keys).await }),
+                |database, keys| Box::pin(async move { roster::list_lengths(&database, &keys).await }),
             )
         };
         let lengths = self.of_each(std::slice::from_ref(account), AccountId::as_bytes, read);

@@ -13,7 +13,7 @@ use tim_core::placement::SLOT_COUNT;
 use tim_federation::{
     Address, ClusterId, Full, Ledger, Payer, Source, StorageLimits, StorageQuota, StorageUsage,
 };
-use tim_store::replication::RemoteRecord;
+use tim_store::remote_usage::{self, RemoteRecord};
 use tim_telemetry::{attribute, counter, names};
 use tokio::sync::watch;
 
@@ -134,7 +134,8 @@ impl RemoteStorage {
 }
 
 forward! {
-    pub fn uncounted_conversations(from: Slot) -> (Vec<ConversationId>, Slot) => read_slot(from);
+    pub fn uncounted_conversations(from: Slot) -> (Vec<ConversationId>, Slot)
+        => remote_usage::uncounted_conversations, read_slot(from);
 }
 
 impl Databases {
@@ -187,7 +188,7 @@ impl Databases {
         };
         let charges = self
             .at_slot(first.slot(), false, |database, epoch| async move {
-                database.charges(epoch, records).await
+                remote_usage::charges(&database, epoch, records).await
             })
             .await?;
         let (mut changed, mut growth) = (Vec::new(), 0);
@@ -202,7 +203,7 @@ impl Databases {
         let _reservation = reserved.map_err(|full| self.remote_storage.refusal(payer.peer, full))?;
         let changed = &changed;
         self.at_slot(first.slot(), true, |database, epoch| async move {
-            database.set_charges(epoch, changed, payer, bytes).await
+            remote_usage::set_charges(&database, epoch, changed, payer, bytes).await
         })
         .await
     }
@@ -215,7 +216,7 @@ impl Databases {
         let (mut from, mut usage, mut is_complete) = (Slot(0), StorageUsage::default(), true);
         while from.0 < SLOT_COUNT {
             let page = self.at_slot(from, false, move |database, epoch| async move {
-                database.remote_usage(epoch, from).await
+                remote_usage::page(&database, epoch, from).await
             });
             // `at_slot` reports the error.
             let Ok(page) = page.await else {
@@ -242,7 +243,7 @@ impl Databases {
         }
     }
 
-    /// See [`tim_store::Database::count_older_events`].
+    /// See [`tim_store::remote_usage::count_older_events`].
     #[crate::boxed]
     pub async fn count_older_events(
         &self,
@@ -256,9 +257,7 @@ impl Databases {
         let addresses: Vec<Address> = participants.map(|one| one.address).collect();
         let hosted = &self.hosted_among(&addresses).await?;
         self.at(&conversation.0, true, |database, epoch| async move {
-            database
-                .count_older_events(epoch, conversation, hosted, after)
-                .await
+            remote_usage::count_older_events(&database, epoch, conversation, hosted, after).await
         })
         .await
     }

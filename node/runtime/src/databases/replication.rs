@@ -6,25 +6,25 @@ use tim_catalogue::Report;
 use tim_core::border::shipping::{LogRange, Page, Settled};
 use tim_core::conversation::{CursorPosition, EventRef};
 use tim_core::id::{ConversationId, DataCenterNumber, DatabaseName};
-use tim_store::replication::{
-    Backlog, BaselineCursor, BaselinePage, CursorId, ForeignCursor, Owed, OwedPeer, OwedQuery, RegisterPage,
-    Resend, SignedLog, Subject,
-};
+use tim_store::ids::CursorId;
+use tim_store::owed::{self, Backlog, Owed, OwedPeer, OwedQuery, Resend, Subject};
+use tim_store::replication::{self, BaselineCursor, BaselinePage, ForeignCursor, RegisterPage, SignedLog};
 
 forward! {
-    pub fn settle_owed(name: &DatabaseName, peer: OwedPeer, settled: &[Settled]) -> () => write_database;
-    pub fn clear_owed(name: &DatabaseName, owed: &[Owed]) -> () => write_database;
+    pub fn settle_owed(name: &DatabaseName, peer: OwedPeer, settled: &[Settled]) -> ()
+        => owed::settle, write_database;
+    pub fn clear_owed(name: &DatabaseName, owed: &[Owed]) -> () => owed::clear, write_database;
     pub fn mark_owed(name: &DatabaseName, peer: DataCenterNumber, subjects: &[Subject], resend: Resend) -> ()
-        => write_database;
-    pub fn drop_owed(name: &DatabaseName, peer: DataCenterNumber) -> () => write_database;
+        => owed::mark, write_database;
+    pub fn drop_owed(name: &DatabaseName, peer: DataCenterNumber) -> () => owed::drop_peer, write_database;
     pub fn has_events(wanted: &[(ConversationId, Vec<EventRef>)]) -> Vec<bool>
-        => each(|(conversation, _)| &conversation.0[..]);
+        => replication::has_events, each(|(conversation, _)| &conversation.0[..]);
     pub fn signed_logs(conversations: &[ConversationId]) -> Vec<Option<SignedLog>>
-        => each(|conversation| &conversation.0[..]);
+        => replication::signed_logs, each(|conversation| &conversation.0[..]);
     pub fn registers(conversation: &ConversationId, after: Option<[u8; 16]>) -> RegisterPage
-        => read(&conversation.0);
+        => replication::registers, read(&conversation.0);
     pub fn cursor_positions(cursors: &[CursorId]) -> Vec<Option<CursorPosition>>
-        => each(|cursor| &cursor.conversation.0[..]);
+        => replication::cursor_positions, each(|cursor| &cursor.conversation.0[..]);
 }
 
 impl Databases {
@@ -35,29 +35,27 @@ impl Databases {
         query: OwedQuery<impl Into<OwedPeer>>,
     ) -> Result<Vec<Owed>, Report> {
         let query = query.generalise();
-        self.on_database(name, false, |database| async move { database.owed(query).await })
-            .await
+        self.on_database(name, false, |database| async move {
+            owed::list(&database, query).await
+        })
+        .await
     }
 
     /// Counts a database's rows that are owed to a peer.
     pub async fn backlog(&self, name: &DatabaseName, peer: impl Into<OwedPeer>) -> Result<Backlog, Report> {
         let peer: OwedPeer = peer.into();
-        self.on_database(
-            name,
-            false,
-            |database| async move { database.backlog(peer).await },
-        )
+        self.on_database(name, false, |database| async move {
+            owed::backlog(&database, peer).await
+        })
         .await
     }
 
     /// Deletes the rows that were cleared during a repartition.
     pub async fn purge_owed(&self, name: &DatabaseName, peer: impl Into<OwedPeer>) -> Result<(), Report> {
         let peer: OwedPeer = peer.into();
-        self.on_database(
-            name,
-            true,
-            |database| async move { database.purge_owed(peer).await },
-        )
+        self.on_database(name, true, |database| async move {
+            owed::purge(&database, peer).await
+        })
         .await
     }
 
@@ -73,7 +71,7 @@ impl Databases {
         let ranges: &[_] = &ranges.iter().map(with_epoch).collect::<Vec<_>>();
         let pages = self
             .on_database(name, false, |database| async move {
-                database.read_logs(ranges, max_bytes).await
+                replication::read_logs(&database, ranges, max_bytes).await
             })
             .await?;
         if pages.contains(&Page::Moved) {
@@ -91,7 +89,7 @@ impl Databases {
     ) -> Result<BaselinePage, Report> {
         let after = after.as_ref();
         self.at(&conversation.0, false, |database, epoch| async move {
-            database.baseline(epoch, conversation, after).await
+            replication::baseline(&database, epoch, conversation, after).await
         })
         .await
     }
@@ -106,7 +104,7 @@ impl Databases {
         self.of_each(
             cursors,
             |cursor| &cursor.id.conversation.0[..],
-            |database, cursors| async move { database.merge_cursors(from, &cursors).await },
+            |database, cursors| async move { replication::merge_cursors(&database, from, &cursors).await },
         )
         .await
     }

@@ -6,16 +6,23 @@ use tim_catalogue::Report;
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_store::Removal;
-use tim_store::report::{AbuseReport, Filed, Filing, Listed, Position, Query, ReportId, Resolution, Terms};
+use tim_store::report::{
+    self, AbuseReport, Filed, Filing, Listed, Position, Query, ReportId, Resolution, Terms,
+};
 
 forward! {
-    pub fn file_report(report: &AbuseReport, terms: Terms) -> Filing => write(report.reporter.as_bytes());
-    pub fn find_report(id: ReportId, now_ms: i64) -> Option<Filed> => read_slot(id.slot());
-    pub fn resolve_report(id: ReportId, resolution: &Resolution) -> Option<Filed> => write_slot(id.slot());
-    fn reports_in_range(from: Slot, query: &Query) -> (Vec<Listed>, Slot) => read_slot(from);
-    fn count_open_reports_in_range(from: Slot, query: &Query) -> (usize, Slot) => read_slot(from);
+    pub fn file_report(report: &AbuseReport, terms: Terms) -> Filing
+        => report::file, write(report.reporter.as_bytes());
+    pub fn find_report(id: ReportId, now_ms: i64) -> Option<Filed> => report::find, read_slot(id.slot());
+    pub fn resolve_report(id: ReportId, resolution: &Resolution) -> Option<Filed>
+        => report::resolve, write_slot(id.slot());
+    fn reports_in_range(from: Slot, query: &Query) -> (Vec<Listed>, Slot)
+        => report::list_in_range, read_slot(from);
+    fn count_open_reports_in_range(from: Slot, query: &Query) -> (usize, Slot)
+        => report::count_open_in_range, read_slot(from);
     // It rarely writes, so its success does not show that the database accepts writes.
-    fn remove_reports_in_range(from: Slot, accused: &AccountId) -> (Removal, Slot) => read_slot(from);
+    fn remove_reports_in_range(from: Slot, accused: &AccountId) -> (Removal, Slot)
+        => report::remove_in_range, read_slot(from);
 }
 
 impl Databases {

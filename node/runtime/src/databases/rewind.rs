@@ -13,7 +13,7 @@ use tim_core::id::{AccountId, ConversationId, DatabaseName, Slot};
 use tim_core::rewind::continuity::{Claims, Continuity};
 use tim_core::rewind::{Cause, HighWaterMark, SWITCHOVER_MAX};
 use tim_peer::envelope::Envelope;
-use tim_store::{Database, Engine, Position, ScanPosition, ScannedPage, StoreError};
+use tim_store::{Database, Engine, Position, ScanPosition, ScannedPage, StoreError, rewind};
 use tokio::time::Instant;
 
 /// How often a database's high-water mark rises while it is written.
@@ -33,7 +33,8 @@ const SETTLE_ROUNDS_MAX: usize = 3;
 const STALE_POSITIONS_MS: i64 = 60_000;
 
 forward! {
-    pub fn record_repair(name: &DatabaseName, epoch: u64, scanned: Option<Slot>) -> () => write_database;
+    pub fn record_repair(name: &DatabaseName, epoch: u64, scanned: Option<Slot>) -> ()
+        => rewind::record_repair, write_database;
 }
 
 fn addressee(entry: &Entry) -> Option<AccountId> {
@@ -85,7 +86,7 @@ impl Databases {
         for name in names {
             result = self
                 .on_database(name, true, |database| async move {
-                    database.confirm_rewinds(epoch).await
+                    rewind::confirm(&database, epoch).await
                 })
                 .await;
             if result.is_ok() {
@@ -102,7 +103,7 @@ impl Databases {
         let until_ms = crate::clock::wall_ms() + duration.min(SWITCHOVER_MAX).as_millis() as i64;
         let stored = if duration.is_zero() { 0 } else { until_ms };
         self.on_database(name, true, |database| async move {
-            database.announce_switchover(stored).await
+            rewind::announce_switchover(&database, stored).await
         })
         .await?;
         Ok(until_ms)
@@ -118,7 +119,7 @@ impl Databases {
         self.need_probe.notify_waiters();
     }
 
-    /// See [`Database::changed_conversations`].
+    /// See [`tim_store::rewind::changed_conversations`].
     #[crate::boxed]
     pub async fn changed_conversations(
         &self,
@@ -126,9 +127,7 @@ impl Databases {
         since_ns: i64,
     ) -> Result<ScannedPage, Report> {
         self.at_slot(position.slot(), false, |database, epoch| async move {
-            database
-                .changed_conversations(epoch, position, since_ns, addressee)
-                .await
+            rewind::changed_conversations(&database, epoch, position, since_ns, addressee).await
         })
         .await
     }
@@ -142,7 +141,7 @@ impl Databases {
         // A missing receipt marks the database as incomplete, which the next round declares.
         for _ in 0..SETTLE_ROUNDS_MAX {
             self.settle_timeline(database).await?;
-            match database.check_all_receipts().await {
+            match rewind::check_all_receipts(database).await {
                 Ok(true) => return Ok(()),
                 Ok(false) | Err(StoreError::ServerChanged { .. }) => {}
                 Err(error) => return Err(error),
@@ -174,7 +173,7 @@ impl Databases {
             && let Ok(database) = self.store.database(name)
             && database.keeps_receipts()
         {
-            database.note_loss();
+            rewind::note_loss(&database);
         }
     }
 
@@ -185,10 +184,10 @@ impl Databases {
         let mut claims = Claims::new();
         let mut first_verdict: Option<Instant> = None;
         // It is read after each query of the peers, because one of them may have settled this very server.
-        while !database.is_intact(self.is_in_map(name)).await? {
+        while !rewind::is_intact(database, self.is_in_map(name)).await? {
             match &user {
                 None if polls > 0 => {
-                    let continuity = database.continuity(&claims).await?;
+                    let continuity = rewind::continuity(database, &claims).await?;
                     let waited = first_verdict.get_or_insert_with(Instant::now).elapsed();
                     let is_awaited = |node: &String| self.awaits_receipts_of(node);
                     let is_early =
@@ -225,7 +224,7 @@ impl Databases {
             Continuity::Proven | Continuity::Broken => String::new(),
         };
         let epoch = database.high_water_mark().epoch();
-        match database.settle_with(self.is_in_map(name), claims).await? {
+        match rewind::settle_with(database, self.is_in_map(name), claims).await? {
             None if continuity == Continuity::Proven => {
                 self.agreement.proven_changes.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(database = %name, host = database.host(), "the database's new server has every acknowledged commit");
@@ -284,10 +283,10 @@ impl Databases {
         if (*previous == HighWaterMark::default() || database.high_water_mark() == *previous)
             && self.error_at(name).is_none()
         {
-            result = database.advance_high_water_mark().await.map(drop);
+            result = rewind::advance_high_water_mark(&database).await.map(drop);
         }
-        if database.has_old_receipts() && self.error_at(name).is_none() {
-            result = result.and(database.raise_high_water_mark().await.map(drop));
+        if rewind::has_old_receipts(&database) && self.error_at(name).is_none() {
+            result = result.and(rewind::raise_high_water_mark(&database).await.map(drop));
         }
         *previous = database.high_water_mark();
         task.set_interval(match database.timeline() {

@@ -8,7 +8,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::{Invitation, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, RoomId, Seq};
 use tim_core::placement;
-use tim_store::{Database, Listed};
+use tim_store::{Database, Listed, room};
 use tokio::sync::SemaphorePermit;
 
 /// The most member lists of large rooms in memory at once. Each takes about 10 MiB until it is sent.
@@ -18,7 +18,7 @@ const SHORT_LIST_MEMBERS: u32 = 5_000;
 
 forward! {
     pub fn invitations(conversation: &ConversationId, after: Option<&AccountId>, limit: usize) -> Vec<Invitation>
-        => read(&conversation.0);
+        => room::invitations, read(&conversation.0);
 }
 
 impl Databases {
@@ -37,7 +37,7 @@ impl Databases {
         conversation: &ConversationId,
         epoch: Epoch,
     ) -> Option<Vec<AccountId>> {
-        let members = database.room_accounts(conversation, epoch, &[Standing::MEMBER]);
+        let members = room::accounts(database, conversation, epoch, &[Standing::MEMBER]);
         let result = self.timed(database.name(), members).await;
         self.note(database.name(), &result, false);
         result.ok()
@@ -80,7 +80,7 @@ impl Databases {
         let conversation = &placement::room_conversation(room);
         let mut accounts = self
             .at(&conversation.0, false, |database, epoch| async move {
-                database.room_accounts(conversation, epoch, standings).await
+                room::accounts(&database, conversation, epoch, standings).await
             })
             .await?;
         accounts.sort_unstable();

@@ -6,7 +6,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::{Relation, Relations, Side};
 use tim_core::id::{AccountId, ConversationId};
 use tim_core::placement;
-use tim_store::{AccountList, Listed, ListedConversation};
+use tim_store::{AccountList, Listed, ListedConversation, roster};
 
 /// The other account of a direct conversation in an account's list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +119,7 @@ impl Databases {
             .of_each(
                 std::slice::from_ref(account),
                 AccountId::as_bytes,
-                |database, asked| async move { database.lists_of(&asked).await },
+                |database, asked| async move { roster::lists_of(&database, &asked).await },
             )
             .await?;
         Ok(lists.into_iter().next().unwrap_or_default())

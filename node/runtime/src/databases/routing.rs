@@ -1,4 +1,4 @@
-//! The holders of signed conversations, and what is owed to them. See [`tim_store::replication::OwedPeer`].
+//! The holders of signed conversations, and what is owed to them. See [`tim_store::owed::OwedPeer`].
 
 use super::Databases;
 use super::forward::forward;
@@ -7,17 +7,18 @@ use tim_catalogue::Report;
 use tim_core::conversation::RoomMember;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_federation::{Address, ClusterId, Conversation, Holders, Participant};
-use tim_store::replication::{Backlog, CursorId, OwedPeer, Resend, Routed, Subject};
-use tim_store::{Listed, MemberStateId, PositionQuery};
+use tim_store::ids::CursorId;
+use tim_store::owed::{self, Backlog, OwedPeer, Resend, Routed, Subject};
+use tim_store::{Listed, MemberStateId, PositionQuery, load, room};
 
 const MARKS_PER_TRANSACTION: usize = 256;
 
 forward! {
-    pub fn route_owed(name: &DatabaseName, routed: &[Routed]) -> () => write_database;
-    pub fn owed_clusters(name: &DatabaseName) -> Vec<ClusterId> => read_database;
-    pub fn total_backlog(name: &DatabaseName) -> Backlog => read_database;
+    pub fn route_owed(name: &DatabaseName, routed: &[Routed]) -> () => owed::route, write_database;
+    pub fn owed_clusters(name: &DatabaseName) -> Vec<ClusterId> => owed::clusters, read_database;
+    pub fn total_backlog(name: &DatabaseName) -> Backlog => owed::total_backlog, read_database;
     pub fn replicated_conversations(name: &DatabaseName, after: Option<ConversationId>, limit: u32)
-        -> Vec<ConversationId> => read_database;
+        -> Vec<ConversationId> => owed::replicated_conversations, read_database;
 }
 
 impl Databases {
@@ -106,7 +107,7 @@ impl Databases {
                 |conversation| &conversation.0[..],
                 |database, asked| {
                     let queries: Vec<PositionQuery> = asked.into_iter().map(query).collect();
-                    async move { database.positions(&queries).await }
+                    async move { load::positions(&database, &queries).await }
                 },
             )
             .await?;
@@ -123,7 +124,7 @@ impl Databases {
     #[crate::boxed]
     pub async fn owed_peers(&self, conversation: &ConversationId) -> Result<Vec<OwedPeer>, Report> {
         self.at(&conversation.0, false, |database, epoch| async move {
-            database.owed_peers(conversation, epoch).await
+            owed::peers(&database, conversation, epoch).await
         })
         .await
     }
@@ -141,7 +142,7 @@ impl Databases {
         for (name, subjects) in by_database {
             for subjects in subjects.chunks(MARKS_PER_TRANSACTION) {
                 self.on_database(&name, true, |database| async move {
-                    database.mark_owed(OwedPeer::Router, subjects, resend).await
+                    owed::mark(&database, OwedPeer::Router, subjects, resend).await
                 })
                 .await?;
                 self.owed_to_router.send_replace(());
@@ -160,7 +161,7 @@ impl Databases {
         let id = &conversation.id();
         let rows = self
             .at(&id.0, false, |database, epoch| async move {
-                database.room_members(id, epoch).await
+                room::members(&database, id, epoch).await
             })
             .await?;
         let members = rows

@@ -5,12 +5,13 @@ use super::forward::forward;
 use tim_catalogue::Report;
 use tim_core::conversation::{Entry, Submission};
 use tim_core::id::{AccountId, ContentHash, ConversationId};
+use tim_store::sent;
 
 forward! {
     fn sent_entry(conversation: &ConversationId, identity: (&AccountId, i64, ContentHash))
-        -> Option<Entry> => read(&conversation.0);
+        -> Option<Entry> => sent::entry, read(&conversation.0);
     pub fn message_with_id(conversation: &ConversationId, identity: (&AccountId, i64))
-        -> Option<(Entry, ContentHash)> => read(&conversation.0);
+        -> Option<(Entry, ContentHash)> => sent::message_with_id, read(&conversation.0);
 }
 
 impl Databases {

@@ -10,7 +10,10 @@ use crate::session::Envelope;
 use tim_core::conversation::import::Unread;
 use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
-use tim_store::{Database, EntriesAfter, Position, StandingQuery, StoreError};
+use tim_store::{
+    Database, EntriesAfter, Position, StandingQuery, StoreError, annotation, import, live, load, message,
+    room,
+};
 
 /// Up to this many entries before the head are all read. That costs no more than a query for the invisible runs among
 /// them.
@@ -89,7 +92,7 @@ impl Reader<'_> {
         };
         if is_gap {
             // Only retention may explain a gap at the start. Skipping any other gap would lose messages.
-            let trimmed = database.trimmed_up_to(self.epoch, self.conversation).await?;
+            let trimmed = message::trimmed_up_to(database, self.epoch, self.conversation).await?;
             let nothing_until = shown.after.max(trimmed.min(shown.until));
             next.entries.retain(|entry| entry.seq > nothing_until);
             next.nothing_until = nothing_until;
@@ -108,7 +111,7 @@ impl Reader<'_> {
         let Some(last) = last.filter(|last| *last < self.position.head && entries.iter().all(is_read)) else {
             return Ok(None);
         };
-        let runs = database.imported_runs(self.epoch, self.conversation).await?;
+        let runs = import::runs(database, self.epoch, self.conversation).await?;
         let end = runs.skip_forward(last, self.position.unread_import);
         Ok(Some(end.min(self.position.head)).filter(|end| *end > last))
     }
@@ -117,7 +120,7 @@ impl Reader<'_> {
     async fn erase_imported(&self, database: &Database, entries: &mut [Entry]) -> Result<(), StoreError> {
         let mut unread = self.position.unread_import;
         if unread != Unread::default() && entries.iter().any(Entry::is_imported) {
-            let runs = database.imported_runs(self.epoch, self.conversation).await?;
+            let runs = import::runs(database, self.epoch, self.conversation).await?;
             unread = runs.unread(unread);
         }
         for entry in entries {
@@ -177,7 +180,7 @@ impl Reader<'_> {
                 account: entry.sender.clone(),
             })
             .collect();
-        let standings = database.standings(&queries).await?;
+        let standings = room::standings(database, &queries).await?;
         for (entry, found) in applications.into_iter().zip(standings) {
             let waits = |row: Option<RoomMember>| row.is_some_and(|row| row.standing == Standing::APPLIED);
             // If the standing is unknown, the request is delivered.
@@ -202,9 +205,7 @@ impl Reader<'_> {
         let places = entries
             .iter()
             .map(|entry| ((*self.conversation, entry.seq), self.epoch));
-        let found = database
-            .annotations(&Vec::from_iter(places), PAGE_BYTES_MAX)
-            .await?;
+        let found = annotation::read(database, &Vec::from_iter(places), PAGE_BYTES_MAX).await?;
         let found: Vec<_> = found.into_iter().map_while(|annotated| annotated.ok()?).collect();
         entries.truncate(found.len());
         for (entry, annotated) in entries.iter_mut().zip(found) {
@@ -235,7 +236,7 @@ impl Reader<'_> {
             limit,
             max_bytes: PAGE_BYTES_MAX,
         };
-        let entries = database.entries_after(query).await?;
+        let entries = load::entries_after(database, query).await?;
         self.visible(database, shown, entries).await
     }
 
@@ -287,7 +288,7 @@ impl Reader<'_> {
         if (is_member && is_alone) || !entries.iter().any(|entry| entry.kind.ends_with_room()) {
             return Ok(());
         }
-        if database.is_cancelled_room(self.epoch, self.conversation).await? {
+        if live::is_cancelled_room(database, self.epoch, self.conversation).await? {
             for entry in entries.iter_mut().filter(|entry| entry.kind.ends_with_room()) {
                 *entry = entry.erased();
             }
@@ -300,9 +301,7 @@ impl Reader<'_> {
         if !self.needs_quiet_runs(from) {
             return Ok(QuietRuns::default());
         }
-        database
-            .quiet_runs(self.conversation, self.epoch, self.account)
-            .await
+        room::quiet_runs(database, self.conversation, self.epoch, self.account).await
     }
 
     fn needs_quiet_runs(&self, from: Seq) -> bool {

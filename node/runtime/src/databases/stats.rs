@@ -12,7 +12,7 @@ use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
 use tim_core::id::DatabaseName;
 use tim_store::repartition::Standbys;
-use tim_store::{Database, RareRows, StoreError};
+use tim_store::{Database, RareRows, StoreError, figures, probe, statistics};
 
 /// Timeout of one statistic. A server that has to sum thousands of files leaves it unknown.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -52,11 +52,11 @@ impl StatsCache {
 }
 
 impl Databases {
-    /// See [`tim_store::Database::may_have`].
+    /// See [`tim_store::probe::may_have`].
     pub fn may_have(&self, name: &DatabaseName, rows: RareRows) -> bool {
         self.store
             .database(name)
-            .is_ok_and(|database| database.may_have(rows))
+            .is_ok_and(|database| probe::may_have(&database, rows))
     }
 
     /// Returns the latest statistics of a database.
@@ -75,7 +75,7 @@ fn ok_or_log<T>(name: &DatabaseName, answer: Result<T, StoreError>) -> Option<T>
 /// Reads the schema version of a migrated database.
 pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
     if let Ok(database) = databases.store.database(name) {
-        let schema = ok_or_log(name, database.schema_number(QUERY_TIMEOUT).await);
+        let schema = ok_or_log(name, figures::schema_number(&database, QUERY_TIMEOUT).await);
         databases.stats.change(name, |stats| stats.schema = schema);
     }
 }
@@ -84,7 +84,7 @@ pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
 #[crate::boxed]
 pub(super) async fn follow(databases: &Databases, name: &DatabaseName) {
     if let Ok(database) = databases.store.database(name) {
-        let messages = ok_or_log(name, database.message_count(QUERY_TIMEOUT).await).flatten();
+        let messages = ok_or_log(name, figures::message_count(&database, QUERY_TIMEOUT).await).flatten();
         databases.stats.change(name, |stats| stats.messages = messages);
     }
     let health = &databases.registry;
@@ -152,8 +152,7 @@ async fn analyze(databases: &Databases, name: &DatabaseName, checked_at: &mut u6
     };
     let sent = database.statements_sent();
     if sent.abs_diff(*checked_at) >= GROWTH_STATEMENTS {
-        database
-            .analyze_outgrown()
+        statistics::analyze_outgrown(&database)
             .await
             .map_err(|error| error.report())?;
         *checked_at = sent;
@@ -163,7 +162,7 @@ async fn analyze(databases: &Databases, name: &DatabaseName, checked_at: &mut u6
 
 async fn size(databases: &Databases, name: &DatabaseName) -> Option<u64> {
     let database = healthy(databases, name)?;
-    ok_or_log(name, database.size_bytes(QUERY_TIMEOUT).await)
+    ok_or_log(name, figures::size_bytes(&database, QUERY_TIMEOUT).await)
 }
 
 #[crate::boxed]

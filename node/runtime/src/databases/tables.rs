@@ -5,7 +5,7 @@ use crate::health::{Component, Effect, HealthRegistry};
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
-use tim_store::{Database, StoreError, tables};
+use tim_store::{Database, StoreError, table_checks as tables};
 
 /// Dropping it, as when the database is removed, clears its problem.
 pub(super) struct TableWatch<'a> {

@@ -13,7 +13,7 @@ use tim_catalogue::Report;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
-use tim_store::{AccountPosition, Listed, ListedConversation, ScannedAccount};
+use tim_store::{AccountPosition, Listed, ListedConversation, ScannedAccount, account};
 use tokio::time::Instant;
 
 const ACCOUNTS_MAX: u64 = 200_000;
@@ -78,7 +78,8 @@ fn is_active(own: Option<&Tenant>, what: &Listed, other: Option<&Tenant>) -> boo
 }
 
 forward! {
-    pub fn account_tenants(accounts: &[AccountId]) -> Vec<Option<Tenant>> => each(AccountId::as_bytes);
+    pub fn account_tenants(accounts: &[AccountId]) -> Vec<Option<Tenant>>
+        => account::tenants, each(AccountId::as_bytes);
 }
 
 impl Databases {
@@ -268,7 +269,7 @@ impl Databases {
         while scanned.len() < limit && after.slot < Slot(SLOT_COUNT) {
             let (until, left) = (self.map().end_of(after.slot), limit - scanned.len());
             let page = self.at_slot(after.slot, false, move |database, epoch| async move {
-                database.scan_accounts(epoch, after, until, left).await
+                account::scan(&database, epoch, after, until, left).await
             });
             scanned.extend(page.await?);
             after = AccountPosition {

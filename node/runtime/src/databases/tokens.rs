@@ -4,8 +4,8 @@ use super::Databases;
 use super::token_record::TokenRecord;
 use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
-use tim_store::TokenRow;
-use tim_store::token::TokenChange;
+use tim_store::token::{self, TokenChange};
+use tim_store::{TokenRow, expiry};
 use tim_wire::LoginToken;
 
 impl Databases {
@@ -20,7 +20,7 @@ impl Databases {
         let bytes = token.number().to_be_bytes();
         let owner = &record.encode();
         self.at(&bytes, true, move |database, epoch| async move {
-            database.put_token(epoch, &bytes, owner, expires_ms).await
+            token::put(&database, epoch, &bytes, owner, expires_ms).await
         })
         .await
     }
@@ -30,7 +30,7 @@ impl Databases {
     pub async fn find_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
         let bytes = token.number().to_be_bytes();
         let found = self.at(&bytes, false, move |database, epoch| async move {
-            database.find_token(epoch, &bytes, crate::clock::wall_ms()).await
+            token::find(&database, epoch, &bytes, crate::clock::wall_ms()).await
         });
         // An undecodable record counts as missing. Tokens are short-lived, and the client requests another.
         Ok(found.await?.and_then(|owner| TokenRecord::decode(&owner)))
@@ -41,9 +41,7 @@ impl Databases {
     pub async fn find_used_token(&self, token: LoginToken) -> Result<Option<TokenRecord>, Report> {
         let bytes = token.number().to_be_bytes();
         let found = self.at(&bytes, false, move |database, epoch| async move {
-            database
-                .find_used_token(epoch, &bytes, crate::clock::wall_ms())
-                .await
+            token::find_used(&database, epoch, &bytes, crate::clock::wall_ms()).await
         });
         Ok(found.await?.and_then(|owner| TokenRecord::decode(&owner)))
     }
@@ -60,7 +58,7 @@ impl Databases {
             .map(|token| token.number().to_be_bytes().to_vec())
             .collect();
         self.of_each(&keys, Vec::as_slice, |database, asked| async move {
-            database.change_tokens(&asked, change).await
+            token::change(&database, &asked, change).await
         })
         .await
     }
@@ -70,7 +68,7 @@ impl Databases {
     pub async fn take_token(&self, token: LoginToken) -> Result<bool, Report> {
         let bytes = token.number().to_be_bytes();
         self.at(&bytes, true, move |database, epoch| async move {
-            database.take_token(epoch, &bytes, crate::clock::wall_ms()).await
+            token::take(&database, epoch, &bytes, crate::clock::wall_ms()).await
         })
         .await
     }
@@ -83,7 +81,7 @@ impl Databases {
         }
         if let Ok(database) = self.store.database(name)
             && let Ok(now_ms) = self.expiry_ms(name).await
-            && let Err(error) = database.sweep_expired(now_ms).await
+            && let Err(error) = expiry::sweep_expired(&database, now_ms).await
         {
             tracing::debug!(database = %name, %error, "expired tokens and blocks are swept later");
         }

@@ -18,8 +18,10 @@ use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, 
 use tim_core::placement;
 use tim_core::session::{Event, Position, Session};
 use tim_core::slots::Slots;
-use tim_store::roster::{AccountList, Listed};
-use tim_store::{Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, Priority, StoreError};
+use tim_store::roster::{self, AccountList, Listed};
+use tim_store::{
+    Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, Priority, StoreError, heads, load,
+};
 
 /// Searches that run at once per database.
 pub(super) const UNDELIVERED_WORKERS: usize = 2;
@@ -177,7 +179,9 @@ impl Databases {
                 break;
             };
             let rows_max = (count > 1).then_some(LIST_ROWS_MAX);
-            let result = self.timed(name, database.lists_within(&accounts, rows_max)).await;
+            let result = self
+                .timed(name, roster::lists_within(&database, &accounts, rows_max))
+                .await;
             self.note(name, &result, false);
             match result {
                 Ok(Some(lists)) => {
@@ -304,7 +308,7 @@ impl Databases {
             .collect();
         let mut unchanged = Vec::with_capacity(known.len());
         for chunk in known.chunks(CONVERSATIONS_PER_QUERY_MAX) {
-            let read = |database: Database| async move { database.ends_by(chunk).await };
+            let read = |database: Database| async move { heads::ends_by(&database, chunk).await };
             let Some(found) = Box::pin(self.read_in_time(name, read)).await else {
                 return false;
             };
@@ -404,7 +408,7 @@ impl Databases {
     ) -> Option<Vec<Admitted<tim_store::Position>>> {
         let mut positions = Vec::with_capacity(queries.len());
         for chunk in queries.chunks(CONVERSATIONS_PER_QUERY_MAX) {
-            let read = |database: Database| async move { database.positions(chunk).await };
+            let read = |database: Database| async move { load::positions(&database, chunk).await };
             positions.extend(Box::pin(self.read_in_time(name, read)).await?);
         }
         Some(positions)

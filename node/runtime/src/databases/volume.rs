@@ -9,7 +9,7 @@ use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
 use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::StoppedWriters;
-use tim_store::Database;
+use tim_store::{Database, rewind};
 
 const MARK: &str = "mark";
 const RECEIPTS: &str = "receipts";
@@ -62,11 +62,11 @@ impl Volume {
 
     /// Returns the DSN with which this node last used a database of this name.
     pub(super) fn dsn(&self, database: &Database) -> Option<String> {
-        database.decrypt_dsn(std::fs::read(self.path(database.name(), DSN)).ok()?)
+        rewind::decrypt_dsn(database, std::fs::read(self.path(database.name(), DSN)).ok()?)
     }
 
     pub(super) async fn save_dsn(&self, database: &Database, dsn: &str) {
-        match database.encrypt_dsn(dsn) {
+        match rewind::encrypt_dsn(database, dsn) {
             Ok(encrypted) => self.save(database.name(), DSN, encrypted).await,
             Err(error) => {
                 tracing::warn!(database = %database.name(), %error, "cannot save the database's DSN")

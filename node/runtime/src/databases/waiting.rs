@@ -6,7 +6,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
-use tim_store::{CursorAdvance, Position, PositionQuery};
+use tim_store::{CursorAdvance, Position, PositionQuery, cursor, load};
 
 /// A conversation with undelivered entries.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Databases {
                             account: account.clone(),
                         })
                         .collect();
-                    database.reading_positions(&queries).await
+                    load::reading_positions(&database, &queries).await
                 },
             )
             .await?;
@@ -154,7 +154,7 @@ impl Databases {
                         to,
                     })
                     .collect();
-                database.advance_cursors(&advances).await
+                cursor::advance(&database, &advances).await
             },
         )
         .await?;

@@ -13,7 +13,7 @@ use tim_core::id::DatabaseName;
 use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Writer, WriterState};
 use tim_store::connection::within;
-use tim_store::{Database, StoreError};
+use tim_store::{Database, StoreError, rewind};
 use tokio::time::{Instant, sleep};
 
 /// How often a node looks for work. That needs no query.
@@ -38,10 +38,10 @@ impl Databases {
             return;
         };
         if let Some(mark) = volume.high_water_mark(name) {
-            self.store.expect_writer(name, mark);
+            rewind::expect_writer(&self.store, name, mark);
         }
         if let Some(stopped) = volume.stopped_writers(name) {
-            self.store.adopt_stopped_writers(name, &stopped);
+            rewind::adopt_stopped_writers(&self.store, name, &stopped);
             self.agreement.stopped_in_outage.store(true, Ordering::Relaxed);
         }
     }
@@ -49,7 +49,7 @@ impl Databases {
     async fn save_stopped_writers(&self, name: &DatabaseName) {
         if let Some(volume) = self.agreement.volume.get() {
             volume
-                .save_stopped_writers(name, &self.store.stopped_writers(name))
+                .save_stopped_writers(name, &rewind::stopped_writers(&self.store, name))
                 .await;
         }
     }
@@ -108,9 +108,12 @@ impl Databases {
 
     #[crate::boxed]
     async fn check_receipts(&self, database: &Database) -> Result<(), StoreError> {
-        database.check_earlier_receipts().await?;
-        if !self.store.stopped_writers(database.name()).writers().is_empty() {
-            database.close_stopped_writers().await?;
+        rewind::check_earlier_receipts(database).await?;
+        if !rewind::stopped_writers(&self.store, database.name())
+            .writers()
+            .is_empty()
+        {
+            rewind::close_stopped_writers(database).await?;
             self.save_stopped_writers(database.name()).await;
         }
         Ok(())
@@ -118,8 +121,8 @@ impl Databases {
 
     #[crate::boxed]
     async fn review_writers(&self, database: &Database, suspects: &mut Suspects) -> Result<(), StoreError> {
-        let mut writers = database.writers().await?;
-        if let mark @ Some(_) = database.register_writer(&writers).await? {
+        let mut writers = rewind::writers(database).await?;
+        if let mark @ Some(_) = rewind::register_writer(database, &writers).await? {
             self.save_writer(database.name(), mark).await;
             // A node that has just started does not know its peers yet.
             return Ok(());
@@ -133,9 +136,9 @@ impl Databases {
                 .map(|(_, since)| *since);
             match since {
                 Some(since) if since.elapsed() < SUSPICION => {}
-                Some(_) => database.set_writer_state(&writer, WriterState::Closed).await?,
+                Some(_) => rewind::set_writer_state(database, &writer, WriterState::Closed).await?,
                 None => {
-                    database.set_writer_state(&writer, WriterState::Suspected).await?;
+                    rewind::set_writer_state(database, &writer, WriterState::Suspected).await?;
                     writer.state = WriterState::Suspected;
                     suspects.push((writer, Instant::now()));
                 }
@@ -157,10 +160,10 @@ impl Databases {
     #[crate::boxed]
     async fn close_writer(&self, name: DatabaseName) {
         if !self.is_open(&name) || within(CLOSE_TIMEOUT, self.close_row(&name)).await != Some(true) {
-            self.store.stop_writing(&name);
+            rewind::stop_writing(&self.store, &name);
         }
         self.save_stopped_writers(&name).await;
-        let stopped = self.store.stopped_writers(&name);
+        let stopped = rewind::stopped_writers(&self.store, &name);
         if stopped.writers().is_empty() {
             within(NOTICE_TIMEOUT, self.hand_over(&name, &stopped)).await;
         } else {
@@ -173,7 +176,7 @@ impl Databases {
     #[crate::boxed]
     async fn close_row(&self, name: &DatabaseName) -> bool {
         while let Ok(database) = self.store.database(name) {
-            match database.close_writer().await {
+            match rewind::close_writer(&database).await {
                 Ok(mark) => {
                     self.save_writer(name, mark).await;
                     return true;

@@ -13,7 +13,7 @@ use tim_catalogue::node::{JOB_OVERDUE, JOB_SKIPPED};
 use tim_core::backoff::Backoff;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::placement::SLOT_COUNT;
-use tim_store::job::JobRecord;
+use tim_store::job::{self, JobRecord};
 use tim_store::{Database, Throttle};
 use tokio::time::{Instant, sleep};
 
@@ -52,10 +52,10 @@ impl<'a> Run<'a> {
     /// `subject` tells the run from others of the same kind in that database.
     pub fn new(runtime: &'a Runtime, job: &'a dyn Job, database: DatabaseName, subject: &[u8]) -> Self {
         Self {
-            key: runtime
-                .databases
-                .store()
-                .job_key(&[job.kind().name().as_bytes(), subject]),
+            key: job::key(
+                runtime.databases.store(),
+                &[job.kind().name().as_bytes(), subject],
+            ),
             progress: runtime.jobs.add(job.kind(), database.clone()),
             runtime,
             job,
@@ -105,7 +105,7 @@ impl<'a> Run<'a> {
         }
         if self.has_record
             && let Ok(database) = self.store()
-            && let Err(error) = database.finish_job(self.key, clock::wall_ms()).await
+            && let Err(error) = job::finish(&database, self.key, clock::wall_ms()).await
         {
             tracing::debug!(%error, "failed to delete a job's record");
         }
@@ -153,7 +153,7 @@ impl<'a> Run<'a> {
     #[crate::boxed]
     pub async fn position(&mut self) -> Result<Vec<u8>, Report> {
         if self.position.is_none() {
-            let record = self.store()?.job_record(self.key).await;
+            let record = job::find(&self.store()?, self.key).await;
             if let Some(record) = record.map_err(|error| error.report())? {
                 self.set_due(record.due_ms);
                 self.skipped = record.skipped;
@@ -276,7 +276,7 @@ impl<'a> Run<'a> {
         };
         self.has_record = true;
         // The job continues without it, because a full disk must not stop deletions.
-        if let Err(error) = database.save_job(self.key, &record, now_ms).await {
+        if let Err(error) = job::save(&database, self.key, &record, now_ms).await {
             tracing::debug!(%error, "failed to store a job's position");
         }
     }

@@ -14,7 +14,8 @@ use tim_core::name_search;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::clock;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
-use tim_store::account_index::names::{NameScan, Named, Source, Term};
+use tim_store::account_index::names::{self, NameScan, Named, Source, Term};
+use tim_store::job;
 use tokio::time::sleep;
 
 const END: Slot = Slot(SLOT_COUNT);
@@ -101,7 +102,7 @@ impl AccountIndex {
         let rewind_epoch = databases.rewind_epoch().to_be_bytes();
         let mut parts = vec![flags.as_slice(), rewind_epoch.as_slice()];
         parts.extend(exceptions);
-        databases.store().job_key(&parts)
+        job::key(databases.store(), &parts)
     }
 
     /// Resets the scan's position if a pass is due. Returns `false` if another node has changed it meanwhile.
@@ -208,7 +209,7 @@ impl AccountIndex {
         let terms = name_search::terms(bearer, name);
         terms
             .iter()
-            .map(|term| store.name_term(bearer, &tenant, term))
+            .map(|term| names::term(store, bearer, &tenant, term))
             .collect()
     }
 }

@@ -16,7 +16,7 @@ use tim_core::name_search::{self, Bearer, NameQuery};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
-use tim_store::account_index::names::{Named, Source};
+use tim_store::account_index::names::{self, Named, Source};
 use tim_store::account_index::{Filter, Kind};
 use tim_store::{ADDRESS_CREDENTIAL, AccountPosition, BOT_CREDENTIAL};
 use tim_wire::ErrorCode;
@@ -225,12 +225,12 @@ impl AccountIndex {
     }
 
     fn term_source(&self, bearer: Bearer, tenant: &Tenant, query: &NameQuery) -> Source<'static> {
-        Source::Term(
-            self.runtime
-                .databases
-                .store()
-                .name_term(bearer, tenant, &query.term(bearer)),
-        )
+        Source::Term(names::term(
+            self.runtime.databases.store(),
+            bearer,
+            tenant,
+            &query.term(bearer),
+        ))
     }
 
     /// Adds names and tenants. That of a room takes a read, which only `with_founders` allows.

@@ -27,7 +27,7 @@ use tim_import_format::{
 };
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
-use tim_store::import::ConversationImport;
+use tim_store::import::{self, ConversationImport};
 use tim_store::{Account, Block, Keep, Listed, ListedConversation, Listing};
 
 /// The changes to one conversation.
@@ -310,7 +310,7 @@ impl<'a> Batch<'a> {
                 .into());
         }
         let store = self.importer.runtime.databases.store();
-        let key = |id: &str| store.imported_key(&placement::room_conversation(&room), id);
+        let key = |id: &str| import::key(store, &placement::room_conversation(&room), id);
         let hidden = record.hidden.iter();
         let restrictions = Restrictions {
             muted_until_ms: record.muted_until.map_or(0, |time| time.0 / 1_000_000),
@@ -374,7 +374,7 @@ impl<'a> Batch<'a> {
         }
         let store = importer.runtime.databases.store();
         let quoted = record.reply_to.as_deref();
-        let reply_to = quoted.map(|id| store.imported_key(&addressed.conversation, id));
+        let reply_to = quoted.map(|id| import::key(store, &addressed.conversation, id));
         if self.mode != Mode::Apply {
             self.senders
                 .entry(addressed.sender.clone())
@@ -421,7 +421,7 @@ impl<'a> Batch<'a> {
         };
         let store = self.importer.runtime.databases.store();
         let [first_unread, last_cleared] = [&record.first_unread, &record.last_cleared]
-            .map(|id| id.as_deref().map(|id| store.imported_key(&conversation, id)));
+            .map(|id| id.as_deref().map(|id| import::key(store, &conversation, id)));
         let group = self.groups.entry(conversation).or_default();
         group.push(
             Some(index),

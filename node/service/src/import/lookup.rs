@@ -9,7 +9,7 @@ use tim_core::conversation::import::{Change, Rules, Verdict};
 use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
 use tim_import_format::{Id, LOOKUP_ITEMS_MAX, Lookup, LookupResult, SourceMessage};
-use tim_store::import::{ConversationImport, Gap};
+use tim_store::import::{self, ConversationImport, Gap};
 
 fn invalid(error: impl std::fmt::Display) -> Error {
     Error::Invalid(format!("body: {error}"))
@@ -79,9 +79,11 @@ impl Importer {
             let conversation = conversation(&message.conversation)?;
             let (indexes, changes) = groups.entry(conversation).or_default();
             indexes.push(index);
-            changes.push(Change::Locate(
-                databases.store().imported_key(&conversation, &message.id),
-            ));
+            changes.push(Change::Locate(import::key(
+                databases.store(),
+                &conversation,
+                &message.id,
+            )));
         }
         let (mut order, mut imports) = (Vec::new(), Vec::new());
         for (conversation, (indexes, changes)) in groups {

@@ -14,7 +14,7 @@ use tim_core::placement;
 use tim_import_format::{Attachment, Message, Reaction, Time};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
-use tim_store::import::ImportOptions;
+use tim_store::import::{self, ImportOptions};
 use tim_wire::extension::message::{
     ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REACTION, REACTION_BYTES_MAX,
     REPLY_TO,
@@ -87,11 +87,7 @@ pub(super) fn address(
         Some(room) if to.is_none() => placement::room_conversation(room),
         _ => placement::direct_conversation(&sender, to.as_ref().unwrap_or(&sender)),
     };
-    let key = importer
-        .runtime
-        .databases
-        .store()
-        .imported_key(&conversation, &message.id);
+    let key = import::key(importer.runtime.databases.store(), &conversation, &message.id);
     let file = message.file.as_ref().map(description).transpose()?;
     let file = file.map(|(name, media_type)| ImportedFile {
         sender: sender.clone(),

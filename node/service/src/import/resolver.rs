@@ -8,7 +8,7 @@ use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_import_format::{Id, Member, MemberRole, Mode, Record, Reference};
-use tim_store::{Account, AccountRow};
+use tim_store::{Account, AccountRow, import};
 use tim_wire::IdScheme;
 
 /// Why a record has no effect.
@@ -109,7 +109,7 @@ pub(super) fn resolve_room(importer: &Importer, id: &Id) -> Result<RoomId, Strin
     let (ids, store) = (&importer.runtime.ids, importer.runtime.databases.store());
     let text = match id {
         Id::Name { name, .. } if name.is_empty() => return Err("the name is empty".to_owned()),
-        Id::Name { name, domain } => ids.room_id(store.imported_room_seed(name, domain), domain),
+        Id::Name { name, domain } => ids.room_id(import::room_seed(store, name, domain), domain),
         Id::Text(text) => given_id(ids, text)?,
         Id::Number(number) => given_id(ids, &number.to_string())?,
     };

@@ -16,6 +16,7 @@ use tim_catalogue::protocol::{MAILBOX_QUOTA, MAILBOX_TOKEN_INVALID};
 use tim_core::id::AccountId;
 use tim_core::mailbox::{DAY_SECONDS, MailboxId, PERIOD_DAYS};
 use tim_node_runtime::random;
+use tim_store::mailbox;
 use tim_wire::ErrorCode;
 use tim_wire::extension::mailbox::{TOKENS_MAX, TimMailboxTokens};
 use voprf::{BlindedElement, Group as _, Ristretto255, VoprfServer};
@@ -152,7 +153,7 @@ impl Mailboxes {
         if let Some(key) = keys.get(&period) {
             return Ok(Arc::clone(key));
         }
-        let seed = self.runtime.databases.store().mailbox_token_seed(period);
+        let seed = mailbox::token_seed(self.runtime.databases.store(), period);
         let server = Server::new_from_seed(&seed, b"tim mailbox tokens v1").map_err(failed)?;
         let public = Bytes::copy_from_slice(&Ristretto255::serialize_elem(server.get_public_key()));
         keys.retain(|known, _| known.abs_diff(period) <= 2);

@@ -24,7 +24,7 @@ use tim_core::placement;
 use tim_federation::{Address, Conversation, RoomName};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
-use tim_store::attachment::Attachment;
+use tim_store::attachment::{self, Attachment};
 use tim_wire::complete::{TimAttachment, TimLimits, TimResponse, op};
 use tim_wire::extension::message::ATTACHMENT;
 
@@ -408,11 +408,10 @@ impl Service {
 
     /// Returns an attachment with only its path and expiry.
     fn issue(&self, ticket: &Ticket) -> Result<TimAttachment, Error> {
-        let sealed = self
-            .runtime
-            .databases
-            .store()
-            .issue_ticket(&(ticket, ticket.access, &ticket.target));
+        let sealed = attachment::issue_ticket(
+            self.runtime.databases.store(),
+            &(ticket, ticket.access, &ticket.target),
+        );
         let sealed = sealed.ok_or(AttachmentError::InvalidPath)?;
         Ok(TimAttachment {
             path: format!("{PATH_PREFIX}{}", URL_SAFE_NO_PAD.encode(sealed)),
@@ -425,7 +424,7 @@ impl Service {
         let store = self.runtime.databases.store();
         let sealed = URL_SAFE_NO_PAD.decode(ticket).unwrap_or_default();
         if let Some((ticket, access, target)) =
-            store.open_ticket::<(Ticket, Option<Access>, Option<Scope>)>(&sealed)
+            attachment::open_ticket::<(Ticket, Option<Access>, Option<Scope>)>(store, &sealed)
         {
             return Ok(Ticket {
                 access,
@@ -433,9 +432,9 @@ impl Service {
                 ..ticket
             });
         }
-        let ticket = match store.open_ticket::<(Ticket, Option<Access>)>(&sealed) {
+        let ticket = match attachment::open_ticket::<(Ticket, Option<Access>)>(store, &sealed) {
             Some((ticket, access)) => Some(Ticket { access, ..ticket }),
-            None => store.open_ticket(&sealed),
+            None => attachment::open_ticket(store, &sealed),
         };
         Ok(ticket.ok_or(AttachmentError::InvalidPath)?)
     }

@@ -28,7 +28,7 @@ use tim_core::conversation::{Invitation, Refusal, Room, RoomConfiguration, RoomO
 use tim_core::id::{AccountId, MAX_NAME_BYTES, RoomId};
 use tim_core::placement;
 use tim_node_runtime::{clock, random};
-use tim_store::SecurityStamp;
+use tim_store::{SecurityStamp, attachment};
 use tim_wire::ErrorCode;
 use tim_wire::complete::{TimInvitation, TimLinkPreview, TimResponse, op};
 
@@ -286,7 +286,7 @@ impl Service {
         let claims = (&link, Origin { timestamp_ns, stamp });
         let ticket = match &self.runtime.data_centers {
             Some(data_centers) => data_centers.tickets.load().issue(&claims),
-            None => databases.store().issue_ticket(&claims),
+            None => attachment::issue_ticket(databases.store(), &claims),
         };
         let ticket = ticket.ok_or_else(|| Error::overloaded("the key that encrypts links is not loaded"))?;
         Ok((URL_SAFE_NO_PAD.encode(ticket), link.expires_ms))
@@ -373,7 +373,7 @@ impl Service {
     fn open_link<T: DeserializeOwned>(&self, ticket: &[u8]) -> Option<T> {
         let data_centers = self.runtime.data_centers.as_ref();
         let claims = data_centers.and_then(|data_centers| data_centers.tickets.load().open::<T>(ticket));
-        claims.or_else(|| self.runtime.databases.store().open_ticket(ticket))
+        claims.or_else(|| attachment::open_ticket(self.runtime.databases.store(), ticket))
     }
 
     /// Returns the accounts with an open invitation to a room, for administrators. It includes the suspended ones.

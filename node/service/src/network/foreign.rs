@@ -14,7 +14,7 @@ use tim_node_network::{MESSAGE_BYTES_MAX, Network};
 use tim_proto::federation::v1::FetchAccountsRequest;
 use tim_proto::federation::v1::accounts_client::AccountsClient;
 use tim_store::Account;
-use tim_store::replication::RemoteRecord;
+use tim_store::remote_usage::RemoteRecord;
 use tokio::time::timeout;
 
 /// The most addresses in one call. Their profiles fit one message.

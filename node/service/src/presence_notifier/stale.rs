@@ -11,7 +11,7 @@ use tim_core::duty::Duty;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::presence::SessionEntry;
 use tim_node_runtime::random::jittered_ms;
-use tim_store::{Event, EventBody};
+use tim_store::{Event, EventBody, outbox};
 
 /// Mean interval between scans. The first scan waits as long, so that clients can reconnect.
 const POLL_INTERVAL_MS: u64 = 20_000;
@@ -52,7 +52,7 @@ async fn scan(notifier: &PresenceNotifier, name: &DatabaseName) {
     };
     let mut last: Option<Event> = None;
     loop {
-        let Ok(page) = database.reported_online(last.as_ref(), PAGE).await else {
+        let Ok(page) = outbox::reported_online(&database, last.as_ref(), PAGE).await else {
             // The next scan starts from the beginning.
             return;
         };

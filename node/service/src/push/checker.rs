@@ -11,7 +11,7 @@ use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::push::{Audience, Change, GIVE_UP_MS, Missed, Notice, Registration};
 use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::push::{Checked, DeviceId, QueuedNotice};
+use tim_store::push::{self, Checked, DeviceId, QueuedNotice};
 use tim_store::{Database, PollPosition};
 use tracing::Instrument as _;
 
@@ -66,9 +66,7 @@ async fn check_page(
         clock::wall_ms(),
         push.runtime.config.push.delay_millis.cast_signed(),
     );
-    let read = database
-        .push_notices(now_ms - delay_ms, now_ms, *limit, position)
-        .await;
+    let read = push::notices(database, now_ms - delay_ms, now_ms, *limit, position).await;
     let mut page = read.map_err(|error| error.report())?;
     let count = page.len();
     page.truncate(fitting(&page));
@@ -109,7 +107,7 @@ async fn check_page(
     let checked: Vec<_> = page.into_iter().map(checked).collect();
     // The newer messages of a notice have already waited for part of the delay.
     let now_ms = clock::wall_ms();
-    let settled = database.settle_push_notices(&checked, now_ms - delay_ms / 2, now_ms);
+    let settled = push::settle_notices(database, &checked, now_ms - delay_ms / 2, now_ms);
     let is_settled = settled.await.map_err(|error| error.report())?;
     Ok(has_more && is_settled && postponed.is_empty())
 }

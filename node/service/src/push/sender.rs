@@ -15,7 +15,7 @@ use tim_core::tenant::Tenant;
 use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Database;
-use tim_store::push::DeviceId;
+use tim_store::push::{self, DeviceId};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -99,9 +99,7 @@ impl Sender {
         }
         // Unfinished wakes are still due.
         let limit = page + if is_shared { self.unfinished.len() } else { 0 };
-        let read = database
-            .due_wakes(self.provider, now_ms, limit, &self.position)
-            .await;
+        let read = push::due_wakes(database, self.provider, now_ms, limit, &self.position).await;
         let due = read.map_err(|error| error.report())?;
         let postpones = is_shared && due.len() >= limit;
         let (mut taken, mut counts) = (Vec::new(), HashMap::<Option<Tenant>, usize>::new());

@@ -2,19 +2,20 @@
 
 use sea_orm::QueryResult;
 use tim_core::conversation::FenceRefusal;
+use tim_core::id::ConversationId;
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 
-use crate::decode::FromColumns;
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::fence::Access;
-use crate::keys::RowKey;
-use crate::queries::Query;
-use crate::schema::Table;
-use crate::statement::{KeyColumn, KeyRows, join, key_rows};
-use crate::store::Database;
-use crate::transaction::Transaction;
+use crate::sql::decode::FromColumns;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::queries::Query;
+use crate::sql::schema::Table;
+use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
 
 /// The result for one item of a call, or the fence's refusal.
 pub type Admitted<T> = Result<T, FenceRefusal>;
@@ -50,6 +51,14 @@ impl Database {
             keys: [self.keys().account(id)],
         };
         accounts.iter().map(wanted).collect()
+    }
+
+    /// Returns the beginning of the primary key of a conversation's rows.
+    pub(crate) fn key_of(&self, conversation: &ConversationId) -> ConversationKey {
+        (
+            placement::slot(&conversation.0),
+            self.keys().conversation(conversation),
+        )
     }
 }
 
@@ -135,6 +144,24 @@ impl Transaction {
         let (rows, answers) = self.admit_each(wanted, query).await?;
         Ok((self.database.decode_all(&rows)?, answers))
     }
+
+    /// Takes the fences of slots. Any refusal is an error.
+    pub(crate) async fn admit_all(
+        &mut self,
+        slots: &[Slot],
+        epoch: Epoch,
+        access: Access,
+    ) -> Result<(), StoreError> {
+        let uses: Vec<_> = slots.iter().map(|slot| (*slot, epoch)).collect();
+        let answers = self.admit(&uses, access).await?;
+        slots.iter().zip(answers).try_for_each(|(slot, answer)| {
+            answer.map_err(|refused| StoreError::FenceRefused {
+                database: self.database.name().clone(),
+                slot: *slot,
+                refused,
+            })
+        })
+    }
 }
 
 pub(crate) fn admit_rows_text(engine: Engine, table: &Table, n_keys: usize, columns: &str) -> String {
@@ -150,3 +177,14 @@ pub(crate) fn admit_rows_text(engine: Engine, table: &Table, n_keys: usize, colu
         table.name
     )
 }
+
+/// Key rows that name one entry of a conversation.
+pub(crate) const BY_SEQ: [KeyColumn; 4] = [
+    KeyColumn::Number("place"),
+    KeyColumn::Number("slot"),
+    KeyColumn::Bytes("conversation"),
+    KeyColumn::Number("seq"),
+];
+
+/// A conversation's slot and key.
+pub(crate) type ConversationKey = (Slot, RowKey);

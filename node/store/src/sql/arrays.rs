@@ -3,8 +3,8 @@
 use sea_orm::Value;
 use sea_orm::sea_query::ArrayType;
 
-use crate::schema::{Column, Kind};
-use crate::statement::{Cell, Row};
+use crate::sql::schema::{Column, Kind};
+use crate::sql::statement::{Cell, Row};
 
 fn types(kind: Kind) -> (&'static str, ArrayType) {
     match kind {

@@ -1,12 +1,12 @@
-//! The Rust types of the [entities'](crate::entity) columns.
+//! The Rust types of the [entities'](crate::sql::entity) columns.
 
 use sea_orm::sea_query::{ArrayType, ColumnType, Nullable, ValueType, ValueTypeErr};
 use sea_orm::{ColIdx, DbErr, QueryResult, TryFromU64, TryGetError, TryGetable, Value};
 use tim_core::id::Slot;
 
-use crate::keys::RowKey;
-use crate::schema::Kind;
-use crate::statement::Cell;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::Kind;
+use crate::sql::statement::Cell;
 
 /// Bytes that are encrypted with the storage key.
 pub(crate) type Sealed = Vec<u8>;
@@ -121,7 +121,7 @@ newtype! {
     RowSlot(Slot) as i32, Int, |slot| slot.0.cast_signed(), |number| Some(Slot(number.cast_unsigned()))
 }
 newtype! {
-    /// An ID as the database sees it; see [`crate::keys`].
+    /// An ID as the database sees it; see [`crate::sql::keys`].
     KeyedId(RowKey) as Vec<u8>, Key, Vec::from, |bytes| bytes.try_into().ok()
 }
 newtype! {

@@ -4,10 +4,10 @@ use sea_orm::Value;
 
 use super::arrays;
 use super::lookup::target_row;
-use crate::error::StoreError;
-use crate::schema::{Column, Table};
-use crate::statement::Row;
-use crate::transaction::Transaction;
+use crate::sql::error::StoreError;
+use crate::sql::schema::{Column, Table};
+use crate::sql::statement::Row;
+use crate::sql::transaction::Transaction;
 
 /// An `UPDATE` of a table `t` from parameter rows `k`.
 pub(crate) struct ConditionalUpdate {

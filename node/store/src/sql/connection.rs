@@ -20,8 +20,8 @@ mod sqlite;
 
 use std::time::Duration;
 
-use crate::dsn::Target;
-use crate::error::DriverError;
+use crate::sql::dsn::Target;
+use crate::sql::error::DriverError;
 
 pub(crate) use batch::fits as fits_batch;
 pub(crate) use commit_check::CommitCheck;

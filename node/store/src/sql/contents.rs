@@ -1,15 +1,15 @@
 //! The plaintext of encrypted rows: a sequence of postcard fields.
 //!
-//! A row's version is the feature level at which it was written (see [`crate::seal`]). A later level appends fields and reads them
+//! A row's version is the feature level at which it was written (see [`crate::sql::seal`]). A later level appends fields and reads them
 //! with [`Fields::added`]. A node refuses a row from a level that it does not support, so it cannot drop them by rewriting the row.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::error::StoreError;
-use crate::schema::Table;
-use crate::seal::Place;
-use crate::store::Database;
+use crate::sql::error::StoreError;
+use crate::sql::schema::Table;
+use crate::sql::seal::Place;
+use crate::sql::store::Database;
 
 /// Enough for a short message, so that encoding one does not reallocate.
 const TYPICAL_BYTES: usize = 384;
@@ -64,6 +64,23 @@ impl Database {
             table: table.name,
             reason,
         }
+    }
+
+    /// Returns the error for a row that must exist.
+    pub(crate) fn damaged(&self, table: &'static str) -> StoreError {
+        StoreError::DamagedRow {
+            database: self.name().clone(),
+            table,
+            reason: "a row is missing or not readable",
+        }
+    }
+}
+
+/// A damaged row counts as a missing one, so that it does not fail the other accounts of its query.
+pub(crate) fn unless_damaged<T>(opened: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    match opened {
+        Err(StoreError::DamagedRow { .. }) => Ok(None),
+        opened => opened.map(Some),
     }
 }
 

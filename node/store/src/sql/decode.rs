@@ -5,10 +5,10 @@ use std::marker::PhantomData;
 use sea_orm::{DbErr, QueryResult, TryGetError, TryGetable};
 use tim_core::id::{Mid, Seq, Slot};
 
-use crate::column::{Flag, KeyedId, RowSlot};
-use crate::error::StoreError;
-use crate::keys::RowKey;
-use crate::store::Database;
+use crate::sql::column::{Flag, KeyedId, RowSlot};
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::store::Database;
 
 /// A value that is decoded from adjacent columns of a result.
 pub(crate) trait FromColumns: Sized {
@@ -21,11 +21,11 @@ pub(crate) trait FromColumns: Sized {
 /// Implements [`FromColumns`] by converting other columns.
 macro_rules! from_columns {
     ($($type:ty: |$columns:pat_param| as $source:ty => $value:expr;)+) => {$(
-        impl $crate::decode::FromColumns for $type {
-            const WIDTH: usize = <$source as $crate::decode::FromColumns>::WIDTH;
+        impl $crate::sql::decode::FromColumns for $type {
+            const WIDTH: usize = <$source as $crate::sql::decode::FromColumns>::WIDTH;
 
             fn from_columns(row: &sea_orm::QueryResult, first: usize) -> Result<Self, sea_orm::TryGetError> {
-                let $columns = <$source as $crate::decode::FromColumns>::from_columns(row, first)?;
+                let $columns = <$source as $crate::sql::decode::FromColumns>::from_columns(row, first)?;
                 Ok($value)
             }
         }
@@ -39,7 +39,7 @@ macro_rules! result_columns {
         $visibility struct $name {
             $($visibility $field: $type,)+
         }
-        $crate::decode::from_columns! { $name: |($($field),+)| as ($($type),+) => Self { $($field),+ }; }
+        $crate::sql::decode::from_columns! { $name: |($($field),+)| as ($($type),+) => Self { $($field),+ }; }
     };
 }
 pub(crate) use {from_columns, result_columns};
@@ -133,5 +133,10 @@ impl Database {
 
     pub(crate) fn decode_all<T: FromColumns>(&self, rows: &[QueryResult]) -> Result<Vec<T>, StoreError> {
         rows.iter().map(|row| self.decode(row)).collect()
+    }
+
+    /// Returns the index of the key row that the first column of a result refers to.
+    pub(crate) fn index_of(&self, row: &QueryResult) -> Result<usize, StoreError> {
+        self.decode(row)
     }
 }

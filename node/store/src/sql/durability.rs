@@ -1,9 +1,9 @@
 //! Reads whether a server flushes its commits before it acknowledges them.
 
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::store::Database;
-use crate::transaction::summary;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::store::Database;
+use crate::sql::transaction::summary;
 
 /// The nodes' sessions override `synchronous_commit = off`.
 const POSTGRES: &str = "SELECT CASE WHEN current_setting('fsync') = 'off' THEN 'fsync = off' ELSE '' END";

@@ -4,19 +4,19 @@
 //! - `report`, a module with sea-orm's `Entity` and `Column`, from which statements are built;
 //! - `REPORT`, the [`Table`], for handwritten SQL and for code that works on any table.
 //!
-//! Only a [`Transaction`](crate::transaction::Transaction) runs statements. It is no sea-orm connection, so `ActiveModel::save`,
+//! Only a [`Transaction`](crate::sql::transaction::Transaction) runs statements. It is no sea-orm connection, so `ActiveModel::save`,
 //! which would neither raise the version nor record the change, cannot be called with it.
 //!
 //! The doc comments are published in `docs/reference/schema.md`.
 
 use tim_core::journal::Kind;
 
-use crate::column::{Field, KeyedId, RowSlot};
-use crate::model::{Cells, Model, entities};
-use crate::schema::Over::{All, AtSqliteWhere, Where};
-use crate::schema::{Layout, Table, UniqueIndex};
+use crate::sql::column::{Field, KeyedId, RowSlot};
 use crate::sql::invalidations::Invalidates::{Always, Nothing, OnInsert, UncachedUserData};
-use crate::statement::Row;
+use crate::sql::model::{Cells, Model, entities};
+use crate::sql::schema::Over::{All, AtSqliteWhere, Where};
+use crate::sql::schema::{Layout, Table, UniqueIndex};
+use crate::sql::statement::Row;
 
 entities! {
     /// Accounts, with encrypted credential and profile. An empty credential marks a deleted account. Its row stays, so that

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, KnownEntry, Submission};
 use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq};
 
-use crate::column::Sealed;
-use crate::contents::Fields;
-use crate::decode::{Length, from_columns, result_columns};
-use crate::entity::MESSAGE;
-use crate::error::StoreError;
-use crate::keys::RowKey;
-use crate::seal::{MAX_SEALED_BYTES, Place};
-use crate::store::{Database, MergeEdit, Store};
+use crate::sql::column::Sealed;
+use crate::sql::contents::Fields;
+use crate::sql::decode::{Length, from_columns, result_columns};
+use crate::sql::entity::MESSAGE;
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::seal::{MAX_SEALED_BYTES, Place};
+use crate::sql::store::{Database, MergeEdit, Store};
 
 /// The most bytes that are encrypted with a body: the sender, its device class, the client ID and the content hash.
 const BESIDE_BODY_BYTES: usize = 1_024;
@@ -41,7 +41,7 @@ fn as_bytes<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, 
 }
 
 result_columns! {
-    /// The columns of [`crate::read::ENTRY_COLUMNS`].
+    /// The columns of [`crate::sql::read::ENTRY_COLUMNS`].
     #[derive(Clone)]
     pub(crate) struct StoredEntry {
         seq: Seq,
@@ -52,7 +52,7 @@ result_columns! {
     }
 }
 
-/// The columns of [`crate::page::SIZED_COLUMNS`].
+/// The columns of [`crate::sql::page::SIZED_COLUMNS`].
 pub(crate) struct SizedEntry {
     pub(crate) seq: Seq,
     pub(crate) bytes: usize,

@@ -6,8 +6,8 @@ use tim_catalogue::{Cause, Report, repartition, storage};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{DatabaseName, Slot, Term};
 
-use crate::dsn::BadDsn;
-use crate::seal::Unsealable;
+use crate::sql::dsn::BadDsn;
+use crate::sql::seal::Unsealable;
 use tim_core::conversation::FenceRefusal;
 
 pub use driver::DriverError;

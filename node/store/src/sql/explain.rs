@@ -8,11 +8,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use sea_orm::{DbErr, QueryResult, Statement, Value};
 
-use crate::dsn::Engine;
-use crate::error::{DriverError, StoreError};
-use crate::fence::Access;
-use crate::store::Database;
-use crate::transaction::Summary;
+use crate::sql::dsn::Engine;
+use crate::sql::error::{DriverError, StoreError};
+use crate::sql::fence::Access;
+use crate::sql::store::Database;
+use crate::sql::transaction::Summary;
 
 /// The aliases of key rows and of their unpacking function. They are parameters, so scanning them is fine.
 const KEY_ROWS: [&str; 2] = ["k", "j"];

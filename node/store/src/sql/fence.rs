@@ -10,7 +10,8 @@
 //! | MySQL, MariaDB | `LOCK IN SHARE MODE` on the row | `FOR UPDATE` on the row |
 //! | SQLite | writes: `BEGIN IMMEDIATE`; reads: one snapshot | `BEGIN IMMEDIATE` |
 
-use crate::decode::{from_columns, result_columns};
+use crate::sql::decode::{from_columns, result_columns};
+pub use held::Removal;
 use sea_orm::DbErr;
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{DatabaseName, Epoch, Slot, Term};
@@ -18,6 +19,7 @@ use tim_core::map::Range;
 use tim_core::repartition::Kind;
 
 mod cached;
+mod held;
 mod served;
 pub(crate) mod take;
 

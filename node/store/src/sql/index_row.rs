@@ -3,9 +3,9 @@
 use tim_core::conversation::Room;
 use tim_core::id::Slot;
 
-use crate::column::{Flag, KeyedId, RowSlot};
-use crate::entity;
-use crate::keys::RowKey;
+use crate::sql::column::{Flag, KeyedId, RowSlot};
+use crate::sql::entity;
+use crate::sql::keys::RowKey;
 
 /// What a list holds. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,13 +2,13 @@
 
 use sea_orm::QueryResult;
 
-use crate::entity::ACCOUNT;
-use crate::error::StoreError;
-use crate::keys::RowKey;
-use crate::schema::{KEY_BYTES, Kind, Table};
-use crate::seal::{Place, SealKeys, Unsealable};
-use crate::statement::{Cell, Row, read_cell, read_row};
-use crate::store::Database;
+use crate::sql::entity::ACCOUNT;
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::{KEY_BYTES, Kind, Table};
+use crate::sql::seal::{Place, SealKeys, Unsealable};
+use crate::sql::statement::{Cell, Row, read_cell, read_row};
+use crate::sql::store::Database;
 
 /// Most bytes of a key column that an error shows.
 const SHOWN_BYTES_MAX: usize = 32;

@@ -1,7 +1,7 @@
 //! Derives a transaction's record for the [journal](tim_core::journal).
 //!
 //! No operation has to remember this. A transaction changes served rows only in slots whose fence it has taken, and every statement
-//! belongs to an [entity](crate::entity). By default, its invalidations are all those slots, with the kinds of change that the written
+//! belongs to an [entity](crate::sql::entity). By default, its invalidations are all those slots, with the kinds of change that the written
 //! entities declare. Frequent operations are more exact.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -10,11 +10,11 @@ use tim_core::id::Slot;
 use tim_core::journal::{Invalidation, Kind, Queue, Record, Target};
 use tim_core::placement;
 
-use crate::entity::{OUTBOX, PUSH};
-use crate::fence::Fence;
-use crate::schema::Table;
-use crate::statement::{Cell, Row};
-use crate::transaction::Summary;
+use crate::sql::entity::{OUTBOX, PUSH};
+use crate::sql::fence::Fence;
+use crate::sql::schema::Table;
+use crate::sql::statement::{Cell, Row};
+use crate::sql::transaction::Summary;
 
 const KINDS: [Kind; 5] = [
     Kind::Activity,
@@ -108,7 +108,7 @@ impl Written {
             #[cfg(feature = "explain")]
             assert!(
                 summary.operation == "SELECT"
-                    || crate::entity::MOVING
+                    || crate::sql::entity::MOVING
                         .iter()
                         .all(|table| table.name != summary.table),
                 "a write to an entity must take its summary from the `Table`: {summary:?}"
@@ -176,7 +176,7 @@ impl Written {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entity::{ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ATTACHMENT, GRANT};
+    use crate::sql::entity::{ACCOUNT_CONVERSATION, ACCOUNT_KEYS, ATTACHMENT, GRANT};
 
     #[test]
     fn uploads_and_keys_are_user_data_but_housekeeping_is_not() {

@@ -5,10 +5,11 @@ mod writes;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
-use crate::error::StoreError;
-use crate::keys::KeyTag;
-use crate::store::Database;
-use crate::transaction::{Transaction, summary};
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::KeyTag;
+use crate::sql::store::Database;
+use crate::sql::transaction::{Transaction, summary};
 
 pub(crate) use writes::{convert_sealed, key_of};
 
@@ -61,6 +62,13 @@ impl Database {
         } else {
             StoreError::StorageKeyMissing { database, generation }
         }
+    }
+
+    pub(crate) async fn refresh_key_state(&self) -> Result<KeyState, StoreError> {
+        self.transact(Access::Read, async |transaction| {
+            transaction.check_key_state().await
+        })
+        .await
     }
 }
 

@@ -7,8 +7,8 @@ use aws_lc_rs::{hkdf, hmac};
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass};
 use zeroize::Zeroizing;
 
-use crate::schema::KEY_BYTES;
-use crate::seal::SealKeys;
+use crate::sql::schema::KEY_BYTES;
+use crate::sql::seal::SealKeys;
 
 /// Bytes of a storage key.
 pub const STORAGE_KEY_BYTES: usize = 32;

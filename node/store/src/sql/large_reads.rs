@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::error::StoreError;
-use crate::fence::Access;
-use crate::transaction::Transaction;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::transaction::Transaction;
 
 /// Transactions per database that may exceed [`FREE_BYTES`].
 pub(crate) const PERMITS: usize = 2;

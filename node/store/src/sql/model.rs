@@ -3,8 +3,8 @@
 //! The batch writer and the copies work on cells, so that they are compiled once for all tables. sea-orm's own conversion to
 //! values would clone every encrypted column, so [`Cells`] moves them instead.
 
-use crate::schema::{Column, Table};
-use crate::statement::Row;
+use crate::sql::schema::{Column, Table};
+use crate::sql::statement::Row;
 
 /// A struct whose fields are the columns of a table, or of a statement's parameter rows.
 pub(crate) trait Cells: Sized {
@@ -38,18 +38,18 @@ macro_rules! columns {
             $($(#[$($option)+])? $visibility $field: $type,)+
         }
 
-        impl $crate::model::Cells for $name {
-            const COLUMNS: &'static [$crate::schema::Column] =
-                &[$($crate::schema::column(stringify!($field), <$type as $crate::column::Field>::KIND)),+];
+        impl $crate::sql::model::Cells for $name {
+            const COLUMNS: &'static [$crate::sql::schema::Column] =
+                &[$($crate::sql::schema::column(stringify!($field), <$type as $crate::sql::column::Field>::KIND)),+];
 
-            fn into_cells(self) -> $crate::statement::Row {
-                vec![$($crate::column::Field::into_cell(self.$field)),+]
+            fn into_cells(self) -> $crate::sql::statement::Row {
+                vec![$($crate::sql::column::Field::into_cell(self.$field)),+]
             }
         }
     };
 }
 
-/// Declares tables; see [`crate::entity`].
+/// Declares tables; see [`crate::sql::entity`].
 macro_rules! entities {
     ($(
         $(#[doc = $doc:literal])+
@@ -65,9 +65,9 @@ macro_rules! entities {
         $(
             pub(crate) mod $module {
                 use sea_orm::entity::prelude::*;
-                use $crate::column::*;
+                use $crate::sql::column::*;
 
-                $crate::model::columns! {
+                $crate::sql::model::columns! {
                     #[derive(Debug, Clone, PartialEq, Eq, DeriveEntityModel)]
                     #[sea_orm(table_name = $name)]
                     pub(crate) struct Model {

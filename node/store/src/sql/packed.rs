@@ -5,11 +5,11 @@ use sea_orm::sea_query::ArrayType;
 use sea_orm::{DbErr, QueryResult, Value};
 use tim_core::id::Slot;
 
-use crate::admit::BY_CONVERSATION;
-use crate::dsn::Engine;
-use crate::keys::RowKey;
-use crate::schema::KEY_BYTES;
-use crate::statement::{KeyRows, key_rows};
+use crate::sql::admit::BY_CONVERSATION;
+use crate::sql::dsn::Engine;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::KEY_BYTES;
+use crate::sql::statement::{KeyRows, key_rows};
 
 /// The result columns of a query, as SQL expressions.
 #[derive(Debug)]

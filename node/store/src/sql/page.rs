@@ -9,12 +9,12 @@ use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{ConversationId, Seq};
 use tim_core::placement;
 
-use crate::entity::MESSAGE;
-use crate::entry::{SizedEntry, StoredEntry};
-use crate::error::StoreError;
-use crate::read::ENTRY_COLUMNS;
-use crate::schema::LANE;
-use crate::transaction::Transaction;
+use crate::sql::entity::MESSAGE;
+use crate::sql::entry::{SizedEntry, StoredEntry};
+use crate::sql::error::StoreError;
+use crate::sql::read::ENTRY_COLUMNS;
+use crate::sql::schema::LANE;
+use crate::sql::transaction::Transaction;
 
 /// The cap on the entries that one call returns.
 pub(crate) const MAX_ENTRIES: u32 = 500;

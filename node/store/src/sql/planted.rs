@@ -1,7 +1,7 @@
 //! Bugs that tests plant in the conditional updates and unlocked reads, to show that the model finds them. Only with the feature `planted-bugs`.
 
-use crate::admit::Admitted;
-use crate::store::Database;
+use crate::sql::admit::Admitted;
+use crate::sql::store::Database;
 
 /// A check that is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,10 +5,10 @@
 
 use sea_orm::{DbErr, QueryResult};
 
-use crate::decode::FromColumns as _;
-use crate::dsn::Engine;
-use crate::keys::RowKey;
-use crate::schema::KEY_BYTES;
+use crate::sql::decode::FromColumns as _;
+use crate::sql::dsn::Engine;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::KEY_BYTES;
 
 /// A result column: an SQL expression that is never null.
 #[derive(Debug, Clone, Copy)]

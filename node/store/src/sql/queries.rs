@@ -7,13 +7,13 @@
 use sea_orm::{QueryResult, Statement, Value};
 use tim_core::id::{Epoch, Slot};
 
-use crate::admit::Admitted;
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::fence::Access;
-use crate::statement::KeyRows;
-use crate::store::Database;
-use crate::transaction::{Summary, Transaction, summary};
+use crate::sql::admit::Admitted;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::statement::KeyRows;
+use crate::sql::store::Database;
+use crate::sql::transaction::{Summary, Transaction, summary};
 
 /// The span name of a batch of queries, following the OpenTelemetry conventions.
 const TOGETHER: Summary = summary("BATCH SELECT", "");

@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 use tokio::task::futures::TaskLocalFuture;
 use tokio::time::Instant;
 
-use crate::connection::{Connections, within};
-use crate::error::{DriverError, Fault, StoreError};
-use crate::fence::Access;
+use crate::sql::connection::{Connections, within};
+use crate::sql::error::{DriverError, Fault, StoreError};
+use crate::sql::fence::Access;
+use crate::sql::store::Database;
 use crate::sql::usage::Stopwatch;
-use crate::store::Database;
 
 /// Longest wait for a connection, unless the timeout for connecting is longer.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -245,10 +245,10 @@ impl Database {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::connection::Limits;
-    use crate::keys::StorageKeys;
+    use crate::sql::connection::Limits;
+    use crate::sql::keys::StorageKeys;
+    use crate::sql::store::{Store, StoreConfig};
     use crate::sql::usage::{ConnectionObserver, ConnectionUse};
-    use crate::store::{Store, StoreConfig};
     use tim_core::id::DatabaseName;
 
     impl ConnectionObserver for Mutex<Vec<(u64, Option<u64>)>> {

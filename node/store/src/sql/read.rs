@@ -4,10 +4,10 @@ use sea_orm::DbErr;
 use tim_core::conversation::{ConversationState, EntryKind, Relations};
 use tim_core::id::{Seq, Version};
 
-use crate::decode::{from_columns, result_columns};
-use crate::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
+use crate::sql::decode::{from_columns, result_columns};
+use crate::sql::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
 
-/// The columns of an entry, in the order that [`crate::entry`] reads.
+/// The columns of an entry, in the order that [`crate::sql::entry`] reads.
 pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, m.sealed";
 
 /// Returns the codes of some kinds of entries as an SQL list.

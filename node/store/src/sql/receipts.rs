@@ -9,11 +9,11 @@ use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Position, Receipt, Receipts};
 use tim_core::time::Moment;
 
-use crate::error::StoreError;
-use crate::fence::Access;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::store::{Database, Shared};
 use crate::sql::timeline::Seen;
-use crate::store::{Database, Shared};
-use crate::transaction::Transaction;
+use crate::sql::transaction::Transaction;
 
 /// A commit in flight. Its outcome is unknown if it is dropped between [`Self::sent`] and [`Self::finish`].
 pub(crate) struct PendingReceipt {

@@ -3,13 +3,13 @@
 use sea_orm::Value;
 use tim_core::id::Slot;
 
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::model::Model;
-use crate::schema::{Column, Kind, Table};
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
 use crate::sql::lookup::target_row;
-use crate::statement::{Cell, Row, join, read_cell, row_source};
-use crate::transaction::Transaction;
+use crate::sql::model::Model;
+use crate::sql::schema::{Column, Kind, Table};
+use crate::sql::statement::{Cell, Row, join, read_cell, row_source};
+use crate::sql::transaction::Transaction;
 
 /// Most rows in one piece.
 pub(crate) const MAX_PIECE_ROWS: usize = 1_024;
@@ -377,7 +377,7 @@ pub(crate) fn condition(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entity::ACCOUNT_CONVERSATION;
+    use crate::sql::entity::ACCOUNT_CONVERSATION;
 
     #[test]
     fn key_comparison_is_expanded_for_mysql() {

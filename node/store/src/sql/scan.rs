@@ -8,12 +8,12 @@
 
 use sea_orm::Value;
 
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::schema::Table;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
 use crate::sql::rows::{Behind, MAX_PIECE_BYTES, SlotRange, condition, encrypted_length};
-use crate::statement::Row;
-use crate::transaction::Transaction;
+use crate::sql::schema::Table;
+use crate::sql::statement::Row;
+use crate::sql::transaction::Transaction;
 
 /// Most pages in one batch: 2 MiB.
 pub(crate) const MAX_PAGES: u32 = 256;
@@ -332,7 +332,7 @@ impl Transaction {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entity::MOVING;
+    use crate::sql::entity::MOVING;
     use proptest::prelude::*;
 
     proptest! {

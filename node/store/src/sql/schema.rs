@@ -1,4 +1,4 @@
-//! Describes a table to the code that works on any table. [`crate::entity`] declares the tables.
+//! Describes a table to the code that works on any table. [`crate::sql::entity`] declares the tables.
 //!
 //! The inserts of the hot path and the copies of a repartition are generated from these descriptions, so neither can
 //! miss a column. A test compares them with the result of the migrations; see [`crate::migration`] for how to change
@@ -9,12 +9,12 @@
 //! - the last column is an increasing version, and a lower one never overwrites a higher.
 
 #[cfg(test)]
-use crate::dsn::Engine;
-use crate::entity::MOVING;
+use crate::sql::dsn::Engine;
+use crate::sql::entity::MOVING;
 use crate::sql::invalidations::Invalidates;
-use crate::statement::KeyColumn;
+use crate::sql::statement::KeyColumn;
 
-/// The length of a keyed ID (see [`crate::keys`]).
+/// The length of a keyed ID (see [`crate::sql::keys`]).
 pub(crate) const KEY_BYTES: usize = 16;
 
 /// The type of a column.

@@ -15,8 +15,8 @@ use aws_lc_rs::{aead, hkdf};
 use tim_core::feature::{Feature, FeatureLevel};
 use zeroize::Zeroizing;
 
-use crate::keys::{BadStorageKeys, KeyTag, MAX_STORAGE_KEYS, RowKey, StorageKey, derive};
-use crate::schema::Table;
+use crate::sql::keys::{BadStorageKeys, KeyTag, MAX_STORAGE_KEYS, RowKey, StorageKey, derive};
+use crate::sql::schema::Table;
 
 const KEY_ID_BYTES: usize = 4;
 const NONCE_START: usize = 1 + KEY_ID_BYTES;
@@ -264,10 +264,19 @@ impl Generation {
     }
 }
 
+/// Names the column `sealed` of the row with these keys.
+pub(crate) fn place<'a>(table: &'static Table, keys: &'a [&'a RowKey]) -> Place<'a> {
+    Place {
+        table,
+        column: "sealed",
+        keys,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entity::{ACCOUNT, MESSAGE};
+    use crate::sql::entity::{ACCOUNT, MESSAGE};
     use proptest::prelude::*;
 
     fn keys(bytes: &[u8]) -> SealKeys {

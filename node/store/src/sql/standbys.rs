@@ -1,9 +1,9 @@
 //! Reads how far a database's standbys are.
 
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::store::Database;
-use crate::transaction::summary;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::store::Database;
+use crate::sql::transaction::summary;
 
 /// Returns the number of standbys whose position is hidden, the server's position, and that of the slowest standby. Without
 /// `pg_read_all_stats`, only a replication slot shows a position. A base backup's slot is no standby. Aurora's replicas share their storage.

@@ -12,8 +12,8 @@ use std::fmt::Write as _;
 use sea_orm::{DbErr, QueryResult, Value};
 
 use super::arrays;
-use crate::dsn::Engine;
-use crate::schema::{Column, Kind, Table};
+use crate::sql::dsn::Engine;
+use crate::sql::schema::{Column, Kind, Table};
 
 /// Most rows that one INSERT writes: 256 rows of 10 columns stay under every engine's limit of parameters (SQLite has
 /// the lowest, 32,766).
@@ -462,7 +462,7 @@ impl Table {
                     key = rest;
                 }
                 Kind::Key | Kind::KeyOptional | Kind::Sealed | Kind::RowKey => {
-                    let (bytes, rest) = key.split_first_chunk::<{ crate::schema::KEY_BYTES }>()?;
+                    let (bytes, rest) = key.split_first_chunk::<{ crate::sql::schema::KEY_BYTES }>()?;
                     cells.push(Cell::bytes(bytes));
                     key = rest;
                 }
@@ -474,3 +474,8 @@ impl Table {
 
 #[cfg(test)]
 mod tests;
+
+/// Converts a `seq` or `mid` that may come from a client or a peer to a column value.
+pub(crate) fn signed(number: u64) -> i64 {
+    i64::try_from(number).unwrap_or(i64::MAX)
+}

@@ -13,25 +13,25 @@ use tim_core::map::HomePlacement;
 use tim_federation::Identity;
 use tracing::Span;
 
-use crate::connection::{Connections, Limits};
-use crate::dsn::{Dsn, Engine};
-use crate::error::{DriverError, Fault, StoreError};
-use crate::fence::Fence;
-use crate::keys::{RowKey, StorageKeys};
-use crate::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::announce::Announce;
 use crate::sql::arrivals::Arrivals;
+use crate::sql::connection::{Connections, Limits};
 use crate::sql::drain::DrainPosition;
+use crate::sql::dsn::{Dsn, Engine};
+use crate::sql::error::{DriverError, Fault, StoreError};
+use crate::sql::fence::Fence;
 use crate::sql::key_state::KeyState;
+use crate::sql::keys::{RowKey, StorageKeys};
 use crate::sql::latency::Latency;
 use crate::sql::lookup::lateral_joins;
 use crate::sql::queue::Queues;
+use crate::sql::seal::{MAX_SEALED_BYTES, Place, Unsealable};
 use crate::sql::state_cache::StateCache;
+use crate::sql::statement::placeholders;
 use crate::sql::timeline::{Seen, Timelines};
 use crate::sql::topology::Topology;
+use crate::sql::transaction::{Summary, count};
 use crate::sql::usage::{ConnectionObserver, PoolSize};
-use crate::statement::placeholders;
-use crate::transaction::{Summary, count};
 
 /// The cached ranges of a database, as `[from, to)` in order. It is only a hint for which fence to take.
 pub(crate) type Layout = Arc<Vec<(Slot, Slot)>>;
@@ -57,7 +57,7 @@ pub(crate) struct Shared {
     /// The hash of the rule that derives account IDs; `None` for a store that creates no accounts.
     pub(crate) account_rule: Option<RowKey>,
     features: FeatureGate,
-    /// See [`Store::flag_changed_names`].
+    /// See [`crate::account_index::names::flag_changes`].
     pub(crate) flags_names: AtomicBool,
     /// The newest key generation that any database has shown as active.
     pub(crate) ticket_key: AtomicU32,
@@ -114,9 +114,9 @@ pub(crate) struct Inner {
     /// For each kind of rare rows, whether the last probe found none.
     pub(crate) lacks: [AtomicBool; 3],
     pub(crate) timeline: Arc<Seen>,
-    /// See [`Database::unchecked`].
+    /// See [`crate::migration::unchecked`].
     pub(crate) is_unchecked: AtomicBool,
-    /// Whether [`Database::prepare`] has succeeded on this handle.
+    /// Whether [`crate::migration::prepare`] has succeeded on this handle.
     pub(crate) is_prepared: AtomicBool,
     /// The active key generation as last seen. Each transaction reads it again.
     pub(crate) active_key: AtomicU32,
@@ -124,7 +124,7 @@ pub(crate) struct Inner {
     pub(crate) unknown_keys: AtomicU64,
     statements: Arc<AtomicU64>,
     #[cfg(feature = "explain")]
-    plans: crate::explain::Plans,
+    plans: crate::sql::explain::Plans,
     #[cfg(feature = "planted-bugs")]
     pub(crate) planted: OnceLock<crate::sql::planted::PlantedBug>,
 }
@@ -236,7 +236,7 @@ impl Store {
     }
 
     /// Adds a database, or replaces its DSN. Existing handles keep the old one. It does not connect; see
-    /// [`Database::prepare`].
+    /// [`crate::migration::prepare`].
     ///
     /// # Errors
     /// [`StoreError::BadDsn`].
@@ -336,7 +336,7 @@ impl Database {
                 unknown_keys: AtomicU64::default(),
                 statements: Arc::default(),
                 #[cfg(feature = "explain")]
-                plans: crate::explain::Plans::default(),
+                plans: crate::sql::explain::Plans::default(),
                 #[cfg(feature = "planted-bugs")]
                 planted: OnceLock::new(),
             }),
@@ -521,7 +521,7 @@ impl Database {
     }
 
     #[cfg(feature = "explain")]
-    pub(crate) fn plans(&self) -> &crate::explain::Plans {
+    pub(crate) fn plans(&self) -> &crate::sql::explain::Plans {
         &self.inner.plans
     }
 

@@ -12,13 +12,13 @@ use tim_core::rewind::{
 };
 use tokio::sync::watch;
 
-use crate::connection::Lineage;
-use crate::decode::{from_columns, result_columns};
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::fence::Access;
-use crate::store::{Database, Store};
-use crate::transaction::{Transaction, summary};
+use crate::sql::connection::Lineage;
+use crate::sql::decode::{from_columns, result_columns};
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::store::{Database, Store};
+use crate::sql::transaction::{Transaction, summary};
 
 pub(crate) const TABLE: &str = "tim_timeline";
 const COLUMNS: &str = "server, synchronous, mark, marked_ms, rewind_epoch, rewind_cause, intact_ms, \

@@ -29,16 +29,16 @@ use pipeline::Pipeline;
 pub(crate) use pipeline::Reader;
 use sqlite::SqliteTransaction;
 
-use crate::connection::{Connections, Isolation, Lease, Response, within};
-use crate::dsn::Engine;
-use crate::error::{DriverError, StoreError};
-use crate::fence::{Access, Fence};
-use crate::schema::{CHANGE, Table};
+use crate::sql::connection::{Connections, Isolation, Lease, Response, within};
+use crate::sql::dsn::Engine;
+use crate::sql::error::{DriverError, StoreError};
+use crate::sql::fence::{Access, Fence};
 use crate::sql::invalidations::{Write, Written};
 use crate::sql::large_reads::LargeReads;
 use crate::sql::queue::Permit;
-use crate::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
-use crate::store::Database;
+use crate::sql::schema::{CHANGE, Table};
+use crate::sql::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
+use crate::sql::store::Database;
 
 /// What a statement does. The two names form `db.query.summary` of the OpenTelemetry conventions.
 #[derive(Debug, Clone, Copy)]

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tim_store::{Changed, Foreign, Limits};
+use tim_store::{Changed, Foreign, Limits, probe};
 
 use crate::database::{Kind, PgBouncer, Server, is_mysql};
 use crate::journal::{changes, follow};
@@ -91,8 +91,7 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
     }
     assert!(!doubts.borrow().is_empty());
     until("the probe names the wait", || async {
-        let report = database
-            .probe()
+        let report = probe::run(&database)
             .await
             .err()
             .map(|error| error.report().to_string());
@@ -111,7 +110,10 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
     let mut record = changes(&database, &mut reader).await;
 
     run(replication.release);
-    until("the probe passes", || async { database.probe().await.is_ok() }).await;
+    until("the probe passes", || async {
+        probe::run(&database).await.is_ok()
+    })
+    .await;
     until("commits succeed", || async {
         last.send(&database, 2).await.is_ok()
     })

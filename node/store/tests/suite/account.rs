@@ -1,6 +1,8 @@
 //! Accounts and login tokens.
 
-use tim_store::{Account, AccountRow, Block, BlockCursor, BlockQuery, Created, TokenRow};
+use tim_store::{
+    Account, AccountRow, Block, BlockCursor, BlockQuery, Created, TokenRow, account, block, expiry, token,
+};
 
 use futures::StreamExt;
 
@@ -36,11 +38,11 @@ async fn account_is_created_once_and_found(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     assert_eq!(
-        database.find_account(EPOCH, &account("alice")).await.unwrap(),
+        account::find(&database, EPOCH, &account("alice")).await.unwrap(),
         None
     );
     assert_eq!(
-        database.create_account(EPOCH, &alice()).await.unwrap(),
+        account::create(&database, EPOCH, &alice()).await.unwrap(),
         Created::New
     );
     let other = Account {
@@ -48,17 +50,16 @@ async fn account_is_created_once_and_found(engine: Engine) {
         ..alice()
     };
     assert_eq!(
-        database.create_account(EPOCH, &other).await.unwrap(),
+        account::create(&database, EPOCH, &other).await.unwrap(),
         Created::Exists
     );
     assert_eq!(
-        database.find_account(EPOCH, &account("alice")).await.unwrap(),
+        account::find(&database, EPOCH, &account("alice")).await.unwrap(),
         Some(alice())
     );
     // IDs are compared bytewise, so case, trailing blanks and accents all matter.
     let asked = ["alice", "Alice", "alice ", "alicé", "bob"].map(|name| (account(name), EPOCH));
-    let found: Vec<_> = database
-        .find_accounts(&asked)
+    let found: Vec<_> = account::find_many(&database, &asked)
         .await
         .unwrap()
         .into_iter()
@@ -80,7 +81,7 @@ async fn one_of_concurrent_registrations_succeeds(engine: Engine) {
         nodes.push((fresh.node().await, own));
     }
     let results =
-        futures::future::join_all(nodes.iter().map(|(node, own)| node.create_account(EPOCH, own))).await;
+        futures::future::join_all(nodes.iter().map(|(node, own)| account::create(node, EPOCH, own))).await;
     let winners: Vec<_> = results
         .into_iter()
         .zip(&nodes)
@@ -89,9 +90,7 @@ async fn one_of_concurrent_registrations_succeeds(engine: Engine) {
         .collect();
     assert_eq!(winners.len(), 1);
     assert_eq!(
-        nodes[0]
-            .0
-            .find_account(EPOCH, &account("alice"))
+        account::find(&nodes[0].0, EPOCH, &account("alice"))
             .await
             .unwrap()
             .as_ref(),
@@ -108,29 +107,29 @@ async fn concurrent_account_changes_are_both_kept(engine: Engine) {
     };
     let alice_id = account("alice");
     assert_eq!(
-        database.change_account(EPOCH, &alice_id, &hash).await.unwrap(),
+        account::change(&database, EPOCH, &alice_id, &hash).await.unwrap(),
         None
     );
-    database.create_account(EPOCH, &alice()).await.unwrap();
+    account::create(&database, EPOCH, &alice()).await.unwrap();
     let add = |account: &mut Account| {
         account.profile.push(1);
         true
     };
-    let adds = (0..4).map(|_| database.change_account(EPOCH, &alice_id, &add));
+    let adds = (0..4).map(|_| account::change(&database, EPOCH, &alice_id, &add));
     let (changed, added) = futures::join!(
-        database.change_account(EPOCH, &alice_id, &hash),
+        account::change(&database, EPOCH, &alice_id, &hash),
         futures::future::join_all(adds)
     );
     changed.unwrap().unwrap();
     added
         .into_iter()
         .for_each(|added| assert!(added.unwrap().is_some()));
-    let unchanged = database.change_account(EPOCH, &alice_id, &|account| {
+    let unchanged = account::change(&database, EPOCH, &alice_id, &|account| {
         account.profile.clear();
         false
     });
     unchanged.await.unwrap();
-    let found = database.find_account(EPOCH, &alice_id).await.unwrap().unwrap();
+    let found = account::find(&database, EPOCH, &alice_id).await.unwrap().unwrap();
     assert_eq!(
         (found.password_hash.as_str(), found.profile, found.created_ns),
         ("new hash", vec![1; 4], 42)
@@ -143,15 +142,14 @@ async fn token_is_redeemed_exactly_once(engine: Engine) {
     for _ in 0..6 {
         nodes.push(fresh.node().await);
     }
-    nodes[0]
-        .put_token(EPOCH, b"secret", b"alice", 1_000)
+    token::put(&nodes[0], EPOCH, b"secret", b"alice", 1_000)
         .await
         .unwrap();
     let taken =
-        futures::future::join_all(nodes.iter().map(|node| node.take_token(EPOCH, b"secret", 999))).await;
+        futures::future::join_all(nodes.iter().map(|node| token::take(node, EPOCH, b"secret", 999))).await;
     let first = taken.into_iter().filter(|taken| *taken.as_ref().unwrap());
     assert_eq!(first.count(), 1);
-    assert_eq!(nodes[1].find_token(EPOCH, b"secret", 999).await.unwrap(), None);
+    assert_eq!(token::find(&nodes[1], EPOCH, b"secret", 999).await.unwrap(), None);
 }
 
 /// With a lower version, a repartition's target would keep its unused copy.
@@ -160,15 +158,15 @@ async fn redeeming_a_replaced_token_raises_its_version(engine: Engine) {
     let database = fresh.node().await;
     let replace_and_take = async || {
         for _ in 0..3 {
-            let witness = tim_store::token::Witness {
+            let witness = token::Witness {
                 created_ns: 1,
                 expires_ms: 1_000,
             };
-            let replaced = database.put_witness(EPOCH, b"secret", witness);
+            let replaced = token::put_witness(&database, EPOCH, b"secret", witness);
             replaced.await.unwrap();
         }
-        assert!(database.take_token(EPOCH, b"secret", 0).await.unwrap());
-        assert!(!database.take_token(EPOCH, b"secret", 0).await.unwrap());
+        assert!(token::take(&database, EPOCH, b"secret", 0).await.unwrap());
+        assert!(!token::take(&database, EPOCH, b"secret", 0).await.unwrap());
     };
     replace_and_take().await;
     assert_eq!(fresh.sum("version", "tim_token").await, "4");
@@ -183,24 +181,28 @@ async fn redeeming_a_replaced_token_raises_its_version(engine: Engine) {
 async fn unknown_or_expired_token_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
-    database
-        .put_token(EPOCH, b"secret", b"alice", 1_000)
+    token::put(&database, EPOCH, b"secret", b"alice", 1_000)
         .await
         .unwrap();
     for (token, now_ms) in [(&b"other"[..], 0), (&b"secret"[..], 1_000)] {
-        assert_eq!(database.find_token(EPOCH, token, now_ms).await.unwrap(), None);
-        assert!(!database.take_token(EPOCH, token, now_ms).await.unwrap());
+        assert_eq!(token::find(&database, EPOCH, token, now_ms).await.unwrap(), None);
+        assert!(!token::take(&database, EPOCH, token, now_ms).await.unwrap());
     }
-    let found = database.find_token(EPOCH, b"secret", 999).await.unwrap();
+    let found = token::find(&database, EPOCH, b"secret", 999).await.unwrap();
     assert_eq!(found.as_deref(), Some(&b"alice"[..]));
-    assert!(database.take_token(EPOCH, b"secret", 999).await.unwrap());
+    assert!(token::take(&database, EPOCH, b"secret", 999).await.unwrap());
 }
 
 async fn concurrent_changes_of_a_token_see_each_other(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let nodes = [fresh.node().await, fresh.node().await, fresh.node().await];
-    nodes[0].put_token(EPOCH, b"secret", b"a", 1_000).await.unwrap();
-    assert_eq!(nodes[0].find_used_token(EPOCH, b"secret", 0).await.unwrap(), None);
+    token::put(&nodes[0], EPOCH, b"secret", b"a", 1_000)
+        .await
+        .unwrap();
+    assert_eq!(
+        token::find_used(&nodes[0], EPOCH, b"secret", 0).await.unwrap(),
+        None
+    );
     let tokens = [(b"unknown".to_vec(), EPOCH), (b"secret".to_vec(), EPOCH)];
     let extend = |row: &mut TokenRow| {
         row.owner.push(b'+');
@@ -208,23 +210,27 @@ async fn concurrent_changes_of_a_token_see_each_other(engine: Engine) {
         row.used = true;
         true
     };
-    let changes = nodes.iter().map(|node| node.change_tokens(&tokens, &extend));
+    let changes = nodes.iter().map(|node| token::change(node, &tokens, &extend));
     for changed in futures::future::join_all(changes).await {
         assert!(matches!(changed.unwrap()[..], [Ok(None), Ok(Some(_))]));
     }
-    let found = nodes[1].find_used_token(EPOCH, b"secret", 3_999).await.unwrap();
+    let found = token::find_used(&nodes[1], EPOCH, b"secret", 3_999)
+        .await
+        .unwrap();
     assert_eq!(found.as_deref(), Some(&b"a+++"[..]));
     assert_eq!(
-        nodes[1].find_used_token(EPOCH, b"secret", 4_000).await.unwrap(),
+        token::find_used(&nodes[1], EPOCH, b"secret", 4_000)
+            .await
+            .unwrap(),
         None
     );
-    assert_eq!(nodes[1].find_token(EPOCH, b"secret", 0).await.unwrap(), None);
+    assert_eq!(token::find(&nodes[1], EPOCH, b"secret", 0).await.unwrap(), None);
 }
 
 async fn security_stamp_rises_with_each_revocation(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
-    database.create_account(EPOCH, &alice()).await.unwrap();
+    account::create(&database, EPOCH, &alice()).await.unwrap();
     let id = alice().id;
     let asked = [(id.clone(), EPOCH), (account("unknown"), EPOCH)];
     let mut before = alice().security_stamp();
@@ -234,15 +240,15 @@ async fn security_stamp_rises_with_each_revocation(engine: Engine) {
             account.revoke_access(now_ms);
             true
         };
-        let revoked = database.change_account(EPOCH, &id, &revoke).await.unwrap();
+        let revoked = account::change(&database, EPOCH, &id, &revoke).await.unwrap();
         let stamp = revoked.unwrap().security_stamp();
         assert!(stamp > before);
         let rename = |account: &mut Account| {
             account.profile.push(1);
             true
         };
-        database.change_account(EPOCH, &id, &rename).await.unwrap();
-        let stamps = database.security_stamps(&asked).await.unwrap();
+        account::change(&database, EPOCH, &id, &rename).await.unwrap();
+        let stamps = account::security_stamps(&database, &asked).await.unwrap();
         assert_eq!(stamps, [Ok(Some(stamp)), Ok(None)], "other changes keep it");
         before = stamp;
     }
@@ -251,11 +257,15 @@ async fn security_stamp_rises_with_each_revocation(engine: Engine) {
 async fn expired_tokens_are_swept(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
-    database.put_token(EPOCH, b"old", b"alice", 1_000).await.unwrap();
-    database.put_token(EPOCH, b"new", b"alice", 3_000).await.unwrap();
-    assert_eq!(database.sweep_expired(2_000).await.unwrap(), 1);
+    token::put(&database, EPOCH, b"old", b"alice", 1_000)
+        .await
+        .unwrap();
+    token::put(&database, EPOCH, b"new", b"alice", 3_000)
+        .await
+        .unwrap();
+    assert_eq!(expiry::sweep_expired(&database, 2_000).await.unwrap(), 1);
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_token").await, "1");
-    assert!(database.take_token(EPOCH, b"new", 2_000).await.unwrap());
+    assert!(token::take(&database, EPOCH, b"new", 2_000).await.unwrap());
 }
 
 fn at(now_ms: i64, after: Option<BlockCursor>) -> BlockQuery {
@@ -274,34 +284,51 @@ async fn account_is_blocked_until_the_block_expires(engine: Engine) {
         account: alice.clone(),
         until_ms,
     };
-    assert_eq!(database.blocked_until(EPOCH, &alice, 0).await.unwrap(), None);
-    database.block_account(EPOCH, &block(5_000), 1_000).await.unwrap();
     assert_eq!(
-        other.blocked_until(EPOCH, &alice, 4_999).await.unwrap(),
+        block::active_until(&database, EPOCH, &alice, 0).await.unwrap(),
+        None
+    );
+    account::block(&database, EPOCH, &block(5_000), 1_000)
+        .await
+        .unwrap();
+    assert_eq!(
+        block::active_until(&other, EPOCH, &alice, 4_999).await.unwrap(),
         Some(5_000)
     );
-    assert_eq!(other.blocked_until(EPOCH, &alice, 5_000).await.unwrap(), None);
-    // The last write wins, whatever its node's clock says.
-    other.block_account(EPOCH, &block(9_000), 900).await.unwrap();
     assert_eq!(
-        database.blocked_until(EPOCH, &alice, 5_000).await.unwrap(),
+        block::active_until(&other, EPOCH, &alice, 5_000).await.unwrap(),
+        None
+    );
+    // The last write wins, whatever its node's clock says.
+    account::block(&other, EPOCH, &block(9_000), 900).await.unwrap();
+    assert_eq!(
+        block::active_until(&database, EPOCH, &alice, 5_000)
+            .await
+            .unwrap(),
         Some(9_000)
     );
-    other.block_account(EPOCH, &block(0), 1_100).await.unwrap();
-    assert_eq!(database.blocked_until(EPOCH, &alice, 1_200).await.unwrap(), None);
+    account::block(&other, EPOCH, &block(0), 1_100).await.unwrap();
     assert_eq!(
-        database.list_blocks(at(1_200, None)).await.unwrap(),
+        block::active_until(&database, EPOCH, &alice, 1_200)
+            .await
+            .unwrap(),
+        None
+    );
+    assert_eq!(
+        block::list(&database, at(1_200, None)).await.unwrap(),
         (vec![], None)
     );
-    assert_eq!(database.sweep_expired(1_200).await.unwrap(), 1);
-    database.block_account(EPOCH, &block(7_000), 1_300).await.unwrap();
-    let listed = database.list_blocks(at(1_400, None)).await.unwrap();
+    assert_eq!(expiry::sweep_expired(&database, 1_200).await.unwrap(), 1);
+    account::block(&database, EPOCH, &block(7_000), 1_300)
+        .await
+        .unwrap();
+    let listed = block::list(&database, at(1_400, None)).await.unwrap();
     assert_eq!(listed, (vec![block(7_000)], None));
     let later = BlockQuery {
         set_after_ms: 1_300,
         ..at(1_400, None)
     };
-    assert_eq!(database.list_blocks(later).await.unwrap().0, []);
+    assert_eq!(block::list(&database, later).await.unwrap().0, []);
     let rows = fresh.sql("SELECT COUNT(*) FROM tim_account_block").await;
     assert_eq!(rows, "1");
 }
@@ -309,7 +336,7 @@ async fn account_is_blocked_until_the_block_expires(engine: Engine) {
 async fn blocks_are_listed_page_by_page(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
-    let count = usize::try_from(tim_store::block::MAX_LISTED_BLOCKS).unwrap() + 5;
+    let count = usize::try_from(block::MAX_LISTED_BLOCKS).unwrap() + 5;
     let blocks = futures::stream::iter((0..count).map(|number| Block {
         account: account(&format!("a{number}")),
         until_ms: 2_000,
@@ -317,11 +344,11 @@ async fn blocks_are_listed_page_by_page(engine: Engine) {
     blocks
         .for_each_concurrent(4, |block| {
             let database = database.clone();
-            async move { database.block_account(EPOCH, &block, 1).await.unwrap() }
+            async move { account::block(&database, EPOCH, &block, 1).await.unwrap() }
         })
         .await;
-    let (first, next) = database.list_blocks(at(1_000, None)).await.unwrap();
-    let (second, end) = database.list_blocks(at(1_000, next)).await.unwrap();
+    let (first, next) = block::list(&database, at(1_000, None)).await.unwrap();
+    let (second, end) = block::list(&database, at(1_000, next)).await.unwrap();
     assert_eq!((second.len(), end), (5, None));
     let mut names: Vec<_> = first
         .into_iter()
@@ -331,5 +358,5 @@ async fn blocks_are_listed_page_by_page(engine: Engine) {
     names.sort();
     names.dedup();
     assert_eq!(names.len(), count);
-    assert_eq!(database.list_blocks(at(2_000, None)).await.unwrap().0, []);
+    assert_eq!(block::list(&database, at(2_000, None)).await.unwrap().0, []);
 }

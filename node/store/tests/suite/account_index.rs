@@ -9,9 +9,10 @@ use tim_core::conversation::{RoomOperation, SentMessages};
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
-use tim_store::account_index::{Filter, Indexed, Kind};
-use tim_store::erase::{DeletedId, Deletion};
-use tim_store::{Account, AccountPosition, Database};
+use tim_store::account_index::{self, Filter, Indexed, Kind};
+use tim_store::deletion::Deletion;
+use tim_store::erase::{self, DeletedId};
+use tim_store::{Account, AccountPosition, Database, account, block};
 
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Raw, account, on_every_engine};
@@ -43,15 +44,14 @@ fn numbered(number: usize, domain: &str) -> Account {
 async fn fill(database: &Database, numbers: Range<usize>) {
     let domain = |number: usize| if number < PAGE { "small" } else { "large" };
     let accounts = Vec::from_iter(numbers.map(|number| (numbered(number, domain(number)), EPOCH)));
-    database.create_accounts(&accounts).await.unwrap();
+    account::create_many(database, &accounts).await.unwrap();
 }
 
 /// Counts the rows of the small and of the large tenant.
 async fn counts(database: &Database, kind: Kind) -> [u64; 2] {
     let mut counts = [0; 2];
     for (count, tenant) in counts.iter_mut().zip(["small", "large"].map(Tenant::new)) {
-        (*count, _) = database
-            .count_in_range(EPOCH, kind, &tenant, Slot(0))
+        (*count, _) = account_index::count_in_range(database, EPOCH, kind, &tenant, Slot(0))
             .await
             .unwrap();
     }
@@ -68,7 +68,7 @@ async fn create_room(database: &Database, name: &str) -> Room {
 async fn settle(database: &Database, domain: &str) {
     let pending = page(database, Filter::Pending, 0).await.into_iter();
     let settled = Vec::from_iter(pending.map(|row| (row, Some(Tenant::new(domain)))));
-    database.settle_indexed(EPOCH, &settled).await.unwrap();
+    account_index::settle(database, EPOCH, &settled).await.unwrap();
 }
 
 /// Frees all IDs as 0.4.0 does, which leaves their index rows. Those get the version of a subject that has changed often.
@@ -85,8 +85,7 @@ async fn page(database: &Database, filter: Filter<'_>, slot: u32) -> Vec<Indexed
         slot: Slot(slot),
         ..AccountPosition::default()
     };
-    database
-        .indexed_in_range(EPOCH, filter, after, PAGE)
+    account_index::list_in_range(database, EPOCH, filter, after, PAGE)
         .await
         .unwrap()
         .0
@@ -103,7 +102,7 @@ async fn analyze(fresh: &Fresh) {
 async fn scan(database: &Database) {
     let mut from = Slot(0);
     while from.0 < SLOT_COUNT {
-        from = database.index_slots(EPOCH, from).await.unwrap();
+        from = account_index::index_slots(database, EPOCH, from).await.unwrap();
     }
 }
 
@@ -142,8 +141,7 @@ async fn scan_adds_and_corrects_the_rows_of_older_nodes(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, small) = (fresh.node().await, Tenant::new("small"));
     let count = async |kind: Kind| {
-        database
-            .count_in_range(EPOCH, kind, &small, Slot(0))
+        account_index::count_in_range(&database, EPOCH, kind, &small, Slot(0))
             .await
             .unwrap()
             .0
@@ -163,22 +161,24 @@ async fn scan_adds_and_corrects_the_rows_of_older_nodes(engine: Engine) {
 
     // A settlement that has read the founder before it changed its tenant has no effect.
     let stale = page(&database, Filter::Pending, 0).await.remove(0);
-    database
-        .unsettle_rooms(&[(room.conversation, EPOCH)])
+    account_index::unsettle_rooms(&database, &[(room.conversation, EPOCH)])
         .await
         .unwrap();
     let current = page(&database, Filter::Pending, 0).await.remove(0);
     for (read, rooms) in [(stale, 0), (current, 1)] {
-        database
-            .settle_indexed(EPOCH, &[(read, Some(small.clone()))])
+        account_index::settle(&database, EPOCH, &[(read, Some(small.clone()))])
             .await
             .unwrap();
         assert_eq!(count(Kind::Rooms).await, rooms);
     }
-    database.record_indexed(EPOCH, 0, Slot(SLOT_COUNT)).await.unwrap();
+    account_index::record_indexed(&database, EPOCH, 0, Slot(SLOT_COUNT))
+        .await
+        .unwrap();
     for (rewind_epoch, until) in [(0, SLOT_COUNT), (1_800_000_000, 0)] {
         assert_eq!(
-            database.indexed_until(EPOCH, rewind_epoch).await.unwrap(),
+            account_index::indexed_until(&database, EPOCH, rewind_epoch)
+                .await
+                .unwrap(),
             Slot(until)
         );
     }
@@ -190,17 +190,16 @@ async fn freed_account_id_is_listed_only_for_its_next_owner(engine: Engine) {
     fill(&database, 0..3).await;
     free_as_older_node(&fresh, &["tim_account"]).await;
     let next = numbered(0, "large");
-    database.create_account(EPOCH, &next).await.unwrap();
+    account::create(&database, EPOCH, &next).await.unwrap();
     // The first of these exists, and so keeps its tenant.
     let imported = [(numbered(0, "small"), EPOCH), (numbered(1, "large"), EPOCH)];
-    database.create_accounts(&imported).await.unwrap();
+    account::create_many(&database, &imported).await.unwrap();
     assert_eq!(counts(&database, Kind::People).await, [1, 2]);
     scan(&database).await;
     assert_eq!(counts(&database, Kind::People).await, [0, 2]);
 
     // The former owner's last step is repeated, and then the next owner is deleted too.
-    database
-        .finish_deletion(EPOCH, &next.id, DeletedId::Free)
+    erase::finish_deletion(&database, EPOCH, &next.id, DeletedId::Free)
         .await
         .unwrap();
     assert_eq!(counts(&database, Kind::People).await, [0, 2]);
@@ -211,7 +210,9 @@ async fn freed_account_id_is_listed_only_for_its_next_owner(engine: Engine) {
         foreign: false,
         is_lost: false,
     };
-    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    account::begin_deletion(&database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
     assert_eq!(counts(&database, Kind::People).await, [0, 1]);
     assert_eq!(counts(&database, Kind::Deletions).await, [0, 1]);
 }
@@ -269,15 +270,15 @@ async fn multiply(fresh: &Fresh, factor: u32) {
 /// Times all reads of a page of the admin API.
 async fn page_millis(database: &Database, filter: Filter<'_>, slot: u32) -> f64 {
     let begun = Instant::now();
-    database.indexed_until(EPOCH, 0).await.unwrap();
+    account_index::indexed_until(database, EPOCH, 0).await.unwrap();
     let rows = page(database, filter, slot).await;
     let ids = Vec::from_iter(
         rows.iter()
             .filter_map(Indexed::account)
             .map(|id: &AccountId| (id.clone(), EPOCH)),
     );
-    assert_eq!(database.find_accounts(&ids).await.unwrap().len(), PAGE);
-    database.block_ends(&ids).await.unwrap();
+    assert_eq!(account::find_many(database, &ids).await.unwrap().len(), PAGE);
+    block::end_times(database, &ids).await.unwrap();
     begun.elapsed().as_secs_f64() * 1_000.0
 }
 

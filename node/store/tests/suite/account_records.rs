@@ -13,9 +13,11 @@ use tim_core::device::{Constraints, DeviceList, Identity};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Slot};
 use tim_core::placement;
-use tim_store::replication::{OwedKind, OwedOrder, OwedQuery, Subject, Topology};
+use tim_store::owed::{self, OwedKind, OwedOrder, OwedQuery, Subject};
+use tim_store::replication::{Topology, digest};
 use tim_store::{
     Account, Block, ClassEntry, Created, Database, DeletedId, Deletion, ProfileUpdate, PutKeys, Store,
+    account, block, deletion, device, erase, migration, roster,
 };
 
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine, whole};
@@ -44,8 +46,8 @@ impl Site {
     async fn inactive(engine: Engine, number: u8) -> Self {
         let fresh = Fresh::new(engine).await;
         let (store, database) = fresh.raw_node();
-        database.prepare().await.unwrap();
-        database.create_fences(&whole("d0")).await.unwrap();
+        migration::prepare(&database).await.unwrap();
+        migration::create_fences(&database, &whole("d0")).await.unwrap();
         let number = DataCenterNumber(number);
         Self {
             number,
@@ -81,11 +83,13 @@ impl Site {
             name: None,
             domain: None,
         };
-        self.database.create_account(EPOCH, &account).await.unwrap()
+        account::create(&self.database, EPOCH, &account).await.unwrap()
     }
 
     async fn vote(&self, request: Request) -> Reply {
-        self.database.vote(EPOCH, &alice(), &request).await.unwrap()
+        account::vote(&self.database, EPOCH, &alice(), &request)
+            .await
+            .unwrap()
     }
 
     async fn set_hash(&self, kind: CredentialChange, hash: &str) {
@@ -93,15 +97,13 @@ impl Site {
             hash.clone_into(&mut account.password_hash);
             true
         };
-        self.database
-            .change_account_as(EPOCH, &alice(), kind, &change)
+        account::change_as(&self.database, EPOCH, &alice(), kind, &change)
             .await
             .unwrap();
     }
 
     async fn set_profile(&self, given: &[u8]) -> ProfileUpdate {
-        self.database
-            .update_profile(EPOCH, &alice(), given)
+        account::update_profile(&self.database, EPOCH, &alice(), given)
             .await
             .unwrap()
     }
@@ -111,23 +113,23 @@ impl Site {
             account: alice(),
             until_ms,
         };
-        self.database.block_account(EPOCH, &block, NOW_MS).await.unwrap();
+        account::block(&self.database, EPOCH, &block, NOW_MS)
+            .await
+            .unwrap();
     }
 
     async fn blocked_until(&self) -> Option<i64> {
-        self.database
-            .blocked_until(EPOCH, &alice(), NOW_MS)
+        block::active_until(&self.database, EPOCH, &alice(), NOW_MS)
             .await
             .unwrap()
     }
 
     async fn account(&self) -> Option<Account> {
-        self.database.find_account(EPOCH, &alice()).await.unwrap()
+        account::find(&self.database, EPOCH, &alice()).await.unwrap()
     }
 
     async fn record(&self) -> AccountRecord {
-        self.database
-            .account_record(EPOCH, &alice())
+        account::record(&self.database, EPOCH, &alice())
             .await
             .unwrap()
             .unwrap()
@@ -141,17 +143,15 @@ impl Site {
             order: OwedOrder::Oldest(None),
             limit: 10,
         };
-        let owed = self.database.owed(query).await.unwrap();
+        let owed = owed::list(&self.database, query).await.unwrap();
         let rows = owed.iter().map(|owed| match owed.subject {
             Subject::Account { slot, key } => (slot, key, EPOCH),
             _ => panic!("{owed:?}"),
         });
-        let records = self
-            .database
-            .account_records(&rows.collect::<Vec<_>>())
+        let records = account::records(&self.database, &rows.collect::<Vec<_>>())
             .await
             .unwrap();
-        self.database.clear_owed(&owed).await.unwrap();
+        owed::clear(&self.database, &owed).await.unwrap();
         records
             .into_iter()
             .map(|record| record.unwrap().unwrap())
@@ -162,9 +162,7 @@ impl Site {
     async fn send_to(&self, other: &Self) -> usize {
         let records = self.take_owed(other.number.0).await;
         for record in &records {
-            other
-                .database
-                .merge_account(EPOCH, record, self.number, NOW_MS)
+            account::merge(&other.database, EPOCH, record, self.number, NOW_MS)
                 .await
                 .unwrap();
         }
@@ -192,8 +190,7 @@ async fn concurrent_changes_to_an_older_account_merge_and_are_relayed(engine: En
         account.profile = b"Ally".to_vec();
         true
     };
-    west.database
-        .change_account(EPOCH, &alice(), &rename)
+    account::change(&west.database, EPOCH, &alice(), &rename)
         .await
         .unwrap();
     west.take_owed(1).await;
@@ -231,11 +228,9 @@ async fn concurrent_changes_to_an_older_account_merge_and_are_relayed(engine: En
         epoch: EPOCH,
         class,
     };
-    west.database.list_classes(&[entry]).await.unwrap();
+    roster::list_classes(&west.database, &[entry]).await.unwrap();
     assert_eq!(west.send_to(&east).await, 1);
-    let list = east
-        .database
-        .lists_of(&[(alice(), EPOCH)])
+    let list = roster::lists_of(&east.database, &[(alice(), EPOCH)])
         .await
         .unwrap()
         .remove(0)
@@ -244,9 +239,7 @@ async fn concurrent_changes_to_an_older_account_merge_and_are_relayed(engine: En
 
     east.take_owed(3).await;
     let record = west.record().await;
-    let repeated = east
-        .database
-        .merge_account(EPOCH, &record, west.number, NOW_MS)
+    let repeated = account::merge(&east.database, EPOCH, &record, west.number, NOW_MS)
         .await
         .unwrap();
     assert_eq!((repeated.before, repeated.after), (Some(record.clone()), record));
@@ -304,12 +297,20 @@ async fn vote_lasts_until_the_account_replaces_it(engine: Engine) {
             prepare(4).await,
             Reply::Promised(Some((ballot(3), claim.clone())))
         );
-        assert!(site.database.is_claimed(EPOCH, &alice()).await.unwrap());
+        assert!(
+            account::is_claimed(&site.database, EPOCH, &alice())
+                .await
+                .unwrap()
+        );
     }
     east.create(1, "hash").await;
     east.send_to(&west).await;
     for site in [&east, &west] {
-        assert!(!site.database.is_claimed(EPOCH, &alice()).await.unwrap());
+        assert!(
+            !account::is_claimed(&site.database, EPOCH, &alice())
+                .await
+                .unwrap()
+        );
         assert_eq!(
             site.vote(Request::Prepare(ballot(5))).await,
             Reply::Taken(claim.clone())
@@ -347,7 +348,7 @@ async fn deletion_is_final_and_starts_a_foreign_task(engine: Engine) {
     west.set_hash(CredentialChange::Password, "concurrent").await;
     let asked = [(alice(), EPOCH), (account("bob"), EPOCH)];
     assert_eq!(
-        east.database.deleted_accounts(&asked).await.unwrap(),
+        account::deleted(&east.database, &asked).await.unwrap(),
         [Ok(None), Ok(None)]
     );
 
@@ -359,8 +360,7 @@ async fn deletion_is_final_and_starts_a_foreign_task(engine: Engine) {
             foreign: false,
             is_lost: false,
         };
-        east.database
-            .begin_deletion(EPOCH, &deletion, false)
+        account::begin_deletion(&east.database, EPOCH, &deletion, false)
             .await
             .unwrap();
         west.send_to(&east).await;
@@ -370,17 +370,16 @@ async fn deletion_is_final_and_starts_a_foreign_task(engine: Engine) {
             foreign: true,
             ..deletion.clone()
         };
-        assert_eq!(east.database.deletions().await.unwrap(), [deletion]);
-        assert_eq!(west.database.deletions().await.unwrap(), [foreign]);
+        assert_eq!(deletion::list(&east.database).await.unwrap(), [deletion]);
+        assert_eq!(deletion::list(&west.database).await.unwrap(), [foreign]);
     }
     for site in [&east, &west] {
-        site.database
-            .finish_deletion(EPOCH, &alice(), DeletedId::Taken)
+        erase::finish_deletion(&site.database, EPOCH, &alice(), DeletedId::Taken)
             .await
             .unwrap();
         assert_eq!(site.account().await, None);
         assert_eq!(site.create(43, "again").await, Created::Exists);
-        let deleted = site.database.deleted_accounts(&asked).await.unwrap();
+        let deleted = account::deleted(&site.database, &asked).await.unwrap();
         assert_eq!(deleted, [Ok(Some(SentMessages::Erased)), Ok(None)]);
         let state = AccountState::Deleted(SentMessages::Erased);
         assert_eq!(site.take_owed(3).await, [AccountRecord { id: alice(), state }]);
@@ -401,22 +400,25 @@ impl Site {
             };
             list.register(&identity, constraints, NOW_MS).unwrap().class
         };
-        self.database
-            .change_devices(EPOCH, &alice(), &register)
+        account::change_devices(&self.database, EPOCH, &alice(), &register)
             .await
             .unwrap()
     }
 
     async fn n_devices(&self) -> usize {
-        let lists = self.database.device_lists(&[(alice(), EPOCH)]).await;
+        let lists = device::lists(&self.database, &[(alice(), EPOCH)]).await;
         lists.unwrap().remove(0).unwrap().devices().len()
     }
 
     async fn digest(&self) -> u64 {
         let slot = placement::slot(alice().as_bytes());
-        let page = self
-            .database
-            .digests(EPOCH, Kind::Accounts, (slot, Slot(slot.0 + 1)), 10);
+        let page = digest::page(
+            &self.database,
+            EPOCH,
+            Kind::Accounts,
+            (slot, Slot(slot.0 + 1)),
+            10,
+        );
         page.await.unwrap().digests[0].hash
     }
 }
@@ -446,9 +448,10 @@ async fn devices_are_registered_atomically_merged_and_deleted(engine: Engine) {
         is_lost: false,
     };
     let database = &east.database;
-    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
-    database
-        .finish_deletion(EPOCH, &alice(), DeletedId::Taken)
+    account::begin_deletion(database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
+    erase::finish_deletion(database, EPOCH, &alice(), DeletedId::Taken)
         .await
         .unwrap();
     assert_eq!((east.register("late").await, east.n_devices().await), (None, 0));
@@ -462,17 +465,18 @@ impl Site {
             vault: vec![7; 1 << 20].into(),
             rekey,
         };
-        self.database
-            .put_account_keys(EPOCH, &alice(), &update)
+        account::put_keys(&self.database, EPOCH, &alice(), &update)
             .await
             .unwrap()
     }
 
     /// Completes the pending passes, and returns how many there were.
     async fn finish_rekeys(&self) -> usize {
-        let pending = self.database.pending_rekeys().await.unwrap();
+        let pending = account::pending_rekeys(&self.database).await.unwrap();
         for (id, generation) in &pending {
-            self.database.finish_rekey(EPOCH, id, *generation).await.unwrap();
+            account::finish_rekey(&self.database, EPOCH, id, *generation)
+                .await
+                .unwrap();
         }
         pending.len()
     }
@@ -493,8 +497,7 @@ async fn keys_are_swapped_atomically_merged_and_deleted(engine: Engine) {
     for (site, record) in [(&east, "east"), (&west, "west")] {
         site.put_keys(Some(first.token()), record, true).await;
         // A pass for an earlier generation does not count.
-        site.database
-            .finish_rekey(EPOCH, &alice(), first.generation())
+        account::finish_rekey(&site.database, EPOCH, &alice(), first.generation())
             .await
             .unwrap();
         assert_eq!((site.finish_rekeys().await, site.finish_rekeys().await), (1, 0));
@@ -512,7 +515,7 @@ async fn keys_are_swapped_atomically_merged_and_deleted(engine: Engine) {
     let accounts = [(account("bob"), EPOCH), (alice(), EPOCH)];
     let record = east.record().await.keys().map(|keys| keys.record.clone());
     assert_eq!(
-        west.database.key_records(&accounts).await.unwrap(),
+        account::key_records(&west.database, &accounts).await.unwrap(),
         [Ok(None), Ok(record)]
     );
 
@@ -524,9 +527,10 @@ async fn keys_are_swapped_atomically_merged_and_deleted(engine: Engine) {
         is_lost: false,
     };
     let database = &east.database;
-    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
-    database
-        .finish_deletion(EPOCH, &alice(), DeletedId::Taken)
+    account::begin_deletion(database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
+    erase::finish_deletion(database, EPOCH, &alice(), DeletedId::Taken)
         .await
         .unwrap();
     assert_eq!(east.put_keys(None, "late", false).await, PutKeys::NoAccount);

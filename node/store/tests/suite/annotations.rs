@@ -12,6 +12,7 @@ use tim_core::inbox::Visibility;
 use tim_core::placement;
 use tim_store::{
     Annotated, Database, Deletion, EntriesAfter, HistoryQuery, Keep, PageShape, Retention, StandingQuery,
+    annotation, erase, history, live, load, member_state, retention, room,
 };
 
 use crate::repartition::{HALF, Split};
@@ -47,9 +48,7 @@ pub(crate) async fn annotations_of(
     conversation: ConversationId,
     seq: u64,
 ) -> String {
-    let found = database
-        .annotations(&[((conversation, Seq(seq)), epoch)], 0)
-        .await;
+    let found = annotation::read(database, &[((conversation, Seq(seq)), epoch)], 0).await;
     let Annotated { annotations, edit } = found.unwrap().remove(0).unwrap().unwrap();
     let text = |body: &Bytes| String::from_utf8_lossy(body).into_owned();
     let reactions = annotations.reactions.iter();
@@ -72,7 +71,10 @@ async fn bodies(site: &Site, conversation: ConversationId) -> Vec<Bytes> {
         limit: 100,
         max_bytes: usize::MAX,
     };
-    let entries = site.database.entries_after(query).await.unwrap().into_iter();
+    let entries = load::entries_after(&site.database, query)
+        .await
+        .unwrap()
+        .into_iter();
     entries
         .map(|entry| entry.body)
         .filter(|body| !body.is_empty())
@@ -108,7 +110,9 @@ async fn annotations_are_read_within_a_byte_limit_and_erased_with_their_message(
     let wanted =
         [(pair, 4), (other, 3), (other, 4), (pair, 3)].map(|(pair, seq)| ((pair.id, Seq(seq)), EPOCH));
     let read = async |max_bytes| {
-        let found = site.database.annotations(&wanted, max_bytes).await.unwrap();
+        let found = annotation::read(&site.database, &wanted, max_bytes)
+            .await
+            .unwrap();
         found
             .into_iter()
             .map_while(Result::unwrap)
@@ -150,8 +154,7 @@ async fn prefetching_changes_no_page(engine: Engine) {
         site.submit((0..=3 * round).map(change).collect()).await;
     }
     let (database, all) = (&site.database, Visibility::all());
-    let head = database
-        .history_reader(EPOCH, &pair.id, &pair.one)
+    let head = history::reader(database, EPOCH, &pair.id, &pair.one)
         .await
         .unwrap()
         .head;
@@ -166,7 +169,8 @@ async fn prefetching_changes_no_page(engine: Engine) {
             max_bytes: usize::MAX,
         };
         let after = mid.filter(|_| random.random());
-        let page = |head| database.annotated_history(query, &all, after, PageShape::MESSENGER.up_to(head));
+        let page =
+            |head| history::annotated_page(database, query, &all, after, PageShape::MESSENGER.up_to(head));
         let expected = page(None).await.unwrap().messages;
         assert_eq!(
             page(head).await.unwrap().messages,
@@ -176,8 +180,7 @@ async fn prefetching_changes_no_page(engine: Engine) {
     }
     // More annotations lie between these two than are prefetched.
     let by_mid = async |mids: &[Mid]| {
-        database
-            .messages_by_mid(EPOCH, &pair.id, &all, mids, usize::MAX)
+        history::messages_by_mid(database, EPOCH, &pair.id, &all, mids, usize::MAX)
             .await
             .unwrap()
             .messages
@@ -206,12 +209,10 @@ async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: E
 
     let (database, mids, all) = (&site.database, [3, 4, 5, 99].map(Mid), Visibility::all());
     let everything = Visibility::all();
-    let existing = database
-        .existing_messages(EPOCH, &pair.id, &everything, &mids)
-        .await;
+    let existing = history::existing_messages(database, EPOCH, &pair.id, &everything, &mids).await;
     assert_eq!(existing.unwrap(), [Mid(3), Mid(5)]);
     for (max_bytes, expected) in [(0, &[(20_001, 1)][..]), (50_000, &[(20_001, 1), (20_000, 3)][..])] {
-        let page = database.messages_by_mid(EPOCH, &pair.id, &all, &mids, max_bytes);
+        let page = history::messages_by_mid(database, EPOCH, &pair.id, &all, &mids, max_bytes);
         let page = page.await.unwrap();
         let sizes = page
             .messages
@@ -221,9 +222,9 @@ async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: E
         assert_eq!(page.is_cut, max_bytes == 0);
     }
     let wanted = [4, 5].map(|seq| ((pair.id, Seq(seq)), EPOCH));
-    let sizes = database.live_sizes(&wanted).await.unwrap();
+    let sizes = live::sizes(database, &wanted).await.unwrap();
     assert!(matches!(sizes[..], [Ok(0), Ok(20_001..)]));
-    let live = database.live_entries(&wanted).await.unwrap();
+    let live = live::entries(database, &wanted).await.unwrap();
     assert!(matches!(&live[..], [Ok(None), Ok(Some(entry))] if entry.body == large));
 }
 
@@ -251,7 +252,9 @@ async fn retention_and_account_deletion_remove_annotations(engine: Engine) {
         direct,
         ..Retention::default()
     };
-    site.database.trim_page(&retention, None, now_ns()).await.unwrap();
+    retention::trim_page(&site.database, &retention, None, now_ns())
+        .await
+        .unwrap();
 
     let version = state_of(&site.database, &pair).await.version;
     for (sent, expected) in [
@@ -267,9 +270,7 @@ async fn retention_and_account_deletion_remove_annotations(engine: Engine) {
         };
         let mut behind = Some(Seq(0));
         while let Some(seq) = behind {
-            behind = site
-                .database
-                .erase_entries(EPOCH, &pair.id, &deletion, seq)
+            behind = erase::entries(&site.database, EPOCH, &pair.id, &deletion, seq)
                 .await
                 .unwrap();
         }
@@ -287,7 +288,11 @@ async fn retention_and_account_deletion_remove_annotations(engine: Engine) {
         erased > version,
         "conversation lists detect the erasure by the version"
     );
-    while site.database.remove_conversation(EPOCH, &pair.id).await.unwrap() != tim_store::Removal::Done {}
+    while erase::remove_conversation(&site.database, EPOCH, &pair.id)
+        .await
+        .unwrap()
+        != tim_store::Removal::Done
+    {}
     assert_eq!(n_rows(&fresh).await, "0");
 }
 
@@ -329,7 +334,7 @@ async fn annotations_that_change_during_a_repartition_are_moved() {
         "late"
     );
     assert_eq!(bodies(&target, pair.id).await, ["kept", "late"]);
-    let receipts = target.database.receipts(target.epoch, &pair.id, None, 10).await;
+    let receipts = member_state::receipts(&target.database, target.epoch, &pair.id, None, 10).await;
     assert_eq!(receipts.unwrap().receipts, [(pair.other, Mid(4))]);
     assert_eq!(n_rows(&split.source).await, "0");
 }
@@ -365,7 +370,9 @@ async fn history_is_limited_to_windows_with_full_pages(engine: Engine) {
             limit,
             ..site.newest(pair.id)
         };
-        let page = site.database.history_within(query, Some(&windows)).await.unwrap();
+        let page = history::page_within(&site.database, query, Some(&windows))
+            .await
+            .unwrap();
         let texts: Vec<_> = page
             .iter()
             .map(|entry| String::from_utf8_lossy(&entry.body))
@@ -395,17 +402,14 @@ pub(crate) fn mute(room: &Room, by: &AccountId, member: &AccountId, until_ms: i6
 
 /// Returns a room's settings and the end of a member's mute.
 pub(crate) async fn moderation(site: &Site, room: &Room, member: &AccountId) -> (RoomSettings, i64) {
-    let states = site
-        .database
-        .open_conversations(&[(room.conversation, EPOCH)])
-        .await;
+    let states = load::open_conversations(&site.database, &[(room.conversation, EPOCH)]).await;
     let settings = states.unwrap().remove(0).unwrap().room.unwrap().settings;
     let query = StandingQuery {
         conversation: room.conversation,
         epoch: EPOCH,
         account: member.clone(),
     };
-    let rows = site.database.standings(&[query]).await;
+    let rows = room::standings(&site.database, &[query]).await;
     (settings, rows.unwrap().remove(0).unwrap().unwrap().muted_until_ms)
 }
 

@@ -4,7 +4,7 @@ use tim_core::conversation::{
     ConversationBatch, ConversationOutcome, Entry, EntryKind, KnownEntry, Operation, Refusal, Verdict,
 };
 use tim_core::id::{ConversationId, Mid, Seq, Version};
-use tim_store::{CursorAdvance, EntriesAfter};
+use tim_store::{CursorAdvance, EntriesAfter, append, cursor, load, sent};
 
 use crate::support::{
     EPOCH, Engine, Fresh, NOW_NS, Pair, append_one, on_every_engine, state_of, stored, submission,
@@ -34,7 +34,7 @@ async fn entries(database: &tim_store::Database, conversation: ConversationId) -
         limit: 500,
         max_bytes: usize::MAX,
     };
-    database.entries_after(query).await.unwrap()
+    load::entries_after(database, query).await.unwrap()
 }
 
 async fn claim_raises_only_the_version(engine: Engine) {
@@ -161,7 +161,7 @@ async fn one_id_names_one_message_on_every_path(engine: Engine) {
         "{verdicts:?}"
     );
     for (id, expected) in [(1, Some(&posted)), (-2, Some(&framed)), (3, None), (4, None)] {
-        let found = database.message_with_id(EPOCH, &pair.id, (&pair.one, id)).await;
+        let found = sent::message_with_id(&database, EPOCH, &pair.id, (&pair.one, id)).await;
         assert_eq!(
             found.unwrap().map(|(entry, hash)| (entry.key, hash)),
             expected.map(|one| (one.key, one.content_hash))
@@ -181,7 +181,7 @@ async fn another_version_is_a_conflict_and_writes_nothing(engine: Engine) {
         pair.batch(2, vec![message, pair.message(b"two")]),
         quiet.batch(2, vec![quiet.message(b"goes on")]),
     ];
-    let outcomes = other_home.append(&batches, NOW_NS).await.unwrap();
+    let outcomes = append::commit(&other_home, &batches, NOW_NS).await.unwrap();
     let ConversationOutcome::Conflict { known } = &outcomes[0] else {
         panic!("{outcomes:?}")
     };
@@ -246,7 +246,7 @@ async fn the_number_of_statements_does_not_grow_with_the_batch(engine: Engine) {
                 )
             })
             .collect();
-        database.append(&batches, NOW_NS).await.unwrap();
+        append::commit(&database, &batches, NOW_NS).await.unwrap();
     }
     let mut cost = Vec::new();
     for (version, many) in [(2, 1), (3, 64)] {
@@ -259,7 +259,7 @@ async fn the_number_of_statements_does_not_grow_with_the_batch(engine: Engine) {
             })
             .collect();
         let before = database.statements_sent();
-        let outcomes = database.append(&batches, NOW_NS).await.unwrap();
+        let outcomes = append::commit(&database, &batches, NOW_NS).await.unwrap();
         assert!(outcomes.iter().all(|outcome| stored(outcome).len() == 4));
         cost.push(database.statements_sent() - before);
     }
@@ -284,7 +284,7 @@ async fn a_large_batch_is_stored_whole(engine: Engine) {
         limit: 500,
         max_bytes: usize::MAX,
     };
-    let last = database.entries_after(query).await.unwrap();
+    let last = load::entries_after(&database, query).await.unwrap();
     assert_eq!(last.len(), 500);
     assert_eq!(last[499].body.as_ref(), 1_110_u32.to_be_bytes());
 }
@@ -302,7 +302,7 @@ async fn cursors_come_with_a_commit_that_reads(engine: Engine) {
         from: Seq(0),
         to: Seq(2),
     };
-    database.advance_cursors(&[advance]).await.unwrap();
+    cursor::advance(&database, &[advance]).await.unwrap();
     let without_cache = fresh.node().await;
     let outcome = append_one(&without_cache, pair.batch(2, vec![pair.message(b"text")])).await;
     let ConversationOutcome::Done { cursors, .. } = outcome else {
@@ -326,10 +326,13 @@ async fn large_messages_are_stored_and_too_large_ones_refused(engine: Engine) {
     let outcome = append_one(&database, pair.batch(2, messages)).await;
     assert_eq!(stored(&outcome).len(), 20);
     let too_large = vec![b'x'; 9 << 20];
-    let error = database
-        .append(&[pair.batch(3, vec![pair.message(&too_large)])], NOW_NS)
-        .await
-        .unwrap_err();
+    let error = append::commit(
+        &database,
+        &[pair.batch(3, vec![pair.message(&too_large)])],
+        NOW_NS,
+    )
+    .await
+    .unwrap_err();
     assert!(
         matches!(error, tim_store::StoreError::TooLarge { .. }),
         "{error:?}"
@@ -341,7 +344,7 @@ async fn large_messages_are_stored_and_too_large_ones_refused(engine: Engine) {
         pair.batch(3, vec![pair.message(&too_large)]),
         beside.batch(2, vec![beside.message(b"small")]),
     ];
-    let outcomes = database.append(&batches, NOW_NS).await.unwrap();
+    let outcomes = append::commit(&database, &batches, NOW_NS).await.unwrap();
     assert!(
         matches!(&outcomes[0], ConversationOutcome::Conflict { .. }),
         "{outcomes:?}"
@@ -364,7 +367,7 @@ async fn a_dropped_append_leaves_all_or_nothing_and_can_be_repeated(engine: Engi
     pair.befriend(&database).await;
     for (version, polls) in (2..).zip(1..POLLS_MAX) {
         let batches = [pair.batch(version, vec![pair.message(b"one"), pair.message(b"two")])];
-        let mut append = Box::pin(database.append(&batches, NOW_NS));
+        let mut append = Box::pin(append::commit(&database, &batches, NOW_NS));
         let mut polled = 0;
         let ended = std::future::poll_fn(|context| {
             polled += 1;
@@ -377,7 +380,10 @@ async fn a_dropped_append_leaves_all_or_nothing_and_can_be_repeated(engine: Engi
         drop(append);
         let outcome = match ended {
             Some(outcomes) => outcomes.unwrap().remove(0),
-            None => database.append(&batches, NOW_NS).await.unwrap().remove(0),
+            None => append::commit(&database, &batches, NOW_NS)
+                .await
+                .unwrap()
+                .remove(0),
         };
         // Either the retry has stored them, or the dropped attempt.
         match &outcome {

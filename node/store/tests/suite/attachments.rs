@@ -4,7 +4,7 @@ use tim_core::conversation::Operation;
 use tim_core::id::{ContentHash, Epoch, Mid, Slot};
 use tim_core::placement;
 use tim_store::attachment::{
-    Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Replication, ScanCursor, Usage,
+    self, Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Replication, ScanCursor, Usage,
 };
 use tim_store::{Limits, Removal, StoreError};
 
@@ -45,8 +45,7 @@ async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
     let database = fresh.node().await;
     let reserve = async |size| {
         let attachment = reservation(&pair, size);
-        database
-            .reserve_attachment(EPOCH, &attachment, QUOTA)
+        attachment::reserve(&database, EPOCH, &attachment, QUOTA)
             .await
             .unwrap()
     };
@@ -58,15 +57,19 @@ async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
         reserve(0).await.unwrap();
     }
     assert_eq!(reserve(0).await, Err(Exceeded::Pending));
-    let (first, next) = database.scan_attachments(None).await.unwrap();
-    let (second, end) = database.scan_attachments(next).await.unwrap();
+    let (first, next) = attachment::scan(&database, None).await.unwrap();
+    let (second, end) = attachment::scan(&database, next).await.unwrap();
     assert_eq!((first.len(), second.len(), end), (100, 1, None));
     assert!(!first.contains(&second[0]));
 
     let decoded = ScanCursor::decode(&next.unwrap().encode());
     assert_eq!(decoded, next);
-    let (own, next) = database.attachments_of(EPOCH, &pair.one, None).await.unwrap();
-    let rest = database.attachments_of(EPOCH, &pair.one, next).await.unwrap();
+    let (own, next) = attachment::owned_by(&database, EPOCH, &pair.one, None)
+        .await
+        .unwrap();
+    let rest = attachment::owned_by(&database, EPOCH, &pair.one, next)
+        .await
+        .unwrap();
     assert_eq!((own, rest), (first, (second, None)));
 }
 
@@ -82,47 +85,44 @@ async fn copy_is_reserved_once_and_listed_by_slot_and_owner(engine: Engine) {
         is_unverified: true,
         sha256: None,
     };
-    let reserve = || database.reserve_attachment(EPOCH, &copy, QUOTA);
+    let reserve = || attachment::reserve(&database, EPOCH, &copy, QUOTA);
     for outcome in futures::future::join_all([reserve(), reserve(), reserve()]).await {
         assert_eq!(outcome.unwrap(), Ok(()));
     }
-    let usage = database.attachment_usage(EPOCH, &pair.one).await.unwrap();
+    let usage = attachment::usage(&database, EPOCH, &pair.one).await.unwrap();
     assert_eq!((usage.bytes, usage.files, usage.pending), (600, 1, 0));
 
     let Slot(slot) = placement::slot(pair.one.as_bytes());
     for (from, count) in [(0, 1), (slot, 1), (slot + 1, 0)] {
-        let page = database.list_attachments(EPOCH, ScanCursor::before(Slot(from)));
+        let page = attachment::list(&database, EPOCH, ScanCursor::before(Slot(from)));
         let (records, next) = page.await.unwrap();
         let found: Vec<_> = records.iter().map(|one| one.replication).collect();
         assert_eq!((found, next), (vec![copy.replication; count], None));
     }
-    let stale = database
-        .list_attachments(Epoch(2), ScanCursor::before(Slot(0)))
-        .await;
+    let stale = attachment::list(&database, Epoch(2), ScanCursor::before(Slot(0))).await;
     assert!(matches!(stale, Err(StoreError::FenceRefused { .. })), "{stale:?}");
-    let (others, _) = database.attachments_of(EPOCH, &pair.other, None).await.unwrap();
+    let (others, _) = attachment::owned_by(&database, EPOCH, &pair.other, None)
+        .await
+        .unwrap();
     assert_eq!(others, []);
 }
 
 async fn record_changes_by_version_and_follows_its_message(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, pair) = with_friends(&fresh.dsn, Limits::default()).await;
-    let usage = async || database.attachment_usage(EPOCH, &pair.one).await.unwrap();
+    let usage = async || attachment::usage(&database, EPOCH, &pair.one).await.unwrap();
     let new = reservation(&pair, 10);
-    database
-        .reserve_attachment(EPOCH, &new, QUOTA)
+    attachment::reserve(&database, EPOCH, &new, QUOTA)
         .await
         .unwrap()
         .unwrap();
     assert_eq!(
-        database
-            .find_attachment(EPOCH, &pair.other, new.id)
+        attachment::find(&database, EPOCH, &pair.other, new.id)
             .await
             .unwrap(),
         None
     );
-    let mut record = database
-        .pending_attachments(EPOCH, &pair.one)
+    let mut record = attachment::pending(&database, EPOCH, &pair.one)
         .await
         .unwrap()
         .remove(0);
@@ -136,14 +136,18 @@ async fn record_changes_by_version_and_follows_its_message(engine: Engine) {
         key: [1; 32],
         carriers: carriers.to_vec(),
     };
-    let version = database
-        .replace_attachment(EPOCH, &record)
+    let version = attachment::replace(&database, EPOCH, &record)
         .await
         .unwrap()
         .unwrap();
-    assert_eq!(database.replace_attachment(EPOCH, &record).await.unwrap(), None);
+    assert_eq!(
+        attachment::replace(&database, EPOCH, &record).await.unwrap(),
+        None
+    );
     record.version = version;
-    let found = database.find_attachment(EPOCH, &pair.one, new.id).await.unwrap();
+    let found = attachment::find(&database, EPOCH, &pair.one, new.id)
+        .await
+        .unwrap();
     assert_eq!(found.as_ref(), Some(&record));
     let sent = Usage {
         bytes: 10,
@@ -153,7 +157,11 @@ async fn record_changes_by_version_and_follows_its_message(engine: Engine) {
     assert_eq!(usage().await, sent);
 
     for (carrier, version) in carriers.into_iter().zip([2, 4]) {
-        let state = async || database.message_state(EPOCH, &pair.id, carrier).await.unwrap();
+        let state = async || {
+            attachment::message_state(&database, EPOCH, &pair.id, carrier)
+                .await
+                .unwrap()
+        };
         assert_eq!(state().await, MessageState::Absent);
         let mut message = pair.message(b"picture");
         message.key = carrier.key;
@@ -172,12 +180,11 @@ async fn record_changes_by_version_and_follows_its_message(engine: Engine) {
     }
 
     record.state = AttachmentState::Released { multipart: None };
-    database
-        .replace_attachment(EPOCH, &record)
+    attachment::replace(&database, EPOCH, &record)
         .await
         .unwrap()
         .unwrap();
     assert_eq!(usage().await, Usage { bytes: 0, ..sent });
-    let removal = database.delete_attachment(EPOCH, &pair.one, new.id).await;
+    let removal = attachment::delete(&database, EPOCH, &pair.one, new.id).await;
     assert_eq!((removal.unwrap(), usage().await.files), (Removal::Done, 0));
 }

@@ -14,10 +14,10 @@ use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::repartition::{Done, Step};
 use tim_core::rewind::{Cause, Rewind};
 use tim_federation::{Address, ClusterId, Payer};
-use tim_store::backup::{Batch, Cell, Restore, Settings, Snapshot, Writer};
-use tim_store::replication::RemoteRecord;
-use tim_store::rotation::{KeyState, RotationStep};
-use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError};
+use tim_store::backup::{self, Batch, Cell, Restore, Settings, Snapshot, Writer};
+use tim_store::remote_usage::{self, RemoteRecord};
+use tim_store::rotation::{self, KeyState, RotationStep};
+use tim_store::{Limits, StorageKeys, Store, StoreConfig, StoreError, level, migration, token};
 use tokio::time::{sleep, timeout};
 
 use crate::database::PgBouncer;
@@ -62,7 +62,7 @@ impl Databases {
         let store = Store::new(config(cluster));
         store.configure(self.dsns()).unwrap();
         for name in store.databases() {
-            store.database(&name)?.prepare().await?;
+            migration::prepare(&store.database(&name)?).await?;
         }
         Ok(store)
     }
@@ -70,10 +70,7 @@ impl Databases {
     async fn found(&self) -> Store {
         let store = self.open(CLUSTER).await.unwrap();
         for name in store.databases() {
-            store
-                .database(&name)
-                .unwrap()
-                .create_fences(&self.even())
+            migration::create_fences(&store.database(&name).unwrap(), &self.even())
                 .await
                 .unwrap();
         }
@@ -100,7 +97,7 @@ fn config(cluster: &str) -> StoreConfig {
 }
 
 async fn dump(store: &Store) -> (Vec<Batch>, Settings) {
-    let (snapshot, settings) = store.backup_snapshot().await.unwrap();
+    let (snapshot, settings) = backup::snapshot(store).await.unwrap();
     (read_all(snapshot).await, settings)
 }
 
@@ -160,8 +157,7 @@ async fn put(store: &Store, map: &PartitionMap, token: &str) {
     let database = store
         .database(&map.range_of_id(token.as_bytes()).database)
         .unwrap();
-    database
-        .put_token(EPOCH, token.as_bytes(), b"owner", i64::MAX)
+    token::put(&database, EPOCH, token.as_bytes(), b"owner", i64::MAX)
         .await
         .unwrap();
 }
@@ -187,7 +183,9 @@ async fn fill_schema_9(store: &Store) {
             [RemoteRecord::Profile(address)],
             Payer::account(ClusterId([1; 32]), address),
         );
-        database.set_charges(EPOCH, &records, payer, 1).await.unwrap();
+        remote_usage::set_charges(&database, EPOCH, &records, payer, 1)
+            .await
+            .unwrap();
     }
 }
 
@@ -291,7 +289,7 @@ async fn snapshot_waits_for_writes_in_progress_and_ignores_later_ones(engine: En
     writer
         .run(&format!("INSERT INTO tim_trimmed VALUES (5, {key}, 1, 1)"))
         .await;
-    let mut taking = Box::pin(store.backup_snapshot());
+    let mut taking = Box::pin(backup::snapshot(&store));
     assert!(timeout(BLOCKED, taking.as_mut()).await.is_err());
     let (taken, ()) = tokio::join!(taking, writer.run("COMMIT"));
     let (snapshot, _) = taken.unwrap();
@@ -315,8 +313,7 @@ async fn snapshots_hold_prefixes(databases: &Databases) -> Store {
         let database = store
             .database(&map.range_of_id(token.as_bytes()).database)
             .unwrap();
-        database
-            .put_token(EPOCH, token.as_bytes(), b"owner", next)
+        token::put(&database, EPOCH, token.as_bytes(), b"owner", next)
             .await
             .unwrap();
         next += 1;
@@ -331,7 +328,7 @@ async fn snapshots_hold_prefixes(databases: &Databases) -> Store {
             }
         };
         let taking = async {
-            let (snapshot, _) = store.backup_snapshot().await.unwrap();
+            let (snapshot, _) = backup::snapshot(&store).await.unwrap();
             is_taken.store(true, Ordering::Relaxed);
             snapshot
         };
@@ -376,7 +373,7 @@ async fn snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
     let databases = Databases::new(engine, 1).await;
     let store = databases.found().await;
     put(&store, &databases.even(), "token").await;
-    let (snapshot, _) = store.backup_snapshot().await.unwrap();
+    let (snapshot, _) = backup::snapshot(&store).await.unwrap();
     assert_eq!(snapshot.write_pause, Duration::ZERO);
     sleep(Duration::from_secs(5)).await;
     assert_eq!(rows(&read_all(snapshot).await).len(), 1);
@@ -498,8 +495,8 @@ async fn one_used_database_stops_a_restore_before_any_other_is_touched() {
     let used = store
         .add(database_name("d1"), &databases.0[1].dsn, Limits::default())
         .unwrap();
-    used.prepare().await.unwrap();
-    used.create_fences(&whole("d1")).await.unwrap();
+    migration::prepare(&used).await.unwrap();
+    migration::create_fences(&used, &whole("d1")).await.unwrap();
     put(&store, &whole("d1"), "token").await;
     for expected in ["already holds cluster cluster-2", "has rows in tim_token"] {
         let error = databases.restore("place").inspect().await.unwrap_err();
@@ -524,37 +521,36 @@ async fn feature_level_and_an_unfinished_rotation_carry_over() {
         StoredLevel::at(FeatureLevel::BASE),
         StoredLevel::at(FeatureLevel(2)),
     );
-    assert!(first.replace_level(base, level).await.unwrap());
+    assert!(level::replace(&first, base, level).await.unwrap());
     let names: Vec<String> = (0..8).map(|number| format!("token-{number}")).collect();
     for name in &names {
         put(&store, &map, name).await;
     }
-    while first.rotate(2).await.unwrap() != RotationStep::Done {}
+    while rotation::rotate(&first, 2).await.unwrap() != RotationStep::Done {}
 
     let target = Databases::new(Engine::Sqlite, 1).await;
     let restored = target.restore_all(&whole("d0"), &dump(&store).await).await;
     let database = restored.database(&database_name("d0")).unwrap();
-    assert_eq!(database.stored_level(), Some(level));
+    assert_eq!(level::stored(&database), Some(level));
     let (required, active, completed) = (2, 2, 1);
     assert_eq!(
-        database.key_state(),
+        rotation::key_state(&database),
         Some(KeyState {
             required,
             active,
             completed
         })
     );
-    while database.rotate(2).await.unwrap() != RotationStep::Done {}
+    while rotation::rotate(&database, 2).await.unwrap() != RotationStep::Done {}
     let mut config = config(RESTORED);
     config.keys = config.keys.retire(1).unwrap();
     let database = Store::new(config)
         .add(database_name("d0"), &target.0[0].dsn, Limits::default())
         .unwrap();
-    database.prepare().await.unwrap();
+    migration::prepare(&database).await.unwrap();
     for name in &names {
         assert!(
-            database
-                .find_token(EPOCH, name.as_bytes(), 0)
+            token::find(&database, EPOCH, name.as_bytes(), 0)
                 .await
                 .unwrap()
                 .is_some()
@@ -572,7 +568,7 @@ async fn schema_of_another_version_is_not_backed_up() {
         let store = databases.found().await;
         databases.0[0].sql(change).await;
         assert_eq!(
-            store.backup_snapshot().await.err().unwrap().cause().code,
+            backup::snapshot(&store).await.err().unwrap().cause().code,
             "TIM-S156",
             "{change}"
         );
@@ -598,7 +594,7 @@ async fn stamps_on_postgres_are_comparable_only_within_one_history() {
         ("ANALYZE tim_token", true),
     ] {
         databases.0[0].sql(change).await;
-        let mut view = store.backup_snapshot().await.unwrap().0.views.remove(0);
+        let mut view = backup::snapshot(&store).await.unwrap().0.views.remove(0);
         witness = view.continue_history(witness).await.unwrap();
         let chunks = view.chunks(CHUNK_BYTES).await.unwrap();
         let tokens = chunks.iter().find(|(table, _)| *table == 2).unwrap();
@@ -618,7 +614,7 @@ async fn second_connection_to_postgres_reads_the_same_snapshot_in_bounded_batche
     let fill = "INSERT INTO tim_room SELECT i, '0123456789abcdef', \
         repeat('a', CASE WHEN i <= 3 THEN 3000000 ELSE 100 END)::bytea, 1 FROM generate_series(1, 200) i";
     databases.0[0].sql(fill).await;
-    let (mut snapshot, _) = store.backup_snapshot().await.unwrap();
+    let (mut snapshot, _) = backup::snapshot(&store).await.unwrap();
     databases.0[0].sql("DELETE FROM tim_room").await;
     snapshot.views[0].chunks(CHUNK_BYTES).await.unwrap();
     snapshot.views[0] = snapshot.views[0].fork().await.unwrap().unwrap();

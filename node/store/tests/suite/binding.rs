@@ -3,7 +3,7 @@
 use tim_core::id::NodeName;
 use tim_store::{
     Announce, Bootstrap, BootstrapReplica, BootstrapReplicas, Database, Retry, StorageKeys, Store,
-    StoreConfig, StoreError,
+    StoreConfig, StoreError, migration,
 };
 
 use crate::support::{
@@ -27,9 +27,9 @@ on_every_engine!(
 async fn many_nodes_prepare_at_once(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let nodes: Vec<_> = (0..5).map(|_| fresh.raw_node().1).collect();
-    let prepared = nodes.iter().map(|node| async {
-        node.prepare().await?;
-        node.create_fences(&whole("d0")).await
+    let prepared = nodes.iter().map(async |node| {
+        migration::prepare(node).await?;
+        migration::create_fences(node, &whole("d0")).await
     });
     for result in futures::future::join_all(prepared).await {
         result.unwrap();
@@ -68,7 +68,7 @@ async fn another_cluster_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     fresh.node().await;
     let (_, stranger) = node_with("cluster-2", KEY, "d0", &fresh.dsn);
-    let error = stranger.prepare().await.unwrap_err();
+    let error = migration::prepare(&stranger).await.unwrap_err();
     assert!(
         matches!(&error, StoreError::ForeignCluster { bound_to, .. } if bound_to == CLUSTER),
         "{error}"
@@ -77,14 +77,14 @@ async fn another_cluster_is_refused(engine: Engine) {
         (error.cause().code, error.retry()),
         ("TIM-S105", Retry::AfterRemedy)
     );
-    fresh.raw_node().1.prepare().await.unwrap();
+    migration::prepare(&fresh.raw_node().1).await.unwrap();
 }
 
 async fn another_name_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     fresh.node().await;
     let (_, twin) = node_with(CLUSTER, KEY, "d1", &fresh.dsn);
-    let error = twin.prepare().await.unwrap_err();
+    let error = migration::prepare(&twin).await.unwrap_err();
     assert!(
         matches!(&error, StoreError::ForeignName { bound_to, .. } if bound_to == "d0"),
         "{error}"
@@ -95,7 +95,7 @@ async fn another_storage_key_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     fresh.node().await;
     let (_, other) = node_with(CLUSTER, [1; 32], "d0", &fresh.dsn);
-    let error = other.prepare().await.unwrap_err();
+    let error = migration::prepare(&other).await.unwrap_err();
     assert!(matches!(error, StoreError::WrongStorageKey { .. }), "{error}");
     assert_eq!(error.cause().code, "TIM-S108");
 }
@@ -112,27 +112,28 @@ async fn database_with_another_account_id_rule_is_refused(engine: Engine) {
         store.configure([(name.clone(), &fresh.dsn)]).unwrap();
         store.database(&name).unwrap()
     };
-    under(b"derived").prepare().await.unwrap();
+    migration::prepare(&under(b"derived")).await.unwrap();
     // No account exists yet.
-    under(b"names").prepare().await.unwrap();
+    migration::prepare(&under(b"names")).await.unwrap();
     Pair::new("alice", "bob").befriend(&fresh.node().await).await;
-    let error = under(b"derived").prepare().await.unwrap_err();
+    let error = migration::prepare(&under(b"derived")).await.unwrap_err();
     assert!(matches!(error, StoreError::OtherAccountIds { .. }), "{error}");
     assert_eq!(
         (error.cause().code, error.retry()),
         ("TIM-S118", Retry::AfterRemedy)
     );
-    under(b"names").prepare().await.unwrap();
+    migration::prepare(&under(b"names")).await.unwrap();
 }
 
 async fn recorded_settings_are_added_and_removed(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let start = async |wanted: Option<[u16; 2]>| {
         let (store, database) = fresh.raw_node();
-        store.protect(Box::new(move |recorded| {
-            wanted.map(Into::into).ok_or_else(|| format!("{recorded:?}"))
-        }));
-        database.prepare().await
+        migration::protect(
+            &store,
+            Box::new(move |recorded| wanted.map(Into::into).ok_or_else(|| format!("{recorded:?}"))),
+        );
+        migration::prepare(&database).await
     };
     start(Some([2, 3])).await.unwrap();
     start(Some([3, 32_767])).await.unwrap();
@@ -148,9 +149,9 @@ async fn a_schema_that_needs_a_newer_node_is_refused(engine: Engine) {
     fresh
         .sql("INSERT INTO tim_migration (version, applied_at) VALUES ('m9999_later', 1)")
         .await;
-    fresh.raw_node().1.prepare().await.unwrap();
+    migration::prepare(&fresh.raw_node().1).await.unwrap();
     fresh.sql("UPDATE tim_binding SET schema_minimum = 999").await;
-    let error = fresh.raw_node().1.prepare().await.unwrap_err();
+    let error = migration::prepare(&fresh.raw_node().1).await.unwrap_err();
     assert!(
         matches!(error, StoreError::SchemaTooNew { needed: 999, .. }),
         "{error}"
@@ -159,7 +160,7 @@ async fn a_schema_that_needs_a_newer_node_is_refused(engine: Engine) {
 
 async fn only_one_node_may_found_the_control_group(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    assert_eq!(fresh.node().await.bootstrap().await.unwrap(), None);
+    assert_eq!(migration::bootstrap(&fresh.node().await).await.unwrap(), None);
     let mut claims = Vec::new();
     for number in 0..6_u64 {
         let node = NodeName::new(format!("chat-{number}")).unwrap();
@@ -173,7 +174,7 @@ async fn only_one_node_may_found_the_control_group(engine: Engine) {
     }
     let asked = claims
         .iter()
-        .map(|(database, claim)| database.claim_bootstrap(claim));
+        .map(|(database, claim)| migration::claim_bootstrap(database, claim));
     let holders: Vec<_> = futures::future::join_all(asked)
         .await
         .into_iter()
@@ -181,7 +182,10 @@ async fn only_one_node_may_found_the_control_group(engine: Engine) {
         .collect();
     assert!(holders.iter().all(|holder| *holder == holders[0]), "{holders:?}");
     assert!(claims.iter().any(|(_, claim)| *claim == holders[0]));
-    assert_eq!(claims[0].0.bootstrap().await.unwrap().as_ref(), Some(&holders[0]));
+    assert_eq!(
+        migration::bootstrap(&claims[0].0).await.unwrap().as_ref(),
+        Some(&holders[0])
+    );
 }
 
 fn replicas(databases: &[&Database]) -> BootstrapReplicas {
@@ -203,8 +207,8 @@ async fn bootstrap_record_outlives_its_first_database(engine: Engine) {
         raft_id,
     };
     let (both, only_second) = (replicas(&[&first, &second]), replicas(&[&second]));
-    first.claim_bootstrap(&group(1)).await.unwrap();
-    assert!(!first.has_joined_founded_cluster().await.unwrap());
+    migration::claim_bootstrap(&first, &group(1)).await.unwrap();
+    assert!(!migration::has_joined_founded_cluster(&first).await.unwrap());
     assert_eq!(both.read().await.unwrap(), Some(group(1)));
     assert_eq!(only_second.read().await.unwrap(), Some(group(1)));
 
@@ -222,7 +226,7 @@ async fn bootstrap_record_outlives_its_first_database(engine: Engine) {
         Some(group(3))
     );
     assert_eq!(both.read().await.unwrap(), Some(group(3)));
-    assert_eq!(first.bootstrap().await.unwrap(), Some(group(3)));
+    assert_eq!(migration::bootstrap(&first).await.unwrap(), Some(group(3)));
 
     let claims: Vec<_> = (10..14).map(group).collect();
     let claimed = futures::future::join_all(claims.iter().map(|claim| both.claim(Some(3), claim))).await;

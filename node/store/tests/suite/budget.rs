@@ -5,7 +5,10 @@ use tim_core::conversation::Operation;
 use tim_core::id::{AccountId, ConversationId, Mid, Slot};
 use tim_core::mailbox::MailboxId;
 use tim_core::placement::SLOT_COUNT;
-use tim_store::{CountPosition, Database, DeletedId, Keep, Limits, Pool, Retention};
+use tim_store::{
+    CountPosition, Database, DeletedId, Keep, Limits, Pool, Retention, attachment, budget, erase,
+    remote_usage, retention,
+};
 
 use crate::attachments::{QUOTA, reservation};
 use crate::encryption::encrypted_room;
@@ -26,7 +29,7 @@ on_every_engine!(
 pub(crate) async fn count(database: &Database, conversation: ConversationId, account: &AccountId) -> u64 {
     let (mut total, mut next) = (0, Some(CountPosition::START));
     while let Some(position) = next {
-        let page = database.count_storage(EPOCH, &conversation, account, position);
+        let page = budget::count_storage(database, EPOCH, &conversation, account, position);
         let (bytes, after) = page.await.unwrap();
         total += bytes;
         next = after;
@@ -43,23 +46,23 @@ async fn concurrent_leases_fill_the_budget_exactly_until_a_count_or_deletion(eng
     let database = fresh.node().await;
     let lease = async |bytes: u64| {
         let purpose = Purpose::Content;
-        let leased = database.lease_storage(EPOCH, &alice, Charge { purpose, bytes }, 1_000);
+        let leased = budget::lease_storage(&database, EPOCH, &alice, Charge { purpose, bytes }, 1_000);
         leased.await.unwrap()
     };
     let leases = futures::future::join_all((0..5).map(|_| lease(300))).await;
     assert_eq!(leases.iter().filter(|one| **one == Lease::Uncertain).count(), 2);
 
-    let before = database.storage_usage(EPOCH, &alice).await.unwrap();
-    let recorded = database.record_storage_count(EPOCH, &alice, before, 400);
+    let before = budget::storage_usage(&database, EPOCH, &alice).await.unwrap();
+    let recorded = budget::record_storage_count(&database, EPOCH, &alice, before, 400);
     recorded.await.unwrap();
     assert_eq!(lease(601).await, Lease::Full { used: 400 });
     assert!(matches!(lease(600).await, Lease::Granted { .. }));
-    let of_other_clusters = database.remote_usage(EPOCH, Slot(0)).await.unwrap();
+    let of_other_clusters = remote_usage::page(&database, EPOCH, Slot(0)).await.unwrap();
     assert!(of_other_clusters.usage.iter().all(|(_, bytes)| *bytes == 0));
 
-    let deleted = database.finish_deletion(EPOCH, &alice, DeletedId::Free);
+    let deleted = erase::finish_deletion(&database, EPOCH, &alice, DeletedId::Free);
     deleted.await.unwrap();
-    let usage = database.storage_usage(EPOCH, &alice).await.unwrap();
+    let usage = budget::storage_usage(&database, EPOCH, &alice).await.unwrap();
     assert_eq!(usage, Usage::default());
 }
 
@@ -89,7 +92,9 @@ async fn count_charges_the_sender_and_follows_erasure_and_retention(engine: Engi
         ..Retention::default()
     };
     let later_ns = NOW_NS + 1_000_000_000;
-    database.trim_page(&retention, None, later_ns).await.unwrap();
+    retention::trim_page(&database, &retention, None, later_ns)
+        .await
+        .unwrap();
     assert_eq!(count(&database, pair.id, &pair.one).await, 0);
 }
 
@@ -112,14 +117,14 @@ async fn pools_sum_files_and_mailboxes(engine: Engine) {
     let database = fresh.node().await;
     for (owner, size) in [("alice", 300), ("bob", 400)] {
         let file = reservation(&Pair::new(owner, "carol"), size);
-        let reserved = database.reserve_attachment(EPOCH, &file, QUOTA).await;
+        let reserved = attachment::reserve(&database, EPOCH, &file, QUOTA).await;
         reserved.unwrap().unwrap();
     }
     let operations = [INVITATION, put(vec![1; 100]), put(vec![2; 50])];
     let changed = change((&database, EPOCH), MailboxId([1; 32]), CONTEXT.today, operations);
     changed.await.unwrap();
     for (pool, bytes) in [(Pool::Attachments, 700), (Pool::Mailboxes, 150 + 3 * ROW_BYTES)] {
-        let summed = database.pool_bytes(EPOCH, pool, Slot(0)).await.unwrap();
+        let summed = budget::pool_bytes(&database, EPOCH, pool, Slot(0)).await.unwrap();
         assert_eq!(summed, (bytes, Slot(SLOT_COUNT)));
     }
 }

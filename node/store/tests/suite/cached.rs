@@ -4,7 +4,7 @@ use tim_core::conversation::{
     ConversationOutcome, FenceRefusal, Refusal, RoomBody, RoomMute, RoomOperation, Verdict,
 };
 use tim_core::id::{DeviceClass, Seq};
-use tim_store::{Advanced, CursorAdvance, Database};
+use tim_store::{Advanced, CursorAdvance, Database, cursor};
 
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, Pair, account, append_one, stored};
@@ -31,10 +31,10 @@ fn advance(pair: &Pair, from: u64, to: u64) -> [CursorAdvance; 1] {
 #[ignore = "needs a database server"]
 async fn message_and_cursor_read_only_the_fence_and_use_indexes_on_new_tables() {
     let (_fresh, database, pair) = friends().await;
-    database.advance_cursors(&advance(&pair, 0, 1)).await.unwrap();
+    cursor::advance(&database, &advance(&pair, 0, 1)).await.unwrap();
     database.explain_from_now_on();
     pair.send(&database, 2).await.unwrap();
-    let moved = database.advance_cursors(&advance(&pair, 1, 3)).await.unwrap();
+    let moved = cursor::advance(&database, &advance(&pair, 1, 3)).await.unwrap();
     assert_eq!(moved, [Ok(Advanced::Moved)]);
     let mut explained = database.explained();
     explained.retain(|one| one.summary != "SELECT tim_fence");
@@ -88,12 +88,12 @@ async fn stored_row_overrides_a_cached_state_of_the_same_version() {
 #[ignore = "needs a database server"]
 async fn fence_of_another_epoch_refuses_commits_and_cursor_updates() {
     let (fresh, database, pair) = friends().await;
-    database.advance_cursors(&advance(&pair, 0, 1)).await.unwrap();
+    cursor::advance(&database, &advance(&pair, 0, 1)).await.unwrap();
     let batch = pair.batch(2, vec![pair.message(b"text")]);
     fresh.sql("UPDATE tim_fence SET epoch = 2").await;
     let outcome = append_one(&database, batch.clone()).await;
     assert_eq!(outcome, ConversationOutcome::Fenced(FenceRefusal::Stale));
-    let refused = database.advance_cursors(&advance(&pair, 1, 2)).await.unwrap();
+    let refused = cursor::advance(&database, &advance(&pair, 1, 2)).await.unwrap();
     assert_eq!(refused, [Err(FenceRefusal::Stale)]);
     assert_eq!(fresh.sum("position", "tim_member").await, "1");
     fresh.sql("UPDATE tim_fence SET epoch = 1").await;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tim_core::conversation::{ConversationOutcome, Entry, Submission, Verdict};
 use tim_core::id::{MessageKey, Seq, Version};
-use tim_store::{Database, EntriesAfter};
+use tim_store::{Database, EntriesAfter, append, load};
 
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, on_every_engine};
 
@@ -25,14 +25,15 @@ async fn send_all(database: Database, pair: Pair, texts: Vec<Vec<u8>>) {
         let expected = match version {
             Some(version) => version,
             None => {
-                let states = database.open_conversations(&[(pair.id, EPOCH)]).await.unwrap();
+                let states = load::open_conversations(&database, &[(pair.id, EPOCH)])
+                    .await
+                    .unwrap();
                 states[0].as_ref().unwrap().version
             }
         };
         let now: Vec<Submission> = waiting.iter().take(3).cloned().collect();
         let many = now.len();
-        let mut outcomes = database
-            .append(&[pair.batch(expected.0, now)], NOW_NS)
+        let mut outcomes = append::commit(&database, &[pair.batch(expected.0, now)], NOW_NS)
             .await
             .unwrap();
         match outcomes.remove(0) {
@@ -70,7 +71,7 @@ async fn all_entries(database: &Database, pair: &Pair) -> Vec<Entry> {
             limit: 500,
             max_bytes: usize::MAX,
         };
-        let more = database.entries_after(query).await.unwrap();
+        let more = load::entries_after(database, query).await.unwrap();
         if more.is_empty() {
             return entries;
         }
@@ -144,7 +145,7 @@ async fn overlapping_batches_do_not_deadlock(engine: Engine) {
                     order.reverse();
                 }
                 let asked: Vec<_> = order.iter().map(|place| (pairs[*place].id, EPOCH)).collect();
-                let states = database.open_conversations(&asked).await.unwrap();
+                let states = load::open_conversations(&database, &asked).await.unwrap();
                 let batches: Vec<_> = order
                     .iter()
                     .zip(states)
@@ -153,7 +154,7 @@ async fn overlapping_batches_do_not_deadlock(engine: Engine) {
                         pairs[*place].batch(version, vec![pairs[*place].message(b"text")])
                     })
                     .collect();
-                let outcomes = database.append(&batches, NOW_NS).await.unwrap();
+                let outcomes = append::commit(&database, &batches, NOW_NS).await.unwrap();
                 for (place, outcome) in order.iter().zip(outcomes) {
                     match outcome {
                         ConversationOutcome::Done { .. } => stored[*place] += 1,
@@ -191,8 +192,7 @@ async fn reads_see_no_gaps_during_writes(engine: Engine) {
         tokio::spawn(async move {
             for version in 2..60 {
                 let messages = (0..5).map(|_| pair.message(b"text")).collect();
-                database
-                    .append(&[pair.batch(version, messages)], NOW_NS)
+                append::commit(&database, &[pair.batch(version, messages)], NOW_NS)
                     .await
                     .unwrap();
                 acknowledged.fetch_add(5, Ordering::SeqCst);

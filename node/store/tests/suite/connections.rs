@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use tim_store::{Foreign, Limits, StoreError};
+use tim_store::{Foreign, Limits, StoreError, append, migration, probe};
 use tim_test_support::Proxy;
 
 use crate::database::{Kind, Server};
@@ -30,7 +30,9 @@ fn authority(name: &str) -> CertifiedIssuer<'static, KeyPair> {
 }
 
 async fn report_of(dsn: &str) -> String {
-    let error = limited(dsn, Limits::default()).prepare().await.unwrap_err();
+    let error = migration::prepare(&limited(dsn, Limits::default()))
+        .await
+        .unwrap_err();
     error.report().to_string()
 }
 
@@ -71,8 +73,8 @@ async fn tls_modes_are_enforced_and_unix_sockets_work(engine: Engine) {
         format!("{by_name}?{full}&{ca}={folder}/right"),
     ] {
         let database = limited(&dsn, Limits::default());
-        database.prepare().await.unwrap();
-        database.probe().await.unwrap();
+        migration::prepare(&database).await.unwrap();
+        probe::run(&database).await.unwrap();
     }
     for (dsn, cause) in [
         (
@@ -104,7 +106,9 @@ async fn ipv6_address_connects(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let proxy = Proxy::listen(("::1", 0), fresh.port()).unwrap();
     let dsn = fresh.dsn_through(proxy.port()).replace("127.0.0.1", "[::1]");
-    limited(&dsn, Limits::default()).prepare().await.unwrap();
+    migration::prepare(&limited(&dsn, Limits::default()))
+        .await
+        .unwrap();
 }
 
 /// Limits under which a busy machine causes no timeout.
@@ -121,15 +125,15 @@ async fn pool_stays_within_its_limit(engine: Engine) {
     let proxy = Proxy::start(fresh.port()).unwrap();
     let database = limited(&fresh.dsn_through(proxy.port()), patient(2));
     while proxy.open() < 2 {
-        join_all((0..20).map(|_| database.ping())).await;
+        join_all((0..20).map(|_| migration::ping(&database))).await;
     }
-    for result in join_all((0..200).map(|_| database.ping())).await {
+    for result in join_all((0..200).map(|_| migration::ping(&database))).await {
         result.unwrap();
     }
     assert!(proxy.open() <= 2, "{}", proxy.open());
     let accepted = proxy.accepted();
     database.limit_connections(1);
-    for result in join_all((0..50).map(|_| database.ping())).await {
+    for result in join_all((0..50).map(|_| migration::ping(&database))).await {
         result.unwrap();
     }
     until("the surplus is closed", || async { proxy.open() <= 1 }).await;
@@ -163,7 +167,7 @@ async fn server_connection_limit_is_shared_or_named(engine: Engine) {
     fresh.node().await;
     let dsn = user(&fresh, 1).await;
     let first = limited(&dsn, patient(8));
-    for result in join_all((0..100).map(|_| first.ping())).await {
+    for result in join_all((0..100).map(|_| migration::ping(&first))).await {
         result.unwrap();
     }
     first.close().await;
@@ -206,21 +210,21 @@ async fn probe_fails_when_messages_cannot_be_stored(engine: Engine) {
     fresh.node().await;
     let dsn = user(&fresh, 10).await;
     let database = limited(&dsn, patient(1));
-    database.probe().await.unwrap();
+    probe::run(&database).await.unwrap();
     let name = fresh.name();
     let (on, user) = match engine {
         Engine::Postgres => ("tim_message".to_owned(), format!("user_{name}")),
         _ => (format!("{name}.*"), format!("user_{name}@'127.0.0.1'")),
     };
     fresh.sql("ALTER TABLE tim_message RENAME TO elsewhere").await;
-    let error = database.probe().await.unwrap_err().report().to_string();
+    let error = probe::run(&database).await.unwrap_err().report().to_string();
     assert!(
         error.contains("TIM-S116") && error.contains("tim_message"),
         "{error}"
     );
     fresh.sql("ALTER TABLE elsewhere RENAME TO tim_message").await;
     fresh.sql("UPDATE tim_binding SET cluster = 'other'").await;
-    assert_eq!(database.probe().await.unwrap_err().cause().code, "TIM-S105");
+    assert_eq!(probe::run(&database).await.unwrap_err().cause().code, "TIM-S105");
     fresh
         .sql(&format!("UPDATE tim_binding SET cluster = '{CLUSTER}'"))
         .await;
@@ -228,13 +232,13 @@ async fn probe_fails_when_messages_cannot_be_stored(engine: Engine) {
 
     fresh.sql(&format!("REVOKE INSERT ON {on} FROM {user}")).await;
     let database = limited(&dsn, patient(1));
-    let error = database.probe().await.unwrap_err().report().to_string();
+    let error = probe::run(&database).await.unwrap_err().report().to_string();
     assert!(
         error.contains("TIM-S104") && error.contains("tim_message"),
         "{error}"
     );
     fresh.sql(&format!("GRANT INSERT ON {on} TO {user}")).await;
-    database.probe().await.unwrap();
+    probe::run(&database).await.unwrap();
 }
 
 async fn batch_that_stores_nothing_is_an_error(engine: Engine) {
@@ -244,7 +248,10 @@ async fn batch_that_stores_nothing_is_an_error(engine: Engine) {
     other.befriend(&database).await;
     fresh.sql("ALTER TABLE tim_message RENAME TO elsewhere").await;
     let batches = [&one, &other].map(|pair| pair.batch(2, vec![pair.message(b"text")]));
-    let error = database.append(&batches, NOW_NS).await.unwrap_err().to_string();
+    let error = append::commit(&database, &batches, NOW_NS)
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("tim_message"), "{error}");
 }
 
@@ -254,7 +261,7 @@ async fn failed_migration_names_the_missing_privilege() {
     let fresh = Fresh::new(Engine::Postgres).await;
     fresh.sql("REVOKE CREATE ON SCHEMA public FROM PUBLIC").await;
     let (_, database) = node_with(CLUSTER, KEY, "d0", &user(&fresh, 10).await);
-    let error = database.prepare().await.unwrap_err().to_string();
+    let error = migration::prepare(&database).await.unwrap_err().to_string();
     assert!(error.contains("permission denied for schema public"), "{error}");
 }
 
@@ -306,7 +313,7 @@ async fn host_list_of_a_single_primary_mysql_server_is_accepted() {
     let fresh = Fresh::new(Engine::MariaDb).await;
     let host = format!("127.0.0.1:{}", fresh.port());
     let dsn = fresh.dsn.replace(&host, &format!("{host},{host}"));
-    limited(&dsn, patient(1)).ping().await.unwrap();
+    migration::ping(&limited(&dsn, patient(1))).await.unwrap();
 }
 
 /// Uses a server of its own, because the lock covers all databases.
@@ -327,7 +334,7 @@ async fn migration_waits_for_the_lock_of_a_released_node_and_always_releases_it(
         ..patient(1)
     };
     let database = limited(&fresh.dsn, limits);
-    let mut prepare = Box::pin(database.prepare());
+    let mut prepare = Box::pin(migration::prepare(&database));
     // Longer than both the statement timeout and the limit for an idle transaction.
     tokio::time::timeout(Duration::from_secs(5), &mut prepare)
         .await
@@ -336,13 +343,14 @@ async fn migration_waits_for_the_lock_of_a_released_node_and_always_releases_it(
     released.run("DO RELEASE_ALL_LOCKS()").await;
     if prepare.await.is_err() {
         // On a busy machine, a step can exceed the short statement timeout.
-        limited(&fresh.dsn, patient(1)).prepare().await.unwrap();
+        migration::prepare(&limited(&fresh.dsn, patient(1)))
+            .await
+            .unwrap();
     }
     let is_free = || async { fresh.sql("SELECT IS_FREE_LOCK('tim migration')").await == "1" };
     assert!(is_free().await);
     fresh.sql("DROP TABLE tim_fence").await;
-    database
-        .create_fences(&crate::support::whole("d0"))
+    migration::create_fences(&database, &crate::support::whole("d0"))
         .await
         .unwrap_err();
     until("the lock is released after a failure", is_free).await;
@@ -357,7 +365,7 @@ async fn idle_mysql_connection_outlives_the_limit_for_idle_transactions() {
     let accepted = proxy.accepted();
     // Idle after a commit, and then after a rollback.
     tokio::time::sleep(Duration::from_secs(4)).await;
-    database.ping().await.unwrap();
+    migration::ping(&database).await.unwrap();
     tokio::time::sleep(Duration::from_secs(4)).await;
     pair.send(&database, 2).await.unwrap();
     assert_eq!(proxy.accepted(), accepted);

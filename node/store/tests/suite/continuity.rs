@@ -6,7 +6,7 @@ use tim_core::id::NodeName;
 use tim_core::journal::Reader;
 use tim_core::rewind::Cause;
 use tim_core::rewind::continuity::{Claims, Continuity, StoppedWriters};
-use tim_store::{Database, Store};
+use tim_store::{Database, Store, journal, migration, probe, rewind, token};
 
 use crate::rewind::assert_server_changed;
 use crate::support::{EPOCH, Engine, Fresh, Pair, database_name, on_every_engine};
@@ -26,28 +26,28 @@ async fn open(fresh: &Fresh, name: &str) -> (Store, Database) {
     fresh.node().await;
     let (store, database) = fresh.raw_node();
     store.features().raise(FeatureLevel::SUPPORTED);
-    store.write_as(&NodeName::new(name).unwrap());
-    database.prepare().await.unwrap();
+    rewind::write_as(&store, &NodeName::new(name).unwrap());
+    migration::prepare(&database).await.unwrap();
     (store, database)
 }
 
 async fn writer(fresh: &Fresh, name: &str) -> (Store, Database) {
     let (store, database) = open(fresh, name).await;
-    database.register_writer(&[]).await.unwrap().unwrap();
+    rewind::register_writer(&database, &[]).await.unwrap().unwrap();
     (store, database)
 }
 
 fn claims(store: &Store) -> Claims {
-    vec![("n0".to_owned(), store.claim(&database_name("d0")))]
+    vec![("n0".to_owned(), rewind::claim(store, &database_name("d0")))]
 }
 
 async fn settle(store: &Store, database: &Database) -> Option<Cause> {
-    let rewind = database.settle_with(true, &claims(store)).await.unwrap();
+    let rewind = rewind::settle_with(database, true, &claims(store)).await.unwrap();
     rewind.map(|rewind| rewind.cause)
 }
 
 async fn write(database: &Database, token: u8) {
-    database.put_token(EPOCH, &[token], b"owner", 1).await.unwrap();
+    token::put(database, EPOCH, &[token], b"owner", 1).await.unwrap();
 }
 
 /// Makes a commit, and removes its journal row.
@@ -69,28 +69,28 @@ async fn last_commit_decides_even_if_no_cache_depends_on_it(engine: Engine) {
     let (store, database) = writer(&fresh, "n0").await;
     Pair::new("alice", "bob").befriend(&database).await;
     let before = database.high_water_mark();
-    for raised in join_all((0..4).map(|_| database.raise_high_water_mark())).await {
+    for raised in join_all((0..4).map(|_| rewind::raise_high_water_mark(&database))).await {
         raised.unwrap();
     }
     assert_eq!(database.high_water_mark().0, before.0 + 4);
-    assert!(store.claim(database.name()).unwrap().tags.is_empty());
+    assert!(rewind::claim(&store, database.name()).unwrap().tags.is_empty());
 
     join_all((0..4).map(|token| write(&database, token))).await;
     fresh.sql(FAIL_OVER).await;
     assert_eq!(
-        database.continuity(&claims(&store)).await.unwrap(),
+        rewind::continuity(&database, &claims(&store)).await.unwrap(),
         Continuity::Proven
     );
     assert_eq!(settle(&store, &database).await, None);
-    database.check_earlier_receipts().await.unwrap();
+    rewind::check_earlier_receipts(&database).await.unwrap();
 
     lose_a_commit(&fresh, &database).await;
     assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
-    database.check_earlier_receipts().await.unwrap();
+    rewind::check_earlier_receipts(&database).await.unwrap();
 
     write(&database, 5).await;
-    database.close_writer().await.unwrap().unwrap();
-    assert_server_changed(database.put_token(EPOCH, b"late", b"owner", 1).await);
+    rewind::close_writer(&database).await.unwrap().unwrap();
+    assert_server_changed(token::put(&database, EPOCH, b"late", b"owner", 1).await);
 }
 
 async fn node_that_was_not_asked_finds_its_loss_later(engine: Engine) {
@@ -100,21 +100,21 @@ async fn node_that_was_not_asked_finds_its_loss_later(engine: Engine) {
     lose_a_commit(&fresh, &unlisted).await;
     assert_eq!(settle(&store, &database).await, None);
     write(&unlisted, 1).await;
-    assert_server_changed(unlisted.check_earlier_receipts().await);
-    assert_server_changed(database.probe().await);
+    assert_server_changed(rewind::check_earlier_receipts(&unlisted).await);
+    assert_server_changed(probe::run(&database).await);
     assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
 }
 
 async fn returning_node_finds_that_its_last_run_is_missing(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (_, stopped) = writer(&fresh, "n0").await;
-    let mark = stopped.close_writer().await.unwrap().unwrap();
+    let mark = rewind::close_writer(&stopped).await.unwrap().unwrap();
     fresh.sql("UPDATE tim_writer SET mark = mark - 1").await;
     let (store, database) = open(&fresh, "n0").await;
-    store.expect_writer(database.name(), mark);
-    assert_server_changed(database.register_writer(&[]).await);
+    rewind::expect_writer(&store, database.name(), mark);
+    assert_server_changed(rewind::register_writer(&database, &[]).await);
     assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
-    database.register_writer(&[]).await.unwrap().unwrap();
+    rewind::register_writer(&database, &[]).await.unwrap().unwrap();
 }
 
 async fn loss_on_open_connections_is_found_after_later_commits_and_marks(engine: Engine) {
@@ -122,21 +122,20 @@ async fn loss_on_open_connections_is_found_after_later_commits_and_marks(engine:
     let (store, database) = writer(&fresh, "n0").await;
     let reader = &mut Reader::default();
     write(&database, 1).await;
-    database.raise_high_water_mark().await.unwrap();
-    database.read_journal(reader).await.unwrap();
+    rewind::raise_high_water_mark(&database).await.unwrap();
+    journal::read(&database, reader).await.unwrap();
     let intact_ms = database.timeline().unwrap().marked_ms;
     lose_silently(&fresh, &database).await;
     write(&database, 2).await;
-    database.raise_high_water_mark().await.unwrap();
-    database.read_journal(reader).await.unwrap();
-    assert_server_changed(database.check_earlier_receipts().await);
-    let rewind = database
-        .settle_with(true, &claims(&store))
+    rewind::raise_high_water_mark(&database).await.unwrap();
+    journal::read(&database, reader).await.unwrap();
+    assert_server_changed(rewind::check_earlier_receipts(&database).await);
+    let rewind = rewind::settle_with(&database, true, &claims(&store))
         .await
         .unwrap()
         .unwrap();
     assert_eq!((rewind.cause, rewind.intact_ms), (Cause::LostCommits, intact_ms));
-    database.check_earlier_receipts().await.unwrap();
+    rewind::check_earlier_receipts(&database).await.unwrap();
 }
 
 async fn new_connection_commits_nothing_over_a_lost_commit(engine: Engine) {
@@ -144,7 +143,7 @@ async fn new_connection_commits_nothing_over_a_lost_commit(engine: Engine) {
     let (store, database) = writer(&fresh, "n0").await;
     let (_, peer) = writer(&fresh, "n1").await;
     write(&database, 1).await;
-    database.read_journal(&mut Reader::default()).await.unwrap();
+    journal::read(&database, &mut Reader::default()).await.unwrap();
     database.reconnect();
     write(&database, 2).await;
 
@@ -155,19 +154,19 @@ async fn new_connection_commits_nothing_over_a_lost_commit(engine: Engine) {
         .sql(&format!("DELETE FROM tim_journal WHERE id < {newest}"))
         .await;
     database.reconnect();
-    assert!(database.check_all_receipts().await.unwrap());
+    assert!(rewind::check_all_receipts(&database).await.unwrap());
 
     lose_silently(&fresh, &database).await;
     database.reconnect();
     // SQLite has no server that could crash under a running node.
     if database.engine() != tim_store::Engine::Sqlite {
-        assert_server_changed(database.put_token(EPOCH, b"next", b"owner", 1).await);
-        assert_server_changed(database.probe().await);
+        assert_server_changed(token::put(&database, EPOCH, b"next", b"owner", 1).await);
+        assert_server_changed(probe::run(&database).await);
     }
-    assert!(!database.check_all_receipts().await.unwrap());
-    assert_server_changed(peer.probe().await);
+    assert!(!rewind::check_all_receipts(&database).await.unwrap());
+    assert_server_changed(probe::run(&peer).await);
     assert_eq!(settle(&store, &database).await, Some(Cause::LostCommits));
-    assert!(database.check_all_receipts().await.unwrap());
+    assert!(rewind::check_all_receipts(&database).await.unwrap());
     write(&database, 4).await;
 }
 
@@ -181,16 +180,20 @@ async fn receipts_of_a_stopped_writer_decide_in_its_place(engine: Engine) {
             lose_silently(&fresh, &last).await;
         }
         fresh.sql(FAIL_OVER).await;
-        stopping.stop_writing(last.name());
-        let saved = stopping.stopped_writers(last.name()).to_string();
-        store.adopt_stopped_writers(database.name(), &StoppedWriters::parse(&saved));
+        rewind::stop_writing(&stopping, last.name());
+        let saved = rewind::stopped_writers(&stopping, last.name()).to_string();
+        rewind::adopt_stopped_writers(&store, database.name(), &StoppedWriters::parse(&saved));
         assert_eq!(settle(&store, &database).await, cause);
-        database.close_stopped_writers().await.unwrap();
+        rewind::close_stopped_writers(&database).await.unwrap();
         assert_eq!(
             fresh.sql("SELECT state FROM tim_writer WHERE node = 'n1'").await,
             "2"
         );
-        assert!(store.stopped_writers(database.name()).writers().is_empty());
+        assert!(
+            rewind::stopped_writers(&store, database.name())
+                .writers()
+                .is_empty()
+        );
     }
 }
 
@@ -247,16 +250,16 @@ mod sequence {
                 let pair = Pair::new("alice", "bob");
                 pair.befriend(&database).await;
                 let reader = &mut Reader::default();
-                database.read_journal(reader).await.unwrap();
+                journal::read(&database, reader).await.unwrap();
 
                 fresh.sql(COPY_LOGICALLY).await;
                 assert_server_changed(pair.send(&database, 2).await);
-                assert_server_changed(database.read_journal(reader).await);
-                assert_server_changed(database.probe().await);
+                assert_server_changed(journal::read(&database, reader).await);
+                assert_server_changed(probe::run(&database).await);
                 assert_eq!(settle(&store, &database).await, None);
-                assert_eq!(database.read_journal(reader).await.unwrap(), Update::Reset);
+                assert_eq!(journal::read(&database, reader).await.unwrap(), Update::Reset);
                 pair.send(&database, 2).await.unwrap();
-                let update = database.read_journal(reader).await.unwrap();
+                let update = journal::read(&database, reader).await.unwrap();
                 assert!(matches!(update, Update::Changed(record) if record.deliveries.len() == 1));
             }
         }
@@ -275,15 +278,17 @@ mod sequence {
             fresh.dsn = owner.replace("postgres@", &format!("{role}@"));
             let (store, database) = writer(&fresh, "n0").await;
             fresh.dsn = owner;
-            database.check_hidden_sequence().await.unwrap();
+            journal::check_hidden_sequence(&database).await.unwrap();
 
             fresh.sql(COPY_LOGICALLY).await;
-            let error = database.check_hidden_sequence().await.unwrap_err();
+            let error = journal::check_hidden_sequence(&database).await.unwrap_err();
             assert_eq!(error.cause().code, "TIM-S179");
             fresh
                 .sql(&format!("GRANT USAGE ON SEQUENCE tim_journal_id_seq TO {role}"))
                 .await;
-            let error = database.settle_with(true, &claims(&store)).await.unwrap_err();
+            let error = rewind::settle_with(&database, true, &claims(&store))
+                .await
+                .unwrap_err();
             assert_eq!(error.cause().code, "TIM-S179");
             fresh
                 .sql(&format!("GRANT UPDATE ON SEQUENCE tim_journal_id_seq TO {role}"))

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tim_core::conversation::{ConversationOutcome, KnownEntry, Verdict};
 use tim_core::id::{Seq, Version};
-use tim_store::{Database, EntriesAfter};
+use tim_store::{Database, EntriesAfter, append, load, migration};
 
 use crate::database::{Kind, Server};
 use crate::support::{CLUSTER, EPOCH, KEY, NOW_NS, Pair, node_with, whole};
@@ -30,7 +30,7 @@ async fn send(
         let seq = loop {
             let expected = match version {
                 Some(version) => version,
-                None => match database.open_conversations(&[(pair.id, EPOCH)]).await {
+                None => match load::open_conversations(database, &[(pair.id, EPOCH)]).await {
                     Ok(states) => states[0].as_ref().unwrap().version,
                     Err(_) => {
                         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -40,9 +40,8 @@ async fn send(
             };
             version = Some(expected);
             // While the outcome of a commit is unknown, the batch is retried with the same expected version.
-            let Ok(mut outcomes) = database
-                .append(&[pair.batch(expected.0, vec![message.clone()])], NOW_NS)
-                .await
+            let Ok(mut outcomes) =
+                append::commit(database, &[pair.batch(expected.0, vec![message.clone()])], NOW_NS).await
             else {
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 continue;
@@ -84,7 +83,7 @@ async fn check(database: &Database, pair: &Pair, acknowledged: &[(u32, Seq)]) ->
         limit: 500,
         max_bytes: usize::MAX,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(database, query).await.unwrap();
     let stored: Vec<(u32, Seq)> = entries
         .iter()
         .map(|entry| {
@@ -113,8 +112,8 @@ async fn the_server_is_killed(kind: Kind) {
     let dsn = server.dsn(&server.create_database().unwrap());
     let server = Arc::new(Mutex::new(server));
     let (store, database) = node_with(CLUSTER, KEY, "d0", &dsn);
-    database.prepare().await.unwrap();
-    database.create_fences(&whole("d0")).await.unwrap();
+    migration::prepare(&database).await.unwrap();
+    migration::create_fences(&database, &whole("d0")).await.unwrap();
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     let acknowledged = Arc::new(Mutex::new(Vec::new()));
@@ -177,7 +176,7 @@ async fn writer_process() {
         return;
     };
     let (store, database) = node_with(CLUSTER, KEY, "d0", &dsn);
-    database.prepare().await.unwrap();
+    migration::prepare(&database).await.unwrap();
     let pair = Pair::new("alice", "bob");
     let start: u32 = std::env::var("TIM_STORE_TEST_WRITER_START")
         .unwrap()

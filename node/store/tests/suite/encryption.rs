@@ -6,7 +6,10 @@ use tim_core::conversation::{
     Grants, MemberList, Operation, Refusal, RoomBody, RoomOperation, SentMessages, Submission, Verdict,
 };
 use tim_core::id::{AccountId, ConversationId, Seq};
-use tim_store::{Database, Deletion, EntriesAfter, Keep, Removal, Retention};
+use tim_store::{
+    Database, Deletion, EntriesAfter, Keep, Removal, Retention, erase, grant, inbox, load, replication,
+    retention,
+};
 
 use crate::replication::site::{Site, now_ns};
 use crate::room::Room;
@@ -22,7 +25,7 @@ on_every_engine!(
 const DAY_NS: i64 = 24 * 3_600 * 1_000_000_000;
 
 pub(crate) async fn key_epoch(database: &Database, conversation: ConversationId) -> u64 {
-    let states = database.open_conversations(&[(conversation, EPOCH)]).await;
+    let states = load::open_conversations(database, &[(conversation, EPOCH)]).await;
     states.unwrap().remove(0).unwrap().key_epoch
 }
 
@@ -51,7 +54,7 @@ pub(crate) async fn granted(
     };
     let sessions: Vec<(AccountId, String)> = sessions.iter().map(name).collect();
     let recipient = account(recipient);
-    let found = database.grants(EPOCH, &conversation, &recipient, &sessions).await;
+    let found = grant::list(database, EPOCH, &conversation, &recipient, &sessions).await;
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let found = found.unwrap().into_iter();
     found
@@ -95,7 +98,7 @@ async fn put_list(site: &Site, room: &Room, version: i64, text: &'static str) {
 }
 
 pub(crate) async fn member_list(site: &Site, room: &Room) -> Option<Bytes> {
-    let list = site.database.member_list(EPOCH, &room.conversation).await;
+    let list = grant::member_list(&site.database, EPOCH, &room.conversation).await;
     list.unwrap().map(|list| list.list)
 }
 
@@ -159,7 +162,7 @@ async fn direct_conversation_keeps_its_epoch_and_the_first_grant(engine: Engine)
         limit: 10,
         max_bytes: usize::MAX,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(database, query).await.unwrap();
     assert_eq!(
         Vec::from_iter(entries.iter().map(|entry| entry.body.len())),
         [0; 4]
@@ -173,9 +176,7 @@ async fn direct_conversation_keeps_its_epoch_and_the_first_grant(engine: Engine)
         [Refusal::StaleKeyEpoch, Refusal::EncryptionRequired].map(Verdict::Refuse)
     );
     send(&site, pair.message(b"current")).await;
-    let summaries = database
-        .inbox_summaries(&pair.one, &[(database.inbox_key(pair.id), EPOCH)])
-        .await;
+    let summaries = inbox::summaries(database, &pair.one, &[(inbox::key(database, pair.id), EPOCH)]).await;
     assert!(summaries.unwrap().remove(0).unwrap().unwrap().is_encrypted);
 }
 
@@ -215,7 +216,9 @@ async fn key_material_and_epochs_converge_across_data_centers(engine: Engine) {
         from: Seq(first),
         to: Seq(last),
     };
-    let pages = east.database.read_logs(&[(range, EPOCH)], 2_000).await.unwrap();
+    let pages = replication::read_logs(&east.database, &[(range, EPOCH)], 2_000)
+        .await
+        .unwrap();
     assert!(matches!(&pages[0], Page::Events(events) if events.len() == 1));
 }
 
@@ -241,9 +244,7 @@ async fn grants_outlive_their_entries_and_travel_in_a_baseline(engine: Engine) {
             ..Retention::default()
         };
         for _ in 0..2 {
-            let walked = east
-                .database
-                .trim_page(&retention, None, now_ns() + days * DAY_NS);
+            let walked = retention::trim_page(&east.database, &retention, None, now_ns() + days * DAY_NS);
             walked.await.unwrap();
         }
     };
@@ -262,9 +263,7 @@ async fn grants_outlive_their_entries_and_travel_in_a_baseline(engine: Engine) {
 
     let mut after = None;
     loop {
-        let page = east
-            .database
-            .baseline(EPOCH, &room.conversation, after.as_ref())
+        let page = replication::baseline(&east.database, EPOCH, &room.conversation, after.as_ref())
             .await
             .unwrap();
         assert!(west.receive(page.parts).await);
@@ -306,11 +305,10 @@ async fn deleted_account_leaves_no_key_material(engine: Engine) {
             is_lost: false,
         };
         let before = key_epoch(database, room.conversation).await;
-        let detached = database.detach_from_room(EPOCH, &room.id, &deletion.account, now_ns(), false);
+        let detached = erase::detach_from_room(database, EPOCH, &room.id, &deletion.account, now_ns(), false);
         detached.await.unwrap();
         assert!(![0, before].contains(&key_epoch(database, room.conversation).await));
-        while database
-            .remove_grants(EPOCH, &room.conversation, &deletion)
+        while grant::remove(database, EPOCH, &room.conversation, &deletion)
             .await
             .unwrap()
             == Removal::Some

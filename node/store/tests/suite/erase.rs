@@ -9,7 +9,8 @@ use tim_core::tenant::Tenant;
 use tim_store::{
     Account, AccountPosition, AccountRow, Admitted, Block, Created, CursorAdvance, Database, DeletedId,
     Deletion, Detached, EntriesAfter, EventBody, HistoryQuery, ListEntry, Listed, ListedConversation,
-    Listing, Recipient, Removal, RoomEvent, ScannedAccount,
+    Listing, Recipient, Removal, RoomEvent, ScannedAccount, account, block, cursor, deletion, erase, history,
+    live, load, outbox, room, roster,
 };
 
 use crate::outbox::announcing;
@@ -61,7 +62,7 @@ async fn list(database: &Database, owner: &AccountId, conversation: Conversation
         epoch: EPOCH,
         listed: ListedConversation { conversation, what },
     };
-    let listed = database.list_conversations(&[entry]).await.unwrap();
+    let listed = roster::list_conversations(database, &[entry]).await.unwrap();
     listed[0].clone().unwrap()
 }
 
@@ -74,7 +75,7 @@ async fn confirm(database: &Database, conversation: ConversationId, of: &Account
         from: Seq(0),
         to: Seq(1),
     };
-    database.advance_cursors(&[advance]).await.unwrap();
+    cursor::advance(database, &[advance]).await.unwrap();
 }
 
 /// Creates two friends with messages, each with an account, a list and cursors.
@@ -82,7 +83,7 @@ async fn friends(database: &Database) -> Pair {
     let pair = Pair::new("alice", "bob");
     for (own, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
         assert_eq!(
-            database.create_account(EPOCH, &made(own)).await.unwrap(),
+            account::create(database, EPOCH, &made(own)).await.unwrap(),
             Created::New
         );
         list(database, own, pair.id, Listed::Direct(peer.clone())).await;
@@ -129,46 +130,43 @@ async fn room_of(database: &Database, founder: &str, members: &[&str]) -> Room {
 /// Runs all steps of a deletion, like a node.
 async fn delete(database: &Database, deletion: &Deletion) {
     let account = &deletion.account;
-    let lists = database
-        .conversations_of(&[(account.clone(), EPOCH)])
+    let lists = roster::conversations_of(database, &[(account.clone(), EPOCH)])
         .await
         .unwrap();
     for listed in lists[0].clone().unwrap() {
         match &listed.what {
             Listed::Direct(_) => {
-                database
-                    .detach_from_chat(EPOCH, &listed.conversation)
+                erase::detach_from_chat(database, EPOCH, &listed.conversation)
                     .await
                     .unwrap();
             }
             Listed::Room(room) => {
-                let done = database
-                    .detach_from_room(EPOCH, room, account, NOW_NS, true)
+                let done = erase::detach_from_room(database, EPOCH, room, account, NOW_NS, true)
                     .await
                     .unwrap();
                 assert_eq!(done, Detached::Done);
             }
         }
         let mut behind = Seq(0);
-        while let Some(last) = database
-            .erase_entries(EPOCH, &listed.conversation, deletion, behind)
+        while let Some(last) = erase::entries(database, EPOCH, &listed.conversation, deletion, behind)
             .await
             .unwrap()
         {
             behind = last;
         }
-        let removed = database.remove_traces(EPOCH, &listed.conversation, account).await;
+        let removed = erase::remove_traces(database, EPOCH, &listed.conversation, account).await;
         assert_eq!(removed.unwrap(), Removal::Done);
-        let removed = database
-            .remove_listing(EPOCH, account, &listed.conversation)
-            .await;
+        let removed = erase::remove_listing(database, EPOCH, account, &listed.conversation).await;
         assert_eq!(removed.unwrap(), Removal::Done);
     }
     let system = placement::system_conversation(account);
-    while database.remove_conversation(EPOCH, &system).await.unwrap() == Removal::Some {}
+    while erase::remove_conversation(database, EPOCH, &system)
+        .await
+        .unwrap()
+        == Removal::Some
+    {}
     assert_eq!(
-        database
-            .finish_deletion(EPOCH, account, DeletedId::Taken)
+        erase::finish_deletion(database, EPOCH, account, DeletedId::Taken)
             .await
             .unwrap(),
         Removal::Done
@@ -183,7 +181,7 @@ async fn entries(database: &Database, conversation: ConversationId) -> Vec<tim_c
         limit: 100,
         max_bytes: usize::MAX,
     };
-    database.entries_after(query).await.unwrap()
+    load::entries_after(database, query).await.unwrap()
 }
 
 /// Counts the rows with the key of a deleted account, in all tables except `tim_account`.
@@ -229,20 +227,19 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
         account: alice.clone(),
         until_ms: i64::MAX,
     };
-    database.block_account(EPOCH, &block, 1).await.unwrap();
+    account::block(&database, EPOCH, &block, 1).await.unwrap();
     let rows_before = fresh.sql("SELECT COUNT(*) FROM tim_message").await;
 
     let deletion = wanted(alice, SentMessages::Erased);
-    let begun = database
-        .begin_deletion(EPOCH, &deletion, false)
+    let begun = account::begin_deletion(&database, EPOCH, &deletion, false)
         .await
         .unwrap()
         .unwrap();
     assert_eq!(begun, deletion);
     // From here on the account cannot log in, be registered again or start a conversation.
-    assert_eq!(database.find_account(EPOCH, alice).await.unwrap(), None);
+    assert_eq!(account::find(&database, EPOCH, alice).await.unwrap(), None);
     assert_eq!(
-        database.create_account(EPOCH, &made(alice)).await.unwrap(),
+        account::create(&database, EPOCH, &made(alice)).await.unwrap(),
         Created::Exists
     );
     let change = |account: &mut Account| {
@@ -250,11 +247,10 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
         true
     };
     assert_eq!(
-        database.change_account(EPOCH, alice, &change).await.unwrap(),
+        account::change(&database, EPOCH, alice, &change).await.unwrap(),
         None
     );
-    let found = database
-        .find_accounts(&[(alice.clone(), EPOCH), (bob.clone(), EPOCH)])
+    let found = account::find_many(&database, &[(alice.clone(), EPOCH), (bob.clone(), EPOCH)])
         .await
         .unwrap();
     assert_eq!(found, [Ok(AccountRow::Deleted), Ok(AccountRow::There(made(bob)))]);
@@ -303,7 +299,9 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
     let left: Vec<_> = chat.iter().filter(|entry| !entry.body.is_empty()).collect();
     assert_eq!((left.len(), &left[0].body[..]), (1, &b"an answer of bob"[..]));
     assert_eq!(state_of(&database, &pair).await.relations, Relations::default());
-    let of_bob = database.conversations_of(&[(bob.clone(), EPOCH)]).await.unwrap();
+    let of_bob = roster::conversations_of(&database, &[(bob.clone(), EPOCH)])
+        .await
+        .unwrap();
     assert_eq!(
         of_bob[0].as_ref().unwrap().len(),
         2,
@@ -322,19 +320,19 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
             .count(),
         2
     );
-    let state = database
-        .open_conversations(&[(room.conversation, EPOCH)])
+    let state = load::open_conversations(&database, &[(room.conversation, EPOCH)])
         .await
         .unwrap();
     let left = state[0].clone().unwrap().room.unwrap();
     assert_eq!((left.members, &left.founder, left.cancelled), (2, bob, false));
-    let members = database
-        .room_accounts(&room.conversation, EPOCH, &[Standing::MEMBER])
+    let members = room::accounts(&database, &room.conversation, EPOCH, &[Standing::MEMBER])
         .await
         .unwrap();
     assert!(!members.contains(alice) && members.len() == 2);
     assert_eq!(
-        database.begin_deletion(EPOCH, &deletion, false).await.unwrap(),
+        account::begin_deletion(&database, EPOCH, &deletion, false)
+            .await
+            .unwrap(),
         None,
         "it is done"
     );
@@ -348,13 +346,16 @@ async fn domain_is_read_scanned_and_outlives_its_account(engine: Engine) {
         domain: Some("shop".to_owned()),
         ..made(&alice)
     };
-    database.create_account(EPOCH, &in_shop).await.unwrap();
-    database.create_account(EPOCH, &made(&bob)).await.unwrap();
-    assert_eq!(database.find_account(EPOCH, &alice).await.unwrap(), Some(in_shop));
+    account::create(&database, EPOCH, &in_shop).await.unwrap();
+    account::create(&database, EPOCH, &made(&bob)).await.unwrap();
+    assert_eq!(
+        account::find(&database, EPOCH, &alice).await.unwrap(),
+        Some(in_shop)
+    );
 
     let end = Slot(placement::SLOT_COUNT);
     let scan = async |after: AccountPosition, limit: usize| {
-        database.scan_accounts(EPOCH, after, end, limit).await.unwrap()
+        account::scan(&database, EPOCH, after, end, limit).await.unwrap()
     };
     let all = scan(AccountPosition::default(), 3).await;
     let is_alice = |one: &ScannedAccount| one.id.as_ref() == Some(&alice);
@@ -368,11 +369,13 @@ async fn domain_is_read_scanned_and_outlives_its_account(engine: Engine) {
         Ok(Some(Tenant::default())),
         Ok(None),
     ];
-    assert_eq!(database.account_tenants(&wanted_ids).await.unwrap(), expected);
+    assert_eq!(account::tenants(&database, &wanted_ids).await.unwrap(), expected);
     let deletion = wanted(&alice, SentMessages::Erased);
-    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    account::begin_deletion(&database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
     delete(&database, &deletion).await;
-    assert_eq!(database.account_tenants(&wanted_ids).await.unwrap(), expected);
+    assert_eq!(account::tenants(&database, &wanted_ids).await.unwrap(), expected);
 }
 
 async fn sent_messages_are_kept_on_request(engine: Engine) {
@@ -380,7 +383,9 @@ async fn sent_messages_are_kept_on_request(engine: Engine) {
     let database = fresh.node().await;
     let pair = friends(&database).await;
     let deletion = wanted(&pair.one, SentMessages::Kept);
-    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    account::begin_deletion(&database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
     delete(&database, &deletion).await;
     let query = HistoryQuery {
         conversation: pair.id,
@@ -390,7 +395,7 @@ async fn sent_messages_are_kept_on_request(engine: Engine) {
         limit: 10,
         max_bytes: 1 << 20,
     };
-    let history = database.history(query).await.unwrap();
+    let history = history::page(&database, query).await.unwrap();
     let said: Vec<_> = history.iter().map(|entry| &entry.body[..]).collect();
     assert_eq!(said, [&b"an answer of bob"[..], b"a secret of alice"]);
     assert_eq!(rows_that_name_it(&fresh).await, "0");
@@ -402,7 +407,9 @@ async fn messages_to_a_deleted_account_are_erased_with_their_sender(engine: Engi
     let pair = friends(&database).await;
     for (account, left) in [(&pair.one, vec![&b"an answer of bob"[..]]), (&pair.other, vec![])] {
         let deletion = wanted(account, SentMessages::Erased);
-        database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+        account::begin_deletion(&database, EPOCH, &deletion, false)
+            .await
+            .unwrap();
         delete(&database, &deletion).await;
         let chat = entries(&database, pair.id).await;
         let bodies = chat.iter().map(|entry| &entry.body[..]);
@@ -414,7 +421,9 @@ async fn messages_to_a_deleted_account_are_erased_with_their_sender(engine: Engi
 
 /// Returns the webhook events about departures, oldest first.
 async fn departures(database: &Database) -> Vec<(RoomEvent, AccountId)> {
-    let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
+    let events = outbox::waiting_events(database, Recipient::Webhook, 100)
+        .await
+        .unwrap();
     let told = events.into_iter().filter_map(|event| match event.happened {
         Some(EventBody::RoomChanged { change, by, .. }) => Some((change, by)),
         _ => None,
@@ -432,14 +441,13 @@ async fn room_passes_to_its_longest_standing_member(engine: Engine) {
         let asked = [(id.conversation, EPOCH)];
         let database = database.clone();
         async move {
-            let states = database.open_conversations(&asked).await.unwrap();
+            let states = load::open_conversations(&database, &asked).await.unwrap();
             states[0].clone().unwrap().room.unwrap()
         }
     };
     let later = NOW_NS + 1_000;
     for _ in 0..2 {
-        let done = database
-            .detach_from_room(EPOCH, &room.id, &alice, later, true)
+        let done = erase::detach_from_room(&database, EPOCH, &room.id, &alice, later, true)
             .await
             .unwrap();
         assert_eq!(done, Detached::Done);
@@ -454,8 +462,7 @@ async fn room_passes_to_its_longest_standing_member(engine: Engine) {
         ("carol", account("bob"), later + 10),
         ("bob", AccountId::system(), later + 20),
     ] {
-        let done = database
-            .detach_from_room(EPOCH, &room.id, &account(leaving), now_ns, true)
+        let done = erase::detach_from_room(&database, EPOCH, &room.id, &account(leaving), now_ns, true)
             .await
             .unwrap();
         assert_eq!(done, Detached::Done);
@@ -482,15 +489,14 @@ async fn successor_of_a_deleted_founder_can_send(engine: Engine) {
         let mute = |name: &&str| room.submission(&founder, &account(name), RoomOperation::Mute, body.clone());
         let mutes = muted.iter().map(mute).collect();
         room.run(&database, mutes).await;
-        let done = database.detach_from_room(EPOCH, &room.id, &founder, NOW_NS, false);
+        let done = erase::detach_from_room(&database, EPOCH, &room.id, &founder, NOW_NS, false);
         assert_eq!(done.await.unwrap(), Detached::Done);
-        let mut states = database
-            .open_conversations(&[(room.conversation, EPOCH)])
+        let mut states = load::open_conversations(&database, &[(room.conversation, EPOCH)])
             .await
             .unwrap();
         let left = states.remove(0).unwrap().room.unwrap();
         assert_eq!(left.founder, successor);
-        let mut speakers = database.room_members(&room.conversation, EPOCH).await.unwrap();
+        let mut speakers = room::members(&database, &room.conversation, EPOCH).await.unwrap();
         speakers.retain(|member| left.may_speak(member, NOW_NS / 1_000_000).is_ok());
         let speakers: Vec<_> = speakers.into_iter().map(|member| member.account).collect();
         assert_eq!(speakers, [successor]);
@@ -513,12 +519,12 @@ async fn erased_entries_and_cancelled_rooms_are_not_live(engine: Engine) {
     room.ask(&database, "f", "f", revoke).await.unwrap();
     let wanted = [revoked, kept, Seq(99)].map(|seq| ((room.conversation, seq), EPOCH));
     let live = async || {
-        let entries = database.live_entries(&wanted).await.unwrap().into_iter();
+        let entries = live::entries(&database, &wanted).await.unwrap().into_iter();
         let entries: Vec<_> = entries
             .map(|entry| entry.unwrap().map(|entry| entry.seq))
             .collect();
         let are_live: Vec<_> = entries.iter().map(|entry| Ok(entry.is_some())).collect();
-        assert_eq!(database.are_live(&wanted).await.unwrap(), are_live);
+        assert_eq!(live::are_live(&database, &wanted).await.unwrap(), are_live);
         entries
     };
     assert_eq!(live().await, [None, Some(kept), None]);
@@ -534,11 +540,11 @@ async fn only_active_blocks_are_found(engine: Engine) {
     for (name, until_ms) in [("ended", 10), ("blocked", 11)] {
         let account = account(name);
         let block = Block { account, until_ms };
-        database.block_account(EPOCH, &block, 1).await.unwrap();
+        account::block(&database, EPOCH, &block, 1).await.unwrap();
     }
     let accounts = ["ended", "blocked", "never"].map(|name| (account(name), EPOCH));
     assert_eq!(
-        database.are_blocked(&accounts, 10).await.unwrap(),
+        block::are_blocked(&database, &accounts, 10).await.unwrap(),
         [false, true, false].map(Ok)
     );
 }
@@ -548,52 +554,61 @@ async fn deletion_task_is_shared_between_nodes_and_begins_once(engine: Engine) {
     let (database, other) = (fresh.node().await, fresh.node().await);
     let alice = account("alice");
     let kept = wanted(&alice, SentMessages::Kept);
-    assert_eq!(database.begin_deletion(EPOCH, &kept, false).await.unwrap(), None);
-    database.create_account(EPOCH, &made(&alice)).await.unwrap();
-    database.begin_deletion(EPOCH, &kept, false).await.unwrap();
-    assert_eq!(other.deletions().await.unwrap(), std::slice::from_ref(&kept));
+    assert_eq!(
+        account::begin_deletion(&database, EPOCH, &kept, false)
+            .await
+            .unwrap(),
+        None
+    );
+    account::create(&database, EPOCH, &made(&alice)).await.unwrap();
+    account::begin_deletion(&database, EPOCH, &kept, false)
+        .await
+        .unwrap();
+    assert_eq!(deletion::list(&other).await.unwrap(), std::slice::from_ref(&kept));
     let later = Deletion {
         begun_ms: 5_000,
         sent: SentMessages::Erased,
         ..kept.clone()
     };
-    let begun = other.begin_deletion(EPOCH, &later, false).await.unwrap().unwrap();
+    let begun = account::begin_deletion(&other, EPOCH, &later, false)
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!((begun.begun_ms, begun.sent), (1_000, SentMessages::Erased));
-    let again = other.begin_deletion(EPOCH, &kept, false).await.unwrap().unwrap();
+    let again = account::begin_deletion(&other, EPOCH, &kept, false)
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(again, begun, "who has asked for less does not get less");
-    assert_eq!(database.deletions().await.unwrap(), [begun]);
-    database
-        .finish_deletion(EPOCH, &alice, DeletedId::Taken)
+    assert_eq!(deletion::list(&database).await.unwrap(), [begun]);
+    erase::finish_deletion(&database, EPOCH, &alice, DeletedId::Taken)
         .await
         .unwrap();
-    assert_eq!(other.deletions().await.unwrap(), []);
+    assert_eq!(deletion::list(&other).await.unwrap(), []);
     // An external user has no account row, but may still have data to delete.
     let stranger = wanted(&account("stranger"), SentMessages::Erased);
     assert!(
-        database
-            .begin_deletion(EPOCH, &stranger, true)
+        account::begin_deletion(&database, EPOCH, &stranger, true)
             .await
             .unwrap()
             .is_some()
     );
     let stranger = stranger.account;
-    assert!(database.is_deleted(EPOCH, &stranger).await.unwrap());
+    assert!(account::is_deleted(&database, EPOCH, &stranger).await.unwrap());
     // An external ID can return as a new account, which the rest of the old deletion must not affect.
     for id in [&stranger, &alice] {
-        let begun = database
-            .begin_deletion(EPOCH, &wanted(id, SentMessages::Erased), true)
-            .await;
+        let begun = account::begin_deletion(&database, EPOCH, &wanted(id, SentMessages::Erased), true).await;
         assert!(begun.unwrap().is_some());
-        let finished = database.finish_deletion(EPOCH, id, DeletedId::Free).await;
+        let finished = erase::finish_deletion(&database, EPOCH, id, DeletedId::Free).await;
         assert_eq!(finished.unwrap(), Removal::Done);
-        assert!(!database.is_deleted(EPOCH, id).await.unwrap());
+        assert!(!account::is_deleted(&database, EPOCH, id).await.unwrap());
         assert_eq!(
-            database.create_account(EPOCH, &made(id)).await.unwrap(),
+            account::create(&database, EPOCH, &made(id)).await.unwrap(),
             Created::New
         );
-        let finished = database.finish_deletion(EPOCH, id, DeletedId::Free).await;
+        let finished = erase::finish_deletion(&database, EPOCH, id, DeletedId::Free).await;
         assert_eq!(finished.unwrap(), Removal::Done);
-        assert_eq!(database.find_account(EPOCH, id).await.unwrap(), Some(made(id)));
+        assert_eq!(account::find(&database, EPOCH, id).await.unwrap(), Some(made(id)));
     }
 }
 
@@ -606,17 +621,15 @@ async fn rows_are_not_deleted_during_a_copy(engine: Engine) {
         .map(|number| account(&format!("alice-{number}")))
         .find(moves)
         .unwrap();
-    database.create_account(EPOCH, &made(&alice)).await.unwrap();
+    account::create(&database, EPOCH, &made(&alice)).await.unwrap();
     split.copied(&store).await;
     let deletion = wanted(&alice, SentMessages::Erased);
-    database
-        .begin_deletion(EPOCH, &deletion, false)
+    account::begin_deletion(&database, EPOCH, &deletion, false)
         .await
         .unwrap()
         .unwrap();
     assert_eq!(
-        database
-            .finish_deletion(EPOCH, &alice, DeletedId::Taken)
+        erase::finish_deletion(&database, EPOCH, &alice, DeletedId::Taken)
             .await
             .unwrap(),
         Removal::Copying
@@ -628,15 +641,14 @@ async fn rows_are_not_deleted_during_a_copy(engine: Engine) {
     );
     split.finish(&store).await;
     let target = store.database(&crate::support::database_name("d1")).unwrap();
-    assert_eq!(target.deletions().await.unwrap(), [deletion]);
+    assert_eq!(deletion::list(&target).await.unwrap(), [deletion]);
     let epoch = tim_core::id::Epoch(2);
-    assert_eq!(target.find_account(epoch, &alice).await.unwrap(), None);
-    let removed = target
-        .finish_deletion(epoch, &alice, DeletedId::Taken)
+    assert_eq!(account::find(&target, epoch, &alice).await.unwrap(), None);
+    let removed = erase::finish_deletion(&target, epoch, &alice, DeletedId::Taken)
         .await
         .unwrap();
     assert_eq!(
-        (removed, target.deletions().await.unwrap()),
+        (removed, deletion::list(&target).await.unwrap()),
         (Removal::Done, vec![])
     );
 }
@@ -650,5 +662,5 @@ async fn older_database_gets_the_deletion_tables(engine: Engine) {
     raw.run("DELETE FROM tim_migration WHERE version = 'm0003_deletion'")
         .await;
     let database = fresh.node().await;
-    assert_eq!(database.deletions().await.unwrap(), []);
+    assert_eq!(deletion::list(&database).await.unwrap(), []);
 }

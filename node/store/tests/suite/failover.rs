@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tim_core::rewind::Cause;
 use tim_store::repartition::Standbys;
-use tim_store::{Changed, Foreign, Limits};
+use tim_store::{Changed, Foreign, Limits, migration, probe, rewind};
 use tim_test_support::Proxy;
 
 use crate::database::{Kind, PgBouncer, Server};
@@ -29,7 +29,7 @@ async fn silent_connections_are_closed_and_replaced(engine: Engine) {
     let proxy = Proxy::start(fresh.port()).unwrap();
     let (database, pair) = with_friends(&fresh.dsn_through(proxy.port()), FOUR).await;
     while proxy.open() < 4 {
-        join_all((0..20).map(|_| database.ping())).await;
+        join_all((0..20).map(|_| migration::ping(&database))).await;
     }
     proxy.silence();
     let silent = proxy.accepted();
@@ -42,10 +42,10 @@ async fn silent_connections_are_closed_and_replaced(engine: Engine) {
 
     // The same when every connection is in use, and more requests are waiting.
     while proxy.open() < 4 {
-        join_all((0..20).map(|_| database.ping())).await;
+        join_all((0..20).map(|_| migration::ping(&database))).await;
     }
     proxy.silence();
-    join_all((0..10).map(|_| database.ping())).await;
+    join_all((0..10).map(|_| migration::ping(&database))).await;
     pair.send(&database, 3).await.unwrap();
 }
 
@@ -94,8 +94,7 @@ async fn read_only_server_serves_reads_unless_it_is_a_copy(engine: Engine) {
     };
     set_read_only("ON");
     until("the probe notices", || async {
-        database
-            .probe()
+        probe::run(&database)
             .await
             .is_err_and(|error| error.cause().code == "TIM-S119")
     })
@@ -109,14 +108,14 @@ async fn read_only_server_serves_reads_unless_it_is_a_copy(engine: Engine) {
     assert!(error.is_read_only_mode(), "{error}");
     state_of(&database, &pair).await;
     let (_store, started) = limited_node(&dsn, FOUR);
-    started.prepare().await.unwrap();
+    migration::prepare(&started).await.unwrap();
     state_of(&started, &pair).await;
     started.close().await;
     if kind == Kind::Postgres {
         let pooler = PgBouncer::start(server.port(), "pool_mode = transaction").unwrap();
         let dsn = format!("postgres://postgres@127.0.0.1:{}/{name}", pooler.port());
         let (_store, pooled) = limited_node(&dsn, FOUR);
-        assert!(pooled.probe().await.unwrap_err().is_read_only_mode());
+        assert!(probe::run(&pooled).await.unwrap_err().is_read_only_mode());
         state_of(&pooled, &pair).await;
     }
 
@@ -127,14 +126,20 @@ async fn read_only_server_serves_reads_unless_it_is_a_copy(engine: Engine) {
     };
     reverse_server();
     until("the server is left", || async {
-        !database.probe().await.unwrap_err().is_read_only_mode()
+        !probe::run(&database).await.unwrap_err().is_read_only_mode()
     })
     .await;
     until("no connection is kept", || async { proxy.open() == 0 }).await;
-    assert_eq!(database.ping().await.unwrap_err().cause().code, "TIM-S119");
+    assert_eq!(
+        migration::ping(&database).await.unwrap_err().cause().code,
+        "TIM-S119"
+    );
     reverse_server();
     set_read_only("OFF");
-    until("the probe passes", || async { database.probe().await.is_ok() }).await;
+    until("the probe passes", || async {
+        probe::run(&database).await.is_ok()
+    })
+    .await;
     pair.send(&database, 2).await.unwrap();
 }
 
@@ -151,7 +156,7 @@ async fn host_list_and_pooler_follow_a_promotion() {
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), primary.port());
     let list = |role: &str| format!("postgres://postgres@{hosts}/{name}?target_session_attrs={role}");
     let (listed_store, listed) = limited_node(&list("read-write"), FOUR);
-    listed.probe().await.unwrap();
+    probe::run(&listed).await.unwrap();
     until("the standby has a slot and all commits", || async {
         let has_slot = primary.sql("SELECT count(*) FROM pg_replication_slots").unwrap() == "1";
         let standbys = listed.standbys().await.unwrap();
@@ -175,7 +180,7 @@ async fn host_list_and_pooler_follow_a_promotion() {
         &format!("postgres://postgres@127.0.0.1:{}/{name}", pooler.port()),
         FOUR,
     );
-    pooled.probe().await.unwrap();
+    probe::run(&pooled).await.unwrap();
     // Both cache the state that the old primary had.
     for database in [&listed, &pooled] {
         state_of(database, &pair).await;
@@ -186,8 +191,7 @@ async fn host_list_and_pooler_follow_a_promotion() {
     address.cut();
     for database in [&listed, &pooled] {
         until("even reads are refused on the standby", || async {
-            database
-                .ping()
+            migration::ping(database)
                 .await
                 .is_err_and(|error| error.cause().code == "TIM-S119")
         })
@@ -203,7 +207,7 @@ async fn host_list_and_pooler_follow_a_promotion() {
     for database in [&listed, &pooled] {
         assert_server_changed(pair.send(database, 2).await);
     }
-    let rewind = listed.settle_timeline(true).await.unwrap().unwrap();
+    let rewind = rewind::settle_timeline(&listed, true).await.unwrap().unwrap();
     assert_eq!(rewind.cause, Cause::Failover);
     for (version, database) in (2..).zip([&listed, &listed, &pooled, &pooled]) {
         pair.send(database, version).await.unwrap();
@@ -220,7 +224,7 @@ async fn unresponsive_server_gets_one_handshake_at_a_time() {
         ..Limits::default()
     };
     let database = limited(&dsn, limits);
-    for result in join_all((0..50).map(|_| database.probe())).await {
+    for result in join_all((0..50).map(|_| probe::run(&database))).await {
         let error = result.unwrap_err().to_string();
         assert!(error.contains("connecting timed out after 500 ms"), "{error}");
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use tim_core::conversation::{ConversationOutcome, Refusal, Verdict};
-use tim_store::{Changed, Retry, StoreError};
+use tim_store::{Changed, Retry, StoreError, append, load, migration};
 
 use crate::database::{Kind, Server};
 use crate::support::{
@@ -31,7 +31,7 @@ async fn an_unreachable_server_is_named_without_its_password() {
     for scheme in ["postgres", "mysql"] {
         let dsn = format!("{scheme}://tim:hunter2@127.0.0.1:{port}/tim");
         let (_, database) = node_with(CLUSTER, KEY, "d0", &dsn);
-        let error = database.prepare().await.unwrap_err();
+        let error = migration::prepare(&database).await.unwrap_err();
         assert!(matches!(error, StoreError::Unreachable { .. }), "{error:?}");
         let shown = format!("{} {:?} {database:?} {}", error.report(), error, error);
         assert!(
@@ -46,7 +46,7 @@ async fn an_unreachable_server_is_named_without_its_password() {
 #[tokio::test]
 async fn file_in_a_missing_directory_is_unreachable() {
     let (_, database) = node_with(CLUSTER, KEY, "d0", "sqlite:/nonexistent/folder/d0.db");
-    let error = database.prepare().await.unwrap_err();
+    let error = migration::prepare(&database).await.unwrap_err();
     assert_eq!(error.cause().code, "TIM-S103", "{error:?}");
 }
 
@@ -56,7 +56,7 @@ async fn missing_database_is_reported_as_access_denied() {
     for engine in [Engine::Postgres, Engine::MariaDb] {
         let fresh = Fresh::new(engine).await;
         let (_, database) = node_with(CLUSTER, KEY, "d0", &format!("{}_missing", fresh.dsn));
-        let error = database.prepare().await.unwrap_err();
+        let error = migration::prepare(&database).await.unwrap_err();
         assert_eq!(error.cause().code, "TIM-S104", "{error:?}");
     }
 }
@@ -71,7 +71,7 @@ async fn cancellation_at_any_step_leaves_no_open_transaction() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let database = fresh.node().await;
     for steps in (1..=4).cycle().take(12) {
-        let (mut ping, mut left) = (Box::pin(database.ping()), steps);
+        let (mut ping, mut left) = (Box::pin(migration::ping(&database)), steps);
         poll_fn(move |context| {
             left -= 1;
             let is_over = ping.as_mut().poll(context).is_ready() || left == 0;
@@ -119,19 +119,17 @@ async fn missing_privilege_changes_nothing_and_recovers_after_a_grant(engine: En
             .sql(&format!("GRANT SELECT ON {name}.* TO poor_{name}@'127.0.0.1'"))
             .await;
         let wrong = dsn.replace("hunter2", "hunter3");
-        let error = node_with(CLUSTER, KEY, "d0", &wrong)
-            .1
-            .prepare()
+        let error = migration::prepare(&node_with(CLUSTER, KEY, "d0", &wrong).1)
             .await
             .unwrap_err();
         assert_eq!(error.cause().code, "TIM-S104", "{error:?}");
     }
     let (_, database) = node_with(CLUSTER, KEY, "d0", &dsn);
-    let error = database.prepare().await.unwrap_err();
+    let error = migration::prepare(&database).await.unwrap_err();
     assert_eq!(error.cause().code, "TIM-S104", "{error:?}");
     assert!(!format!("{error:?}").contains("hunter"));
     fresh.sql(&grants[1]).await;
-    database.prepare().await.unwrap();
+    migration::prepare(&database).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -146,13 +144,12 @@ async fn unresponsive_server_times_out_and_recovers() {
         "d0",
         &server.dsn(&server.create_database().unwrap()),
     );
-    database.prepare().await.unwrap();
-    database.create_fences(&whole("d0")).await.unwrap();
+    migration::prepare(&database).await.unwrap();
+    migration::create_fences(&database, &whole("d0")).await.unwrap();
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     server.signal("STOP").unwrap();
-    let error = database
-        .append(&[pair.batch(2, vec![pair.message(b"text")])], NOW_NS)
+    let error = append::commit(&database, &[pair.batch(2, vec![pair.message(b"text")])], NOW_NS)
         .await
         .unwrap_err();
     assert!(
@@ -161,8 +158,7 @@ async fn unresponsive_server_times_out_and_recovers() {
     );
     assert_eq!(error.changed(), Changed::No);
     server.signal("CONT").unwrap();
-    let outcome = database
-        .append(&[pair.batch(2, vec![pair.message(b"text")])], NOW_NS)
+    let outcome = append::commit(&database, &[pair.batch(2, vec![pair.message(b"text")])], NOW_NS)
         .await
         .unwrap()
         .remove(0);
@@ -199,19 +195,18 @@ async fn full_disk_process() {
     let (_, database) = node_with(CLUSTER, KEY, "d0", &format!("sqlite:{folder}/d0.db"));
     // Occupies the space that is freed below.
     std::fs::write(format!("{folder}/ballast"), vec![1; 1 << 20]).unwrap();
-    database.prepare().await.unwrap();
-    database.create_fences(&whole("d0")).await.unwrap();
+    migration::prepare(&database).await.unwrap();
+    migration::create_fences(&database, &whole("d0")).await.unwrap();
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     let mut stored = pair.batch(2, vec![pair.message(b"stored")]);
-    database
-        .append(std::slice::from_ref(&stored), NOW_NS)
+    append::commit(&database, std::slice::from_ref(&stored), NOW_NS)
         .await
         .unwrap();
     let mut version = 3;
     let error = loop {
         let messages = (0..20).map(|_| pair.message(&[b'x'; 1_000])).collect();
-        match database.append(&[pair.batch(version, messages)], NOW_NS).await {
+        match append::commit(&database, &[pair.batch(version, messages)], NOW_NS).await {
             Ok(outcomes) => {
                 assert!(
                     matches!(outcomes[0], ConversationOutcome::Done { .. }),
@@ -232,14 +227,15 @@ async fn full_disk_process() {
     for attempt in 0..FULL_ATTEMPTS {
         let size = if attempt % 3 == 0 { 10 } else { 100_000 };
         let messages = vec![pair.message(&vec![b'x'; size])];
-        if database
-            .append(&[pair.batch(version, messages)], NOW_NS)
+        if append::commit(&database, &[pair.batch(version, messages)], NOW_NS)
             .await
             .is_ok()
         {
             version += 1;
         }
-        let states = database.open_conversations(&[(pair.id, EPOCH)]).await.unwrap();
+        let states = load::open_conversations(&database, &[(pair.id, EPOCH)])
+            .await
+            .unwrap();
         assert_eq!(
             states[0].as_ref().unwrap().version.0,
             version,
@@ -249,15 +245,18 @@ async fn full_disk_process() {
     Arc::make_mut(&mut stored.submissions[0]).attempt = 2;
     let mut resent = pair.batch(version, vec![pair.message(b"new")]);
     resent.submissions.extend(stored.submissions);
-    assert_resent_message_is_not_refused(&database.refuse_for_full_disk(&[resent]).await.unwrap());
+    assert_resent_message_is_not_refused(&append::refuse_for_full_disk(&database, &[resent]).await.unwrap());
     // Reads still work, and every acknowledged message is stored.
     let state = state_of(&database, &pair).await;
     assert_eq!(state.version.0, version);
     std::fs::remove_file(format!("{folder}/ballast")).unwrap();
-    let outcomes = database
-        .append(&[pair.batch(version, vec![pair.message(b"room")])], NOW_NS)
-        .await
-        .unwrap();
+    let outcomes = append::commit(
+        &database,
+        &[pair.batch(version, vec![pair.message(b"room")])],
+        NOW_NS,
+    )
+    .await
+    .unwrap();
     assert!(
         matches!(outcomes[0], ConversationOutcome::Done { .. }),
         "{outcomes:?}"

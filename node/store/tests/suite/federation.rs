@@ -13,8 +13,8 @@ use tim_federation::{
     Body, Conversation, Event, Header, MAX_EVENT_BYTES, MAX_HEADS, MAX_UNSOLICITED_EVENTS, Restate, RoomName,
     Transfer, restatement,
 };
-use tim_store::replication::{OwedKind, OwedOrder, OwedPeer, OwedQuery};
-use tim_store::{Keep, Removal, Retention};
+use tim_store::owed::{self, OwedKind, OwedOrder, OwedPeer, OwedQuery};
+use tim_store::{Keep, Removal, Retention, erase, history, hosting_task, replication, retention};
 
 use crate::replication::site::{Site, now_ns};
 use crate::support::{EPOCH, Engine, Fresh, Pair, next_key, on_every_engine};
@@ -120,8 +120,7 @@ async fn erased_message_is_relayed_as_a_proof_and_nothing_else_expires(engine: E
     };
     let database = &alpha.site.database;
     assert_eq!(
-        database
-            .trim_page(&retention, None, now_ns())
+        retention::trim_page(database, &retention, None, now_ns())
             .await
             .unwrap()
             .removed,
@@ -137,11 +136,10 @@ async fn erased_message_is_relayed_as_a_proof_and_nothing_else_expires(engine: E
         order: OwedOrder::Oldest(None),
         limit: 10,
     };
-    let owed = database.owed(query).await.unwrap();
+    let owed = owed::list(database, query).await.unwrap();
     let ends: Vec<_> = owed.iter().map(|row| (row.first, row.last)).collect();
     assert_eq!(ends, [(Seq(1), Seq(7))]);
-    let log = database
-        .signed_logs(&[(chat.id(), EPOCH)])
+    let log = replication::signed_logs(database, &[(chat.id(), EPOCH)])
         .await
         .unwrap()
         .remove(0);
@@ -205,13 +203,16 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
     );
 
     let database = &alpha.site.database;
-    let log = database
-        .signed_logs(&[(chat.id(), EPOCH)])
+    let log = replication::signed_logs(database, &[(chat.id(), EPOCH)])
         .await
         .unwrap()
         .remove(0);
     assert!(matches!(log.unwrap().unwrap().name, Conversation::Room(found) if found == name));
-    while database.remove_conversation(EPOCH, &chat.id()).await.unwrap() != Removal::Done {}
+    while erase::remove_conversation(database, EPOCH, &chat.id())
+        .await
+        .unwrap()
+        != Removal::Done
+    {}
     let tables =
         "conversation message event signed_event logged_record replica room room_member key_epoch owed";
     for table in tables.split(' ') {
@@ -375,7 +376,7 @@ async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
     let kinds: Vec<_> = verdicts.iter().map(kind).collect();
     assert_eq!(kinds, [Ok(EntryKind::Message), Ok(EntryKind::Tombstone)]);
     assert_eq!(fresh[0].sql("SELECT COUNT(*) FROM tim_grant").await, "0");
-    let found = alpha.site.database.entry_by_mid(EPOCH, &chat.id(), mid).await;
+    let found = history::entry_by_mid(&alpha.site.database, EPOCH, &chat.id(), mid).await;
     assert_eq!(found.unwrap().unwrap().body, "by alice");
     alpha.send(&request, Operation::Burn(mid), b"").await;
     assert_eq!(alpha.site.texts(chat.id()).await, ["by alice"]);
@@ -447,16 +448,16 @@ async fn logged_record_ends_a_former_hosts_authority() {
     assert_eq!(restate(Restate::Record).await, Ok(EntryKind::Unannounced));
     assert_eq!(restate(Restate::Record).await, Err(Refusal::AlreadyReplicated));
     assert!(
-        alpha
-            .site
-            .database
-            .next_hosting_tasks(10)
+        hosting_task::next(&alpha.site.database, 10)
             .await
             .unwrap()
             .is_empty()
     );
     gamma.ship(&alpha, chat, &[&alice, &moved]).await;
-    assert_eq!(alpha.site.database.next_hosting_tasks(10).await.unwrap().len(), 1);
+    assert_eq!(
+        hosting_task::next(&alpha.site.database, 10).await.unwrap().len(),
+        1
+    );
 
     // The former host has not received the new host record.
     let at_former_host = Request::direct(&bob, alice.address);

@@ -2,6 +2,7 @@
 
 use crate::support::{Engine, Fresh, Pair, append_one, on_every_engine, stored};
 use std::time::Duration;
+use tim_store::figures;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -10,13 +11,13 @@ on_every_engine!(database_reports_size_schema_and_message_count);
 async fn database_reports_size_schema_and_message_count(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
-    assert!(database.size_bytes(TIMEOUT).await.unwrap() > 10_000);
+    assert!(figures::size_bytes(&database, TIMEOUT).await.unwrap() > 10_000);
     assert_eq!(
-        database.schema_number(TIMEOUT).await.unwrap(),
+        figures::schema_number(&database, TIMEOUT).await.unwrap(),
         tim_store::migration::SCHEMA_VERSION as u64
     );
     let counted = |messages: u64| (engine == Engine::Sqlite).then_some(messages);
-    let count = async || database.message_count(TIMEOUT).await.unwrap();
+    let count = async || figures::message_count(&database, TIMEOUT).await.unwrap();
     assert_eq!(count().await, counted(0));
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;

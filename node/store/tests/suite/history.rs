@@ -1,7 +1,7 @@
 //! Pages of history and of delivery: their byte limit, and the search by timestamp.
 
 use tim_core::id::{Mid, Seq};
-use tim_store::{Database, EntriesAfter, HistoryQuery};
+use tim_store::{Database, EntriesAfter, HistoryQuery, append, history, load};
 
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, append_one, on_every_engine, stored};
 
@@ -54,7 +54,7 @@ async fn page_is_bounded_in_bytes_and_always_makes_progress(engine: Engine) {
                 max_bytes,
                 ..newest(&pair)
             };
-            let page = database.history(query).await.unwrap();
+            let page = history::page(&database, query).await.unwrap();
             let bytes: usize = page.iter().map(|entry| entry.body.len()).sum();
             assert!(bytes <= max_bytes || page.len() == 2, "{bytes} bytes");
             assert!(page.len() > 1, "a client would make no progress");
@@ -83,7 +83,7 @@ async fn large_entries_among_small_ones_are_delivered_whole(engine: Engine) {
             limit: 7,
             max_bytes: 150 * KIB,
         };
-        let page = database.entries_after(query).await.unwrap();
+        let page = load::entries_after(&database, query).await.unwrap();
         let Some(last) = page.last() else { break };
         assert!(page.iter().map(|entry| entry.body.len()).sum::<usize>() <= 150 * KIB);
         after = last.seq;
@@ -103,7 +103,7 @@ async fn timestamp_is_found_without_reading_newer_entries(engine: Engine) {
         let said = (0..500).map(|_| pair.message(b"text")).collect();
         let batch = pair.batch(2 + moment, said);
         let at = NOW_NS + 1_000 * i64::try_from(moment).unwrap();
-        database.append(&[batch], at).await.unwrap();
+        append::commit(&database, &[batch], at).await.unwrap();
     }
     for (moment, last) in [
         (-1, None),
@@ -117,7 +117,7 @@ async fn timestamp_is_found_without_reading_newer_entries(engine: Engine) {
             ..newest(&pair)
         };
         let before = database.statements_sent();
-        let page = database.history(query).await.unwrap();
+        let page = history::page(&database, query).await.unwrap();
         let statements = database.statements_sent() - before;
         assert_eq!(page.first().map(|entry| entry.seq.0), last);
         assert_eq!(page.len(), last.map_or(0, |_| 10));

@@ -7,7 +7,10 @@ use tim_federation::{
     Address, ClusterId, ClusterRecord, Ed25519, Ed25519Key, HostRecord, KeyCertificate, Network, Record,
     Signed, Signer as _,
 };
-use tim_store::{ADDRESS_CREDENTIAL, Account, Claim, Database, Host, Hosting, HostingState, Peer, PutKeys};
+use tim_store::{
+    ADDRESS_CREDENTIAL, Account, Claim, Database, Host, Hosting, HostingState, Peer, PutKeys, account, host,
+    peer,
+};
 
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
 
@@ -54,7 +57,7 @@ fn host(seed: u8, version: u64, owner: Option<&str>) -> Host {
 /// Returns whether the record was new.
 async fn put(database: &Database, host: &Host) -> bool {
     let replace = |stored: &mut Option<Host>| *stored = Some(host.clone());
-    let change = database.change_host(EPOCH, &host.record.address, &replace).await;
+    let change = host::change(database, EPOCH, &host.record.address, &replace).await;
     change.unwrap().has_new_record()
 }
 
@@ -68,7 +71,7 @@ async fn create(database: &Database, id: &AccountId, password_hash: &str) {
         name: None,
         domain: None,
     };
-    database.create_account(EPOCH, &account).await.unwrap();
+    account::create(database, EPOCH, &account).await.unwrap();
 }
 
 async fn host_record_never_goes_back_and_only_hosted_addresses_are_listed(engine: Engine) {
@@ -80,15 +83,23 @@ async fn host_record_never_goes_back_and_only_hosted_addresses_are_listed(engine
     assert!(put(&database, &host(3, 1, None)).await);
     assert!(put(&database, &host(3, 2, None)).await);
     let remove = |stored: &mut Option<Host>| *stored = None;
-    database.change_host(EPOCH, &address(3), &remove).await.unwrap();
+    host::change(&database, EPOCH, &address(3), &remove)
+        .await
+        .unwrap();
 
     let wanted = [1, 3, 4].map(|seed| (address(seed).account(), EPOCH));
     let expected = [Some(host(1, 5, Some("alice"))), Some(host(3, 2, None)), None];
-    assert_eq!(database.hosts(&wanted).await.unwrap(), expected.map(Ok));
+    assert_eq!(
+        host::find_many(&database, &wanted).await.unwrap(),
+        expected.map(Ok)
+    );
 
-    let hosted = database.hosted_addresses(None).await.unwrap();
-    assert_eq!((hosted.len(), database.count_hosted().await.unwrap()), (2, 2));
-    let rest = database.hosted_addresses(Some(&hosted[0].record.address)).await;
+    let hosted = host::hosted_addresses(&database, None).await.unwrap();
+    assert_eq!(
+        (hosted.len(), host::count_hosted(&database).await.unwrap()),
+        (2, 2)
+    );
+    let rest = host::hosted_addresses(&database, Some(&hosted[0].record.address)).await;
     assert_eq!(rest.unwrap(), hosted[1..]);
 }
 
@@ -107,11 +118,11 @@ async fn claim_changes_only_from_the_expected_value(engine: Engine) {
         (first, None, None),
         (None, second, second),
     ] {
-        let replaced = database.replace_claim(EPOCH, &owner, expected, claim).await;
+        let replaced = host::replace_claim(&database, EPOCH, &owner, expected, claim).await;
         assert_eq!(replaced.unwrap(), result);
-        assert_eq!(database.claim(EPOCH, &owner).await.unwrap(), result);
+        assert_eq!(host::claim(&database, EPOCH, &owner).await.unwrap(), result);
     }
-    assert_eq!(database.count_hosted().await.unwrap(), 0);
+    assert_eq!(host::count_hosted(&database).await.unwrap(), 0);
 }
 
 async fn cluster_keeps_its_newest_record_and_stays_known(engine: Engine) {
@@ -133,28 +144,33 @@ async fn cluster_keeps_its_newest_record_and_stays_known(engine: Engine) {
             key: None,
         }
     };
-    assert_eq!(database.peer(EPOCH, &cluster).await.unwrap(), Peer::default());
+    assert_eq!(
+        peer::find(&database, EPOCH, &cluster).await.unwrap(),
+        Peer::default()
+    );
     for learnt in [peer(2, false), peer(1, true), peer(3, false), peer(2, false)] {
-        database.merge_peer(EPOCH, &cluster, &learnt).await.unwrap();
+        peer::merge(&database, EPOCH, &cluster, &learnt).await.unwrap();
     }
-    assert_eq!(database.peer(EPOCH, &cluster).await.unwrap(), peer(3, true));
+    assert_eq!(
+        peer::find(&database, EPOCH, &cluster).await.unwrap(),
+        peer(3, true)
+    );
 
     let key = KeyCertificate::issue(NETWORK, &key(2), (cluster, ClusterId([3; 32])), 1).ok();
     let pin = |row: &mut Peer| row.key.clone_from(&key);
-    database.change_peer(EPOCH, &cluster, &pin).await.unwrap();
-    database
-        .merge_peer(EPOCH, &cluster, &peer(4, false))
+    peer::change(&database, EPOCH, &cluster, &pin).await.unwrap();
+    peer::merge(&database, EPOCH, &cluster, &peer(4, false))
         .await
         .unwrap();
     assert!(key.is_some());
     assert_eq!(
-        database.peer(EPOCH, &cluster).await.unwrap(),
+        peer::find(&database, EPOCH, &cluster).await.unwrap(),
         Peer { key, ..peer(4, true) }
     );
 
     for peers in [vec!["a".to_owned(), "b".to_owned()], vec!["c".to_owned()]] {
-        database.put_directory_peers(EPOCH, &peers).await.unwrap();
-        assert_eq!(database.directory_peers(EPOCH).await.unwrap(), peers);
+        peer::put_directory_peers(&database, EPOCH, &peers).await.unwrap();
+        assert_eq!(peer::directory_peers(&database, EPOCH).await.unwrap(), peers);
     }
 }
 
@@ -163,16 +179,15 @@ async fn cached_key_record_never_replaces_real_keys(engine: Engine) {
     let (database, id) = (fresh.node().await, address(1).account());
     create(&database, &id, ADDRESS_CREDENTIAL).await;
     let cache = async |record: &'static str| {
-        database
-            .cache_key_record(EPOCH, &id, &record.into())
+        account::cache_key_record(&database, EPOCH, &id, &record.into())
             .await
             .unwrap();
-        let records = database.key_records(&[(id.clone(), EPOCH)]).await;
+        let records = account::key_records(&database, &[(id.clone(), EPOCH)]).await;
         records.unwrap().remove(0).unwrap().unwrap()
     };
     assert_eq!(cache("first").await, "first");
     assert_eq!(cache("second").await, "second");
-    assert_eq!(database.account_keys(EPOCH, &id).await.unwrap(), None);
+    assert_eq!(account::keys(&database, EPOCH, &id).await.unwrap(), None);
 
     let update = KeysUpdate {
         token: None,
@@ -180,7 +195,7 @@ async fn cached_key_record_never_replaces_real_keys(engine: Engine) {
         vault: Bytes::from("vault"),
         rekey: false,
     };
-    let stored = database.put_account_keys(EPOCH, &id, &update).await.unwrap();
+    let stored = account::put_keys(&database, EPOCH, &id, &update).await.unwrap();
     assert!(matches!(stored, PutKeys::Stored { .. }));
     assert_eq!(cache("late").await, "own");
 }
@@ -190,8 +205,8 @@ async fn local_account_with_the_name_of_an_address_is_found(engine: Engine) {
     let database = fresh.node().await;
     create(&database, &account("alice"), "hash").await;
     create(&database, &address(1).account(), ADDRESS_CREDENTIAL).await;
-    assert!(!database.has_address_like_account().await.unwrap());
+    assert!(!account::has_address_like_account(&database).await.unwrap());
     // A user of an external system has no hash either.
     create(&database, &address(2).account(), "").await;
-    assert!(database.has_address_like_account().await.unwrap());
+    assert!(account::has_address_like_account(&database).await.unwrap());
 }

@@ -3,7 +3,7 @@
 use tim_core::id::Epoch;
 use tim_federation::{Address, ClusterId};
 use tim_store::Database;
-use tim_store::hosting_task::{Kind, Next, Queued, Subject, Task, Work};
+use tim_store::hosting_task::{self, Kind, Next, Queued, Subject, Task, Work};
 
 use crate::repartition::{HALF, Split};
 use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
@@ -18,12 +18,12 @@ fn announce(address: Address, cluster: u8) -> Task {
 }
 
 async fn read(database: &Database, task: &Task) -> Queued {
-    let mut queue = database.next_hosting_tasks(10).await.unwrap().into_iter();
+    let mut queue = hosting_task::next(database, 10).await.unwrap().into_iter();
     queue.find(|queued| queued.task.as_ref() == Some(task)).unwrap()
 }
 
 async fn tasks(database: &Database) -> Vec<Task> {
-    let queue = database.next_hosting_tasks(10).await.unwrap();
+    let queue = hosting_task::next(database, 10).await.unwrap();
     queue.into_iter().filter_map(|queued| queued.task).collect()
 }
 
@@ -33,18 +33,16 @@ async fn task_that_is_queued_again_survives_its_earlier_attempt(engine: Engine) 
     let address = Address([1; 32]);
     let (sync, follower) = (Work::Sync.of(address), announce(address, 1));
     let done = Next::Done(vec![follower.clone()]);
-    database.queue_hosting_task(EPOCH, &sync).await.unwrap();
+    hosting_task::queue(&database, EPOCH, &sync).await.unwrap();
     let outdated = read(&database, &sync).await;
-    database.queue_hosting_task(EPOCH, &sync).await.unwrap();
-    database
-        .settle_hosting_task(EPOCH, &outdated, &done)
+    hosting_task::queue(&database, EPOCH, &sync).await.unwrap();
+    hosting_task::settle(&database, EPOCH, &outdated, &done)
         .await
         .unwrap();
     assert_eq!(tasks(&database).await, std::slice::from_ref(&sync));
 
     let (current, later) = (read(&database, &sync).await, Next::RetryAt(i64::MAX));
-    database
-        .settle_hosting_task(EPOCH, &current, &later)
+    hosting_task::settle(&database, EPOCH, &current, &later)
         .await
         .unwrap();
     let postponed = read(&database, &sync).await;
@@ -52,24 +50,22 @@ async fn task_that_is_queued_again_survives_its_earlier_attempt(engine: Engine) 
         (postponed.since_ms, postponed.due_ms),
         (current.since_ms, i64::MAX)
     );
-    database
-        .queue_hosting_task(EPOCH, &announce(address, 2))
+    hosting_task::queue(&database, EPOCH, &announce(address, 2))
         .await
         .unwrap();
     assert_eq!(tasks(&database).await, [announce(address, 2), sync.clone()]);
 
-    database
-        .settle_hosting_task(EPOCH, &postponed, &done)
+    hosting_task::settle(&database, EPOCH, &postponed, &done)
         .await
         .unwrap();
     let like = [sync, follower.clone()];
     assert_eq!(
-        database.find_hosting_tasks(EPOCH, &like).await.unwrap(),
+        hosting_task::find_many(&database, EPOCH, &like).await.unwrap(),
         [follower]
     );
     for (of, kind, count) in [(1, Kind::Announce, 2), (1, Kind::Sync, 0), (2, Kind::Announce, 0)] {
         let subject = Subject::Address(Address([of; 32]));
-        let found = database.hosting_tasks(EPOCH, subject, &[kind], 10).await;
+        let found = hosting_task::list(&database, EPOCH, subject, &[kind], 10).await;
         assert_eq!(found.unwrap().len(), count);
     }
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_hosting_task").await, "2");
@@ -84,22 +80,23 @@ async fn tasks_finished_during_a_copy_stay_finished(engine: Engine) {
         .find(|one| Subject::Address(*one).slot() >= HALF)
         .unwrap();
     let (first, follower) = (announce(address, 1), announce(address, 2));
-    database.queue_hosting_task(EPOCH, &first).await.unwrap();
+    hosting_task::queue(&database, EPOCH, &first).await.unwrap();
     split.copied(&store).await;
 
     let (queued, done) = (read(&database, &first).await, Next::Done(vec![follower.clone()]));
-    database.settle_hosting_task(EPOCH, &queued, &done).await.unwrap();
+    hosting_task::settle(&database, EPOCH, &queued, &done)
+        .await
+        .unwrap();
     split.finish(&store).await;
 
     let target = store.database(&database_name("d1")).unwrap();
     assert_eq!(tasks(&database).await, []);
     assert_eq!(tasks(&target).await, [follower]);
-    let finished = target.next_hosting_tasks(10).await.unwrap().pop().unwrap();
+    let finished = hosting_task::next(&target, 10).await.unwrap().pop().unwrap();
     assert_eq!(finished.task, None);
     let done = Next::Done(Vec::new());
-    target
-        .settle_hosting_task(Epoch(2), &finished, &done)
+    hosting_task::settle(&target, Epoch(2), &finished, &done)
         .await
         .unwrap();
-    assert_eq!(target.next_hosting_tasks(10).await.unwrap().len(), 1);
+    assert_eq!(hosting_task::next(&target, 10).await.unwrap().len(), 1);
 }

@@ -8,8 +8,11 @@ use tim_core::conversation::{ConversationOutcome, Entry, EntryKind, RoomCreation
 use tim_core::id::{ConversationId, DeviceClass, Epoch, MessageKey, Mid, RoomId, Seq, Version};
 use tim_core::journal::Kind;
 use tim_core::placement;
-use tim_store::import::{ConversationImport, Gap, ImportOptions};
-use tim_store::{Database, EntriesAfter, HistoryQuery, Keep, PositionQuery, Retention};
+use tim_store::import::{self, ConversationImport, Gap, ImportOptions};
+use tim_store::{
+    Database, EntriesAfter, HistoryQuery, Keep, PositionQuery, Retention, history, load, message, retention,
+    room,
+};
 
 use crate::journal;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, state_of};
@@ -79,8 +82,7 @@ async fn import(
     imports: &[(Arc<ConversationImport>, Epoch)],
     writes: bool,
 ) -> Vec<Verdict> {
-    let results = database
-        .import(imports, options(writes, Late::Append))
+    let results = import::commit(database, imports, options(writes, Late::Append))
         .await
         .unwrap();
     results.into_iter().flat_map(Result::unwrap).collect()
@@ -127,8 +129,7 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
     assert_eq!(import(&database, &imports, false).await, [Verdict::Created; 44]);
     let stale = [(Arc::clone(&imports[0].0), Epoch(7))];
     assert!(
-        database
-            .import(&stale, options(true, Late::Refuse))
+        import::commit(&database, &stale, options(true, Late::Refuse))
             .await
             .unwrap()[0]
             .is_err()
@@ -171,7 +172,7 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
         limit: 10,
         max_bytes: 1 << 20,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(&database, query).await.unwrap();
     let bodies = Vec::from_iter(
         entries
             .iter()
@@ -189,20 +190,18 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
         epoch: EPOCH,
         account: account("bob"),
     };
-    let mut positions = database.reading_positions(&[position]).await.unwrap();
+    let mut positions = load::reading_positions(&database, &[position]).await.unwrap();
     let unread = positions.remove(0).unwrap().unread_import;
     assert_eq!((unread.after, unread.until), (Seq(41), Seq(44)));
-    let runs = database.imported_runs(EPOCH, &pair.id).await.unwrap();
+    let runs = import::runs(&database, EPOCH, &pair.id).await.unwrap();
     assert_eq!(runs.skip_forward(Seq(2), Unread::default()), Seq(42));
 
-    let mut members = database
-        .room_accounts(&room, EPOCH, &[Standing::MEMBER])
+    let mut members = room::accounts(&database, &room, EPOCH, &[Standing::MEMBER])
         .await
         .unwrap();
     members.sort();
     assert_eq!(members, [account("alice"), account("bob")]);
-    let state = database
-        .open_conversations(&[(room, EPOCH)])
+    let state = load::open_conversations(&database, &[(room, EPOCH)])
         .await
         .unwrap()
         .remove(0)
@@ -219,7 +218,7 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
     let direct = |id| message(id, EntryKind::Message, None);
     let run = async |changes: Vec<Change>, late| {
         let imports = [of(pair.id, changes)];
-        let results = Box::pin(database.import(&imports, options(true, late))).await;
+        let results = Box::pin(import::commit(&database, &imports, options(true, late))).await;
         results.unwrap().remove(0).unwrap()
     };
     // The two notices are newer than the messages. With 70 entries, a search reads the second one and then the fourth.
@@ -236,7 +235,7 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
         limit: 10,
         max_bytes: 1 << 20,
     };
-    let history = database.history(query).await.unwrap();
+    let history = history::page(&database, query).await.unwrap();
     assert_eq!(Vec::from_iter(history.iter().map(|entry| entry.key)), [key(1)]);
 
     let mut changes = vec![direct(1), direct(2), direct(3), Change::Locate(key(4))];
@@ -270,7 +269,7 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
         after: Seq(69),
         until: Seq(u64::MAX),
     };
-    let mut found = database.imported_within(&[(gap, EPOCH)]).await.unwrap();
+    let mut found = import::imported_within(&database, &[(gap, EPOCH)]).await.unwrap();
     assert_eq!(found.remove(0).unwrap(), [70, 72, 73].map(Seq));
 
     let retention = Retention {
@@ -280,8 +279,10 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
         },
         ..Retention::default()
     };
-    database.trim_page(&retention, None, NOW_NS).await.unwrap();
-    let trimmed = database.trimmed_up_to(EPOCH, &pair.id).await.unwrap();
+    retention::trim_page(&database, &retention, None, NOW_NS)
+        .await
+        .unwrap();
+    let trimmed = message::trimmed_up_to(&database, EPOCH, &pair.id).await.unwrap();
     assert_eq!(trimmed, Seq(70), "the newest message stays");
     assert_eq!(run(vec![direct(68)], Late::Refuse).await, [Verdict::Expired]);
 }
@@ -300,8 +301,7 @@ async fn export_finds_the_newest_request_and_counts_application_messages(engine:
     ];
     let changes = Vec::from_iter((1..).zip(kinds).map(|(id, kind)| message(id, kind, None)));
     import(&database, &[of(pair.id, changes)], true).await;
-    let newest = database
-        .newest_friend_request(EPOCH, &pair.id)
+    let newest = import::newest_friend_request(&database, EPOCH, &pair.id)
         .await
         .unwrap()
         .unwrap();
@@ -311,5 +311,10 @@ async fn export_finds_the_newest_request_and_counts_application_messages(engine:
         after: newest.seq,
         until: Seq(u64::MAX),
     };
-    assert_eq!(database.count_outside_history(EPOCH, &gap).await.unwrap(), 2);
+    assert_eq!(
+        import::count_outside_history(&database, EPOCH, &gap)
+            .await
+            .unwrap(),
+        2
+    );
 }

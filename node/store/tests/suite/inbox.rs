@@ -11,6 +11,7 @@ use tim_core::id::{AccountId, DeviceClass, Epoch, Mid};
 use tim_core::inbox::Summary;
 use tim_store::{
     ClassEntry, Database, InboxDetails, InboxQuery, ListEntry, Listed, ListedConversation, MemberStateId,
+    erase, inbox, roster,
 };
 
 use crate::member_state::{self, ship_states};
@@ -32,7 +33,7 @@ async fn cached_list_equals_the_stored_one(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, me) = (fresh.node().await, account("me"));
     let mut random = StdRng::seed_from_u64(1);
-    let mut list = database.inbox_list(EPOCH, &me, None).await.unwrap();
+    let mut list = inbox::list(&database, EPOCH, &me, None).await.unwrap();
     for _ in 0..25 {
         for _ in 0..2 {
             let pair = Pair::new(&format!("peer{}", random.random_range(0..4)), "me");
@@ -43,54 +44,60 @@ async fn cached_list_equals_the_stored_one(engine: Engine) {
                         conversation: pair.id,
                         what: Listed::Direct(pair.one),
                     };
-                    database
-                        .list_conversations(&[ListEntry {
+                    roster::list_conversations(
+                        &database,
+                        &[ListEntry {
                             account,
                             epoch,
                             listed,
-                        }])
-                        .await
-                        .unwrap();
+                        }],
+                    )
+                    .await
+                    .unwrap();
                 }
-                3..6 => _ = database.remove_listing(epoch, &me, &pair.id).await.unwrap(),
+                3..6 => {
+                    _ = erase::remove_listing(&database, epoch, &me, &pair.id)
+                        .await
+                        .unwrap()
+                }
                 _ => {
                     let class = DeviceClass(random.random_range(0..4));
-                    database
-                        .list_classes(&[ClassEntry {
+                    roster::list_classes(
+                        &database,
+                        &[ClassEntry {
                             account,
                             epoch,
                             class,
-                        }])
-                        .await
-                        .unwrap();
+                        }],
+                    )
+                    .await
+                    .unwrap();
                 }
             }
         }
-        list = database.inbox_list(EPOCH, &me, Some(&list)).await.unwrap();
+        list = inbox::list(&database, EPOCH, &me, Some(&list)).await.unwrap();
         let mut found: Vec<_> = list
             .conversations()
             .iter()
             .map(|(_, listed)| listed.clone())
             .collect();
         found.sort();
-        let stored = database.lists_of(&[(me.clone(), EPOCH)]).await;
+        let stored = roster::lists_of(&database, &[(me.clone(), EPOCH)]).await;
         let stored = stored.unwrap().remove(0).unwrap();
         assert_eq!(
-            database.to_inbox_list(&found).conversations(),
+            inbox::to_list(&database, &found).conversations(),
             list.conversations()
         );
         assert!(list.conversations().iter().all(|(key, _)| list.contains(key)));
         assert_eq!(stored.conversations, found);
     }
-    let unchanged = database.inbox_list(EPOCH, &me, Some(&list)).await.unwrap();
+    let unchanged = inbox::list(&database, EPOCH, &me, Some(&list)).await.unwrap();
     assert!(Arc::ptr_eq(&list, &unchanged));
-    assert!(database.inbox_list(Epoch(0), &me, Some(&list)).await.is_err());
+    assert!(inbox::list(&database, Epoch(0), &me, Some(&list)).await.is_err());
 }
 
 async fn summary(database: &Database, pair: &Pair) -> Summary {
-    let summaries = database
-        .inbox_summaries(&pair.other, &[(database.inbox_key(pair.id), EPOCH)])
-        .await;
+    let summaries = inbox::summaries(database, &pair.other, &[(inbox::key(database, pair.id), EPOCH)]).await;
     summaries.unwrap().remove(0).unwrap().unwrap()
 }
 
@@ -108,7 +115,8 @@ pub(crate) async fn details(database: &Database, pairs: &[&Pair]) -> Vec<Option<
         };
         queries.push((query, EPOCH));
     }
-    let details = database.inbox_details(
+    let details = inbox::details(
+        database,
         &queries,
         |entry| Some(String::from_utf8_lossy(&entry.body[..entry.body.len().min(5)]).into_owned()),
         |_, _| false,
@@ -132,8 +140,7 @@ async fn change(database: &Database, pair: &Pair, account: &AccountId, read: Mid
         pinned: Some(true),
         ..MemberStateChange::default()
     };
-    database
-        .change_member_states(&[((id, change), EPOCH)], 1)
+    tim_store::member_state::change(database, &[((id, change), EPOCH)], 1)
         .await
         .unwrap();
 }
@@ -208,8 +215,8 @@ async fn previews_and_unread_counts_follow_the_log(engine: Engine) {
     assert_eq!(positions, Some((Mid(12), Mid(7))));
 
     let others = [(Pair::new("unknown", "me").id, EPOCH), (many.id, Epoch(0))];
-    let others = others.map(|(id, epoch)| (database.inbox_key(id), epoch));
-    let summaries = database.inbox_summaries(&many.other, &others).await.unwrap();
+    let others = others.map(|(id, epoch)| (inbox::key(database, id), epoch));
+    let summaries = inbox::summaries(database, &many.other, &others).await.unwrap();
     assert!(matches!(summaries[..], [Ok(None), Err(_)]), "{summaries:?}");
 }
 
@@ -232,7 +239,7 @@ async fn shared_call_equals_one_call_per_account(engine: Engine) {
     member_state::change(&site, vec![(pinned, member_state::pin(true))]).await;
 
     let load = async |queries: &[(InboxQuery, Epoch)]| {
-        let details = database.inbox_details(queries, |entry| Some(entry.seq), |_, _| false);
+        let details = inbox::details(database, queries, |entry| Some(entry.seq), |_, _| false);
         Box::pin(details).await.unwrap()
     };
     let unknown = Pair::new("unknown", "bob").id;
@@ -242,12 +249,12 @@ async fn shared_call_equals_one_call_per_account(engine: Engine) {
         (unknown, EPOCH),
         (room.conversation, EPOCH),
     ]
-    .map(|(id, epoch)| (database.inbox_key(id), epoch));
+    .map(|(id, epoch)| (inbox::key(database, id), epoch));
     let (mut wanted, mut summaries) = (Vec::new(), Vec::new());
     let (mut queries, mut pages) = (Vec::new(), Vec::new());
     for (name, peer) in [("alice", "bob"), ("bob", "alice"), ("carol", "alice")] {
         let (owner, start) = (account(name), queries.len());
-        let found = database.inbox_summaries(&owner, &keys).await.unwrap();
+        let found = inbox::summaries(database, &owner, &keys).await.unwrap();
         for ((key, epoch), summary) in keys.into_iter().zip(&found) {
             wanted.push(((owner.clone(), key), epoch));
             if let Ok(Some(summary)) = summary {
@@ -268,7 +275,7 @@ async fn shared_call_equals_one_call_per_account(engine: Engine) {
     for (one, other) in [(0, 1), (0, 2), (1, 2)] {
         assert!(summaries[one] != summaries[other] && pages[one] != pages[other]);
     }
-    let mixed = database.mixed_summaries(&wanted).await.unwrap();
+    let mixed = inbox::mixed_summaries(database, &wanted).await.unwrap();
     assert_eq!(mixed, summaries.concat());
     assert_eq!(load(&queries).await, pages.concat());
 }
@@ -350,7 +357,9 @@ async fn data_centers_show_the_same_list_after_a_cut(engine: Engine) {
             (shown(item), details.peer_read, details.timestamp_ns)
         });
         assert_eq!(items.collect::<Vec<_>>(), expected);
-        let page = site.database.receipts(EPOCH, &reader.id, None, 2).await.unwrap();
+        let page = tim_store::member_state::receipts(&site.database, EPOCH, &reader.id, None, 2)
+            .await
+            .unwrap();
         assert_eq!(page.receipts, [(reader.one.clone(), read)]);
     }
 }
@@ -383,9 +392,7 @@ impl Known {
             (unread, newest),
             "{self:?}"
         );
-        let receipts = site
-            .database
-            .receipts(EPOCH, &pair.id, None, 2)
+        let receipts = tim_store::member_state::receipts(&site.database, EPOCH, &pair.id, None, 2)
             .await
             .unwrap()
             .receipts;

@@ -14,6 +14,7 @@ use tim_core::journal::{DeliveryRecord, Invalidation, Kind, Recipients, Record, 
 use tim_core::placement;
 use tim_store::{
     CursorAdvance, DeletedId, Deletion, Keep, ListEntry, Listed, ListedConversation, Removal, Retention,
+    append, cursor, erase, inbox, load, member_state, migration, retention, room, roster,
 };
 
 use crate::journal::{changes, follow};
@@ -142,14 +143,14 @@ impl World<'_> {
     /// Returns all that nodes cache, each value with the invalidations that apply to it.
     async fn observe(&self) -> Vec<(Vec<Invalidation>, String)> {
         let (database, ids) = (&self.site.database, [self.pair.id, self.room.conversation]);
-        let (keys, mut values) = (ids.map(|id| (database.inbox_key(id), EPOCH)), Vec::new());
+        let (keys, mut values) = (ids.map(|id| (inbox::key(database, id), EPOCH)), Vec::new());
         for account in [&self.pair.one, &self.pair.other] {
-            let list = database.inbox_list(EPOCH, account, None).await.unwrap();
+            let list = inbox::list(database, EPOCH, account, None).await.unwrap();
             values.push((
                 covering(Kind::Membership, account.as_bytes()),
                 format!("{list:?}"),
             ));
-            let summaries = database.inbox_summaries(account, &keys).await.unwrap();
+            let summaries = inbox::summaries(database, account, &keys).await.unwrap();
             for (id, summary) in ids.iter().zip(summaries) {
                 let mut invalidations = covering(Kind::Activity, &id.0);
                 invalidations.push(member_invalidation(*id, account));
@@ -157,9 +158,9 @@ impl World<'_> {
             }
         }
         let wanted = ids.map(|id| (id, EPOCH));
-        let states = database.open_conversations(&wanted).await.unwrap();
+        let states = load::open_conversations(database, &wanted).await.unwrap();
         for (id, state) in ids.iter().zip(states) {
-            let (state, members) = (state.unwrap(), database.room_members(id, EPOCH).await.unwrap());
+            let (state, members) = (state.unwrap(), room::members(database, id, EPOCH).await.unwrap());
             let membership = (state.relations, state.room, members);
             values.push((covering(Kind::Membership, &id.0), format!("{membership:?}")));
         }
@@ -175,7 +176,7 @@ impl World<'_> {
                 let direct = site.batch(vec![self.direct(OWNER, operation)]).await;
                 let message = self.in_room(OWNER, RoomOperation::Message);
                 let batches = [direct, site.batch(vec![message]).await];
-                database.append(&batches, now_ns()).await.unwrap();
+                append::commit(database, &batches, now_ns()).await.unwrap();
             }
             Step::List(who, which) => {
                 let what = match which {
@@ -188,7 +189,7 @@ impl World<'_> {
                     epoch: EPOCH,
                     listed: ListedConversation { conversation, what },
                 };
-                database.list_conversations(&[entry]).await.unwrap();
+                roster::list_conversations(database, &[entry]).await.unwrap();
             }
             Step::Pin(who, which) => {
                 let id = id(self.conversation(which), self.account(who));
@@ -198,7 +199,7 @@ impl World<'_> {
                 let mut state = MemberState::default();
                 state.pinned = state.pinned.with(true, now_ns() / 1_000_000);
                 let states = vec![((id(self.conversation(which), self.account(who)), state), EPOCH)];
-                let merged = database.merge_member_states(DataCenterNumber(2), &states);
+                let merged = member_state::merge(database, DataCenterNumber(2), &states);
                 merged.await.unwrap().remove(0).unwrap();
             }
             Step::Confirm(which, from) => {
@@ -210,7 +211,7 @@ impl World<'_> {
                     from: Seq(from),
                     to: Seq(from + 1),
                 };
-                database.advance_cursors(&[advance]).await.unwrap();
+                cursor::advance(database, &[advance]).await.unwrap();
             }
             Step::Trim => {
                 let keep = Keep {
@@ -222,12 +223,17 @@ impl World<'_> {
                     room: keep,
                     system: keep,
                 };
-                database.trim_page(&retention, None, now_ns()).await.unwrap();
+                retention::trim_page(database, &retention, None, now_ns())
+                    .await
+                    .unwrap();
             }
-            Step::DetachFromChat => database.detach_from_chat(EPOCH, &self.pair.id).await.unwrap(),
+            Step::DetachFromChat => erase::detach_from_chat(database, EPOCH, &self.pair.id)
+                .await
+                .unwrap(),
             Step::DetachFromRoom(who) => {
                 let account = self.account(who);
-                let detached = database.detach_from_room(EPOCH, &self.room.id, account, now_ns(), false);
+                let detached =
+                    erase::detach_from_room(database, EPOCH, &self.room.id, account, now_ns(), false);
                 detached.await.unwrap();
             }
             Step::EraseEntries(which) => {
@@ -240,24 +246,32 @@ impl World<'_> {
                 };
                 let (id, mut next) = (self.conversation(which), Some(Seq(0)));
                 while let Some(behind) = next {
-                    let erased = database.erase_entries(EPOCH, &id, &deletion, behind);
+                    let erased = erase::entries(database, EPOCH, &id, &deletion, behind);
                     next = erased.await.unwrap();
                 }
             }
             Step::RemoveTraces(which) => {
                 let id = self.conversation(which);
-                database.remove_traces(EPOCH, &id, guest).await.unwrap();
+                erase::remove_traces(database, EPOCH, &id, guest).await.unwrap();
             }
-            Step::HideHistory => database.hide_history(EPOCH, &self.pair.id, guest).await.unwrap(),
+            Step::HideHistory => erase::hide_history(database, EPOCH, &self.pair.id, guest)
+                .await
+                .unwrap(),
             Step::RemoveListing(who, which) => {
                 let (account, id) = (self.account(who), self.conversation(which));
-                database.remove_listing(EPOCH, account, &id).await.unwrap();
+                erase::remove_listing(database, EPOCH, account, &id)
+                    .await
+                    .unwrap();
             }
             Step::RemoveChat => {
-                while database.remove_conversation(EPOCH, &self.pair.id).await.unwrap() == Removal::Some {}
+                while erase::remove_conversation(database, EPOCH, &self.pair.id)
+                    .await
+                    .unwrap()
+                    == Removal::Some
+                {}
             }
             Step::FinishDeletion(who) => {
-                let finished = database.finish_deletion(EPOCH, self.account(who), DeletedId::Free);
+                let finished = erase::finish_deletion(database, EPOCH, self.account(who), DeletedId::Free);
                 finished.await.unwrap();
             }
         }
@@ -288,10 +302,7 @@ impl World<'_> {
 
     /// Returns the hashes of the room's members.
     async fn members(&self) -> BTreeSet<u64> {
-        let rows = self
-            .site
-            .database
-            .room_members(&self.room.conversation, EPOCH)
+        let rows = room::members(&self.site.database, &self.room.conversation, EPOCH)
             .await
             .unwrap();
         let members = rows.iter().filter(|row| row.standing.is_member());
@@ -305,8 +316,10 @@ impl World<'_> {
 async fn every_change_invalidates_and_messages_only_invalidate_activity(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let site = Site::of(&fresh.raw_node().0, "d0", EPOCH, 1);
-    site.database.prepare().await.unwrap();
-    site.database.create_fences(&whole("d0")).await.unwrap();
+    migration::prepare(&site.database).await.unwrap();
+    migration::create_fences(&site.database, &whole("d0"))
+        .await
+        .unwrap();
     let mut reader = follow(&site.database).await;
     for seed in 0..3 {
         let world = World {

@@ -7,9 +7,12 @@ use tim_core::conversation::{
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{ConversationId, DeviceClass, Mid, Seq};
 use tim_core::push::Provider;
-use tim_store::attachment::Carrier;
-use tim_store::job::JobRecord;
-use tim_store::{CursorAdvance, Database, Deletion, Keep, PollPosition, Recipient, Retention};
+use tim_store::attachment::{self, Carrier};
+use tim_store::job::{self, JobRecord};
+use tim_store::{
+    CursorAdvance, Database, Deletion, Keep, PollPosition, Recipient, Retention, append, cursor, erase,
+    outbox, retention, segment,
+};
 
 use crate::outbox::announcing;
 use crate::push::{self, NOW_MS};
@@ -48,8 +51,8 @@ fn chatter(room: &Room) -> Vec<Submission> {
 }
 
 pub(crate) async fn index(database: &Database) {
-    for room in database.unindexed_logs(None).await.unwrap().0 {
-        while database.index_segment(room).await.unwrap() {}
+    for room in segment::unindexed_logs(database, None).await.unwrap().0 {
+        while segment::index(database, room).await.unwrap() {}
     }
 }
 
@@ -63,8 +66,7 @@ pub(crate) async fn erase(database: &Database, conversation: ConversationId, nam
     };
     let mut behind = Some(Seq(0));
     while let Some(seq) = behind {
-        behind = database
-            .erase_entries(EPOCH, &conversation, &deletion, seq)
+        behind = erase::entries(database, EPOCH, &conversation, &deletion, seq)
             .await
             .unwrap();
     }
@@ -113,8 +115,7 @@ async fn erasure_reads_only_the_segments_that_name_the_account(engine: Engine) {
             .unwrap();
         let rows = async |table| fresh.sql(&format!("SELECT COUNT(*) FROM tim_{table}")).await;
         let entry = async |seq| {
-            database
-                .entry_at(EPOCH, &room.conversation, seq)
+            attachment::entry_at(database, EPOCH, &room.conversation, seq)
                 .await
                 .unwrap()
                 .unwrap()
@@ -138,9 +139,11 @@ async fn erasure_reads_only_the_segments_that_name_the_account(engine: Engine) {
             "those of alice"
         );
 
-        let mut page = database.retention_page(&newest(100), None, NOW_NS).await.unwrap();
+        let mut page = retention::page(database, &newest(100), None, NOW_NS)
+            .await
+            .unwrap();
         while !page.is_done() {
-            database.trim_batch(&mut page).await;
+            retention::trim_batch(database, &mut page).await;
             assert!(std::mem::take(&mut page.removed) <= 500);
         }
         assert_eq!(
@@ -234,7 +237,7 @@ async fn chats(database: &Database, count: i64) -> Vec<(ConversationId, Carrier)
         batches[1].push(pair.batch(1, vec![by_bob(Operation::React(Mid(3))), last]));
     }
     for batches in batches {
-        database.append(&batches, NOW_NS).await.unwrap();
+        append::commit(database, &batches, NOW_NS).await.unwrap();
     }
     carriers
 }
@@ -247,7 +250,9 @@ async fn retention_shares_its_statements_between_conversations(engine: Engine) {
         let database = &fresh.node_at(5).await;
         chats(database, count).await;
         let trim = async {
-            let page = database.trim_page(&newest(1), None, 2 * NOW_NS).await.unwrap();
+            let page = retention::trim_page(database, &newest(1), None, 2 * NOW_NS)
+                .await
+                .unwrap();
             assert_eq!(page.removed, 4 * count.unsigned_abs());
         };
         costs.push(statements(database, trim).await);
@@ -270,7 +275,9 @@ async fn messages_of_files_are_looked_up_together(engine: Engine) {
     append_one(database, pair.batch(2, vec![revoke])).await;
     wanted[1].0.0 = pair.id;
     let look_up = async |count| {
-        let are_live = database.live_carriers(&wanted[..count]).await.unwrap();
+        let are_live = attachment::live_carriers(database, &wanted[..count])
+            .await
+            .unwrap();
         assert_eq!(are_live, Vec::from_iter((0..count).map(|index| Ok(index > 1))));
     };
     let costs = [
@@ -297,10 +304,9 @@ async fn removed_devices_leave_only_the_furthest_cursor(engine: Engine) {
         from: Seq(0),
         to: Seq(to),
     });
-    database.advance_cursors(&advances).await.unwrap();
+    cursor::advance(&database, &advances).await.unwrap();
     let removed = [64, 65].map(DeviceClass);
-    database
-        .remove_cursors(&[(pair.id, EPOCH)], &pair.one, &removed)
+    erase::remove_cursors(&database, &[(pair.id, EPOCH)], &pair.one, &removed)
         .await
         .unwrap();
     assert_eq!(fresh.sum("position", "tim_member").await, "1101");
@@ -316,14 +322,14 @@ async fn record_is_kept_until_its_job_finishes(engine: Engine) {
     for level in [4, 5] {
         let database = fresh.node_at(level).await;
         for byte in [1, 2] {
-            database.save_job(job, &record(byte), 0).await.unwrap();
+            job::save(&database, job, &record(byte), 0).await.unwrap();
         }
         assert_eq!(
-            database.job_record(job).await.unwrap(),
+            job::find(&database, job).await.unwrap(),
             (level == 5).then(|| record(2))
         );
-        database.finish_job(job, 0).await.unwrap();
-        assert_eq!(database.job_record(job).await.unwrap(), None);
+        job::finish(&database, job, 0).await.unwrap();
+        assert_eq!(job::find(&database, job).await.unwrap(), None);
     }
 }
 
@@ -335,7 +341,7 @@ async fn send_at(database: &Database, now_ns: i64) {
     let request = submission(&pair, &pair.other, &pair.one, Operation::AddFriend, b"");
     let accept = submission(&pair, &pair.one, &pair.other, Operation::AddFriend, b"");
     let batch = pair.batch(0, vec![request, accept, pair.message(b"text")]);
-    database.append(&[batch], now_ns).await.unwrap();
+    append::commit(database, &[batch], now_ns).await.unwrap();
 }
 
 async fn late_event_is_never_overtaken(engine: Engine) {
@@ -346,10 +352,12 @@ async fn late_event_is_never_overtaken(engine: Engine) {
         for hour in hours {
             send_at(&writer, hour * HOUR_NS).await;
         }
-        let all = reader.waiting_events(Recipient::Webhook, 10).await.unwrap();
-        let polled = reader.waiting_events_after(Recipient::Webhook, None, 10, &position);
+        let all = outbox::waiting_events(&reader, Recipient::Webhook, 10)
+            .await
+            .unwrap();
+        let polled = outbox::waiting_events_after(&reader, Recipient::Webhook, None, 10, &position);
         assert_eq!((polled.await.unwrap().len(), all.len()), (2, 2), "{hours:?}");
-        reader.remove_events(&all).await.unwrap();
+        outbox::remove_events(&reader, &all).await.unwrap();
     }
 }
 
@@ -361,13 +369,14 @@ async fn late_notices_and_wakes_are_reported_to_their_queues(engine: Engine) {
     for count in 1..4_u8 {
         let now_ns = NOW_NS - i64::from(count) * HOUR_NS;
         send_at(&writer, now_ns).await;
-        let all = reader
-            .push_notices(NOW_MS, NOW_MS, 99, &PollPosition::default())
+        let all = tim_store::push::notices(&reader, NOW_MS, NOW_MS, 99, &PollPosition::default())
             .await
             .unwrap();
         assert!(all.len() >= usize::from(count));
         assert_eq!(
-            reader.push_notices(NOW_MS, NOW_MS, 99, &notices).await.unwrap(),
+            tim_store::push::notices(&reader, NOW_MS, NOW_MS, 99, &notices)
+                .await
+                .unwrap(),
             all
         );
 
@@ -375,9 +384,10 @@ async fn late_notices_and_wakes_are_reported_to_their_queues(engine: Engine) {
             .await
             .unwrap();
         let change = ((device, push::missed(&Pair::new("alice", "bob"))), EPOCH);
-        writer.change_push(&[change], now_ns / 1_000_000).await.unwrap();
-        let due = reader
-            .due_wakes(Provider::Apns, NOW_MS, 99, &wakes)
+        tim_store::push::change(&writer, &[change], now_ns / 1_000_000)
+            .await
+            .unwrap();
+        let due = tim_store::push::due_wakes(&reader, Provider::Apns, NOW_MS, 99, &wakes)
             .await
             .unwrap();
         assert_eq!(due.len(), usize::from(count));
@@ -401,12 +411,10 @@ async fn postgres_polls_do_not_reread_what_a_snapshot_keeps() {
         Raw::open(&fresh).await.run(&fill).await;
         let ([events, notices], began) = (<[PollPosition; 2]>::default(), std::time::Instant::now());
         for _ in 0..POLLS {
-            database
-                .waiting_events_after(Recipient::Webhook, None, 100, &events)
+            outbox::waiting_events_after(&database, Recipient::Webhook, None, 100, &events)
                 .await
                 .unwrap();
-            database
-                .push_notices(NOW_NS / 1_000_000, 0, 100, &notices)
+            tim_store::push::notices(&database, NOW_NS / 1_000_000, 0, 100, &notices)
                 .await
                 .unwrap();
         }

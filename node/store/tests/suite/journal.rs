@@ -6,8 +6,11 @@ use tim_core::id::{ConversationId, Seq};
 use tim_core::journal::{DeliveryRecord, Kind, PAGE_ROWS, RETENTION_MS, Reader, Recipients, Record, Update};
 use tim_core::mailbox::MailboxId;
 use tim_core::time::Moment;
-use tim_store::rotation::RotationStep;
-use tim_store::{Block, Database, JournalTrimmer, Limits, StoreError};
+use tim_store::rotation::{self, RotationStep};
+use tim_store::{
+    Block, Database, JournalTrimmer, Limits, StoreError, account, append, expiry, journal, mailbox,
+    migration, rewind,
+};
 
 use crate::database::{self, Server};
 use crate::mailbox::{CONTEXT, INVITATION};
@@ -34,11 +37,11 @@ pub(crate) async fn follow(database: &Database) -> Reader {
 }
 
 pub(crate) async fn assert_resets(database: &Database, reader: &mut Reader) {
-    assert_eq!(database.read_journal(reader).await.unwrap(), Update::Reset);
+    assert_eq!(journal::read(database, reader).await.unwrap(), Update::Reset);
 }
 
 pub(crate) async fn changes(database: &Database, reader: &mut Reader) -> Record {
-    match database.read_journal(reader).await.unwrap() {
+    match journal::read(database, reader).await.unwrap() {
         Update::Changed(record) => record,
         Update::Reset => panic!("unexpected reset"),
     }
@@ -67,15 +70,15 @@ async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
     let reader = &mut follow(&peer).await;
 
     let batch = pair.batch(2, vec![pair.message(b"one"), pair.message(b"two")]);
-    writer.append(&[batch], NOW_NS).await.unwrap();
+    append::commit(&writer, &[batch], NOW_NS).await.unwrap();
     let block = Block {
         account: account("carol"),
         until_ms: 2,
     };
-    writer.block_account(EPOCH, &block, 1).await.unwrap();
+    account::block(&writer, EPOCH, &block, 1).await.unwrap();
     let creation = [((MailboxId([7; 32]), INVITATION), EPOCH)];
-    writer.change_mailboxes(&creation, &CONTEXT, None).await.unwrap();
-    writer.sweep_expired(1).await.unwrap();
+    mailbox::change(&writer, &creation, &CONTEXT, None).await.unwrap();
+    expiry::sweep_expired(&writer, 1).await.unwrap();
     let mut expected = Record::default();
     expected.deliveries.push(delivery(pair.id, 4, &["alice", "bob"]));
     expected.invalidate(Kind::Account, b"carol");
@@ -131,7 +134,9 @@ async fn late_rows_and_several_pages_are_read_once(engine: Engine) {
 
     let mut trimmer = JournalTrimmer::default();
     for (now_ms, rows) in [(0, "1792"), (RETENTION_MS - 1, "1792"), (RETENTION_MS, "1")] {
-        database.trim_journal(&mut trimmer, Moment(now_ms)).await.unwrap();
+        journal::trim(&database, &mut trimmer, Moment(now_ms))
+            .await
+            .unwrap();
         assert_eq!(fresh.sql(ROWS).await, rows);
     }
     for explained in database.explained() {
@@ -140,8 +145,7 @@ async fn late_rows_and_several_pages_are_read_once(engine: Engine) {
     }
     // The row that an idle journal's readers are at outlives the next commit.
     pair.send(&database, 8).await.unwrap();
-    database
-        .trim_journal(&mut trimmer, Moment(9 * RETENTION_MS))
+    journal::trim(&database, &mut trimmer, Moment(9 * RETENTION_MS))
         .await
         .unwrap();
     assert_eq!(seqs(&database, &mut early).await, [9]);
@@ -157,8 +161,8 @@ async fn only_a_loss_resets(engine: Engine) {
     assert!(engine != Engine::Sqlite || database.statements_sent() == before + 1);
 
     pair.befriend(&writer).await;
-    store.extend_keys(&[KEY.into(), [2; 32].into()]).unwrap();
-    while database.rotate(2).await.unwrap() != RotationStep::Done {}
+    rotation::extend_keys(&store, &[KEY.into(), [2; 32].into()]).unwrap();
+    while rotation::rotate(&database, 2).await.unwrap() != RotationStep::Done {}
     pair.send(&database, 2).await.unwrap();
     assert_eq!(seqs(&database, reader).await, [1, 2, 3]);
     assert_eq!(fresh.sql(ROWS).await, "3");
@@ -177,12 +181,12 @@ async fn only_a_loss_resets(engine: Engine) {
     if engine == Engine::Postgres {
         fresh.sql("ALTER TABLE tim_journal ALTER id RESTART").await;
     }
-    let refused = database.read_journal(reader).await;
+    let refused = journal::read(&database, reader).await;
     assert!(
         matches!(refused, Err(StoreError::ServerChanged { .. })),
         "{refused:?}"
     );
-    database.settle_timeline(true).await.unwrap().unwrap();
+    rewind::settle_timeline(&database, true).await.unwrap().unwrap();
     assert_resets(&database, reader).await;
     pair.send(&database, 6).await.unwrap();
     assert_eq!(seqs(&database, reader).await, [7]);
@@ -207,12 +211,15 @@ async fn reader_continues_after_a_crash_and_with_stepped_ids() {
         let reader = &mut follow(&database).await;
         pair.send(&database, 2).await.unwrap();
         server.crash().unwrap();
-        database.read_journal(reader).await.unwrap_err();
+        journal::read(&database, reader).await.unwrap_err();
         match kind {
             database::Kind::Postgres => server.restart().unwrap(),
             database::Kind::MariaDb => server.restart_with(&["--auto-increment-increment=3"]).unwrap(),
         }
-        until("the server is back", || async { database.ping().await.is_ok() }).await;
+        until("the server is back", || async {
+            migration::ping(&database).await.is_ok()
+        })
+        .await;
         for version in 3..7 {
             pair.send(&database, version).await.unwrap();
         }

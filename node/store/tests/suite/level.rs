@@ -5,7 +5,10 @@ use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{Epoch, Mid, Seq};
 use tim_core::placement;
-use tim_store::{Account, Database, Deletion, EntriesAfter, HistoryQuery, Retry, StoreError};
+use tim_store::{
+    Account, Database, Deletion, EntriesAfter, HistoryQuery, Retry, StoreError, account, erase, history,
+    level, load, migration, probe,
+};
 
 use crate::repartition::{HALF, Split};
 use crate::support::{
@@ -55,7 +58,7 @@ async fn level_changes_only_from_the_expected_value_and_never_falls(engine: Engi
     let fresh = Fresh::new(engine).await;
     let (leader, follower) = (fresh.node().await, fresh.node().await);
     let pair = Pair::new("alice", "bob");
-    let replace = async |expected, wanted| leader.replace_level(expected, wanted).await.unwrap();
+    let replace = async |expected, wanted| level::replace(&leader, expected, wanted).await.unwrap();
     assert!(replace(stored(1, 1), stored(1, 2)).await);
     // Released nodes refuse any value above their schema version.
     assert_eq!(column(&fresh).await, "2001001");
@@ -70,7 +73,7 @@ async fn level_changes_only_from_the_expected_value_and_never_falls(engine: Engi
     assert!(replace(stored(1, 1), stored(2, 2)).await);
     assert!(!replace(stored(2, 2), stored(1, 1)).await);
     assert_eq!(column(&fresh).await, "2002001");
-    follower.probe().await.unwrap();
+    probe::run(&follower).await.unwrap();
     pair.send(&follower, 2).await.unwrap();
     assert_eq!(
         [entries_at(&fresh, 1).await, entries_at(&fresh, 2).await],
@@ -81,19 +84,13 @@ async fn level_changes_only_from_the_expected_value_and_never_falls(engine: Engi
 
 async fn database_added_later_starts_at_the_active_level(engine: Engine) {
     let (first, added) = (Fresh::new(Engine::Sqlite).await, Fresh::new(engine).await);
-    first
-        .node()
-        .await
-        .replace_level(stored(1, 1), stored(2, 2))
+    level::replace(&first.node().await, stored(1, 1), stored(2, 2))
         .await
         .unwrap();
     let (store, database) = first.raw_node();
-    database.prepare().await.unwrap();
+    migration::prepare(&database).await.unwrap();
     store.configure([(database_name("d1"), &added.dsn)]).unwrap();
-    store
-        .database(&database_name("d1"))
-        .unwrap()
-        .prepare()
+    migration::prepare(&store.database(&database_name("d1")).unwrap())
         .await
         .unwrap();
     assert_eq!(column(&added).await, "2002001");
@@ -105,7 +102,10 @@ async fn database_that_requires_a_higher_level_is_refused(engine: Engine) {
     fresh
         .sql("UPDATE tim_binding SET schema_minimum = 200001001")
         .await;
-    for result in [fresh.raw_node().1.prepare().await, running.probe().await] {
+    for result in [
+        migration::prepare(&fresh.raw_node().1).await,
+        probe::run(&running).await,
+    ] {
         let error = result.unwrap_err();
         assert!(
             error.to_string().contains("requires feature level 200"),
@@ -127,7 +127,7 @@ async fn bodies(database: &Database, pair: &Pair, epoch: Epoch) -> Vec<String> {
         limit: 100,
         max_bytes: usize::MAX,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(database, query).await.unwrap();
     let bodies = entries.iter().map(|entry| {
         if entry.kind.has_content() {
             String::from_utf8_lossy(&entry.body).into_owned()
@@ -169,7 +169,7 @@ async fn newer_entries_are_skipped_and_left_intact(engine: Engine) {
         limit: 3,
         max_bytes: usize::MAX,
     };
-    let page = database.history(query).await.unwrap();
+    let page = history::page(&database, query).await.unwrap();
     assert_eq!(
         page.iter().map(|entry| entry.seq.0).collect::<Vec<_>>(),
         [7, 5, 3]
@@ -189,7 +189,7 @@ async fn newer_entries_are_skipped_and_left_intact(engine: Engine) {
         foreign: false,
         is_lost: false,
     };
-    let erased = database.erase_entries(EPOCH, &pair.id, &deletion, Seq(0)).await;
+    let erased = erase::entries(&database, EPOCH, &pair.id, &deletion, Seq(0)).await;
     assert_eq!(erased.unwrap_err().cause().code, "TIM-S120");
 
     split.copied(&store).await;
@@ -216,7 +216,7 @@ async fn newer_account_is_an_error_and_is_not_overwritten(engine: Engine) {
         name: None,
         domain: None,
     };
-    database.create_account(EPOCH, &alice).await.unwrap();
+    account::create(&database, EPOCH, &alice).await.unwrap();
     let set_version = async |version| {
         let profile = with_version(engine, "profile", version);
         fresh
@@ -228,8 +228,7 @@ async fn newer_account_is_an_error_and_is_not_overwritten(engine: Engine) {
         account.profile.clear();
         true
     };
-    let error = database
-        .change_account(EPOCH, &alice.id, &clear)
+    let error = account::change(&database, EPOCH, &alice.id, &clear)
         .await
         .unwrap_err();
     assert!(
@@ -238,7 +237,7 @@ async fn newer_account_is_an_error_and_is_not_overwritten(engine: Engine) {
     );
     set_version(1).await;
     assert_eq!(
-        database.find_account(EPOCH, &alice.id).await.unwrap(),
+        account::find(&database, EPOCH, &alice.id).await.unwrap(),
         Some(alice)
     );
 }

@@ -5,7 +5,7 @@ use tim_core::id::{AccountId, Epoch};
 use tim_core::invitation_code::{Code, CodeHash, Codes};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
-use tim_store::token::{BOT_WEBHOOKS_ID, BotWebhook, invitation_codes_id};
+use tim_store::token::{self, BOT_WEBHOOKS_ID, BotWebhook, invitation_codes_id};
 use tim_store::{Database, Limits, StorageKeys, Store, StoreConfig};
 
 use crate::repartition::{HALF, Split};
@@ -32,11 +32,11 @@ fn code(number: u32) -> Code {
 
 async fn add(database: &Database, id: &[u8], number: u32) {
     let add = |codes: Vec<Code>| [codes, vec![code(number)]].concat();
-    database.change_items(EPOCH, id, &add).await.unwrap();
+    token::change_items(database, EPOCH, id, &add).await.unwrap();
 }
 
 async fn numbers(database: &Database, epoch: Epoch, id: &[u8]) -> Vec<u32> {
-    let codes: Vec<Code> = database.list_items(epoch, id).await.unwrap();
+    let codes: Vec<Code> = token::list_items(database, epoch, id).await.unwrap();
     codes.iter().map(|code| code.uses_max).collect()
 }
 
@@ -50,15 +50,15 @@ fn webhooks() -> Vec<(AccountId, BotWebhook)> {
 
 pub(crate) async fn fill(database: &Database) {
     add(database, &invitation_codes_id(None), 7).await;
-    database
-        .change_items(EPOCH, BOT_WEBHOOKS_ID, &|_| webhooks())
+    token::change_items(database, EPOCH, BOT_WEBHOOKS_ID, &|_| webhooks())
         .await
         .unwrap();
 }
 
 pub(crate) async fn is_as_filled(database: &Database) {
     assert_eq!(numbers(database, EPOCH, &invitation_codes_id(None)).await, [7]);
-    let stored: Vec<(AccountId, BotWebhook)> = database.list_items(EPOCH, BOT_WEBHOOKS_ID).await.unwrap();
+    let stored: Vec<(AccountId, BotWebhook)> =
+        token::list_items(database, EPOCH, BOT_WEBHOOKS_ID).await.unwrap();
     assert!(stored == webhooks());
 }
 
@@ -67,7 +67,7 @@ async fn nodes_at_two_levels_lose_no_item(engine: Engine) {
     let nodes = [fresh.node_at(4).await, fresh.node_at(5).await];
     let id = &invitation_codes_id(None);
     let as_released = async || {
-        let packed = nodes[0].find_token(EPOCH, id, 0).await.unwrap();
+        let packed = token::find(&nodes[0], EPOCH, id, 0).await.unwrap();
         Codes::decode(&packed.unwrap()).unwrap().0
     };
     for number in 0..5 {
@@ -106,10 +106,10 @@ async fn list_moves_into_rows_during_a_copy(engine: Engine) {
     let rows = async || split.target.sql("SELECT COUNT(*) FROM tim_invitation_code").await;
     assert_eq!(rows().await, "3");
     let revoke = |codes: Vec<Code>| Vec::from_iter(codes.into_iter().skip(1));
-    source.change_items(EPOCH, id, &revoke).await.unwrap();
+    token::change_items(&source, EPOCH, id, &revoke).await.unwrap();
     split.finish(&store).await;
     assert_eq!(numbers(&target, Epoch(2), id).await, [1, 2]);
-    target.change_items(Epoch(2), id, &revoke).await.unwrap();
+    token::change_items(&target, Epoch(2), id, &revoke).await.unwrap();
     assert_eq!(rows().await, "1");
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tim_core::id::Epoch;
 use tim_core::mailbox::{Context, Limits, MailboxId, Operation, PAGE_ENTRIES, Page, Position, Refusal};
 use tim_core::placement;
-use tim_store::Database;
+use tim_store::{Database, mailbox};
 
 use crate::repartition::{HALF, Split};
 use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
@@ -57,7 +57,7 @@ pub(crate) async fn change(
 ) -> Result<Position, Refusal> {
     let changes: Vec<_> = operations.into_iter().map(|one| ((id, one), epoch)).collect();
     let context = Context { today, ..CONTEXT };
-    let outcomes = database.change_mailboxes(&changes, &context, None).await;
+    let outcomes = mailbox::change(database, &changes, &context, None).await;
     outcomes.unwrap().pop().unwrap().unwrap()
 }
 
@@ -66,7 +66,7 @@ pub(crate) async fn read(
     id: MailboxId,
     position: &Position,
 ) -> Result<Page, Refusal> {
-    let pages = database.read_mailboxes(&[((id, position.clone()), epoch)]).await;
+    let pages = mailbox::read(database, &[((id, position.clone()), epoch)]).await;
     pages.unwrap().pop().unwrap().unwrap()
 }
 
@@ -119,7 +119,7 @@ async fn one_guest_wins_a_race_and_pages_hold_every_entry(engine: Engine) {
         .await
         .unwrap();
     assert_eq!(fresh.sql(ENTRY_ROWS).await, "0");
-    let scan = one.scan_mailboxes(None).await.unwrap();
+    let scan = mailbox::scan(&one, None).await.unwrap();
     assert!(matches!(&scan.mailboxes[..], [(found, state)] if *found == id && state.is_deleted()));
     change(at, id, today + 100, [Operation::Expire]).await.unwrap();
     assert_eq!(read(at, id, &position).await, Err(Refusal::NotFound));
@@ -144,6 +144,6 @@ async fn entries_trimmed_during_a_copy_are_deleted_afterwards(engine: Engine) {
     assert_eq!(split.target.sql(ENTRY_ROWS).await, "2");
     change(at, id, today, [Operation::Expire]).await.unwrap();
     assert_eq!(split.target.sql(ENTRY_ROWS).await, "1");
-    let refused = source.read_mailboxes(&[((id, Position::default()), EPOCH)]).await;
+    let refused = mailbox::read(&source, &[((id, Position::default()), EPOCH)]).await;
     assert!(refused.unwrap()[0].is_err());
 }

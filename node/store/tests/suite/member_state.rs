@@ -6,8 +6,8 @@ use tim_core::conversation::{MemberState, MemberStateChange, RoomOperation};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Mid};
 use tim_core::inbox::Visibility;
-use tim_store::replication::{OwedKind, Subject};
-use tim_store::{HistoryQuery, MemberStateId, MemberStateOutcome};
+use tim_store::owed::{self, OwedKind, Subject};
+use tim_store::{HistoryQuery, MemberStateId, MemberStateOutcome, erase, history, member_state};
 
 use crate::inbox::details;
 use crate::replication::site::{Site, now_ns};
@@ -49,10 +49,7 @@ pub(crate) async fn change(
     changes: Vec<(MemberStateId, MemberStateChange)>,
 ) -> Vec<MemberStateOutcome> {
     let changes: Vec<_> = changes.into_iter().map(|change| (change, site.epoch)).collect();
-    let outcomes = site
-        .database
-        .change_member_states(&changes, now_ns() / 1_000_000)
-        .await;
+    let outcomes = member_state::change(&site.database, &changes, now_ns() / 1_000_000).await;
     outcomes.unwrap().into_iter().map(Result::unwrap).collect()
 }
 
@@ -65,7 +62,7 @@ pub(crate) async fn read_up_to(site: &Site, pair: &Pair, account: &AccountId, mi
 }
 
 pub(crate) async fn state(site: &Site, id: &MemberStateId) -> Option<MemberState> {
-    let states = site.database.member_states(&[(id.clone(), site.epoch)]).await;
+    let states = member_state::find_many(&site.database, &[(id.clone(), site.epoch)]).await;
     states.unwrap().remove(0).unwrap()
 }
 
@@ -77,9 +74,9 @@ pub(crate) async fn ship_states(site: &Site, peer: &Site) {
         };
         let sent = MemberState::decode(&state(site, &id).await.unwrap().encode()).unwrap();
         let states = [((id, sent), peer.epoch)];
-        let merged = peer.database.merge_member_states(site.number, &states).await;
+        let merged = member_state::merge(&peer.database, site.number, &states).await;
         merged.unwrap().remove(0).unwrap();
-        site.database.clear_owed(&[owed]).await.unwrap();
+        owed::clear(&site.database, &[owed]).await.unwrap();
     }
 }
 
@@ -138,8 +135,7 @@ async fn batch_of_changes_is_validated_and_applied_in_order(engine: Engine) {
         "a repetition writes nothing"
     );
 
-    site.database
-        .remove_traces(EPOCH, &pair.id, &pair.other)
+    erase::remove_traces(&site.database, EPOCH, &pair.id, &pair.other)
         .await
         .unwrap();
     assert_eq!(state(&site, &bob).await, None);
@@ -163,8 +159,7 @@ async fn damaged_state_fails_only_its_own_account(engine: Engine) {
     };
     assert_eq!((cause, after.read), (&DAMAGED_ROW, Mid(2)));
     let foreign = ids.clone().map(|id| ((id, after), EPOCH));
-    let merged = database
-        .merge_member_states(DataCenterNumber(2), &foreign)
+    let merged = member_state::merge(database, DataCenterNumber(2), &foreign)
         .await
         .unwrap();
     assert!(
@@ -172,9 +167,11 @@ async fn damaged_state_fails_only_its_own_account(engine: Engine) {
         "{merged:?}"
     );
 
-    let states = database.member_states(&ids.map(|id| (id, EPOCH))).await;
+    let states = member_state::find_many(database, &ids.map(|id| (id, EPOCH))).await;
     assert_eq!(states.unwrap(), [Ok(None), Ok(Some(after))]);
-    let page = database.receipts(EPOCH, &pair.id, None, 10).await.unwrap();
+    let page = member_state::receipts(database, EPOCH, &pair.id, None, 10)
+        .await
+        .unwrap();
     assert_eq!(page.receipts, [(pair.other.clone(), Mid(2))]);
     assert!(details(database, &[&pair]).await[0].is_some());
 }
@@ -219,15 +216,11 @@ async fn receipts_are_paged_and_list_current_members_only(engine: Engine) {
     .await;
     site.submit(all(RoomOperation::Kick, &members[6..])).await;
 
-    let first = site
-        .database
-        .receipts(EPOCH, &room.conversation, None, 3)
+    let first = member_state::receipts(&site.database, EPOCH, &room.conversation, None, 3)
         .await
         .unwrap();
     let after = first.receipts.last().map(|(account, _)| account);
-    let second = site
-        .database
-        .receipts(EPOCH, &room.conversation, after, 3)
+    let second = member_state::receipts(&site.database, EPOCH, &room.conversation, after, 3)
         .await
         .unwrap();
     assert_eq!((first.more, second.more), (true, false));
@@ -253,12 +246,20 @@ async fn states_converge_between_data_centers_and_are_relayed_once(engine: Engin
         (east.owed(2, OwedKind::MemberState).await.len(), relayed.len()),
         (0, 1)
     );
-    assert_eq!(east.database.backlog(DataCenterNumber(3)).await.unwrap().rows, 1);
+    assert_eq!(
+        owed::backlog(&east.database, DataCenterNumber(3))
+            .await
+            .unwrap()
+            .rows,
+        1
+    );
     west.ship(&east).await;
 
     change(&west, vec![(bob.clone(), pin(false))]).await;
     change(&east, vec![(bob.clone(), pin(true))]).await;
-    east.database.drop_owed(DataCenterNumber(3)).await.unwrap();
+    owed::drop_peer(&east.database, DataCenterNumber(3))
+        .await
+        .unwrap();
     ship_states(&west, &east).await;
     assert_eq!(
         east.owed(3, OwedKind::MemberState).await,
@@ -282,7 +283,7 @@ async fn visible(site: &Site, id: &MemberStateId) -> String {
             ..site.newest(id.conversation)
         };
         loop {
-            let page = site.database.visible_history(query, &visibility, after).await;
+            let page = history::visible_page(&site.database, query, &visibility, after).await;
             let (entries, is_cut) = page.unwrap();
             assert!(entries.iter().all(|entry| visibility.shows(entry)));
             found.extend(entries.iter().map(|entry| char::from(entry.body[0])));

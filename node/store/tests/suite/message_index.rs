@@ -2,8 +2,8 @@
 
 use tim_core::conversation::{ConversationOutcome, Operation, Verdict};
 use tim_core::feature::FeatureLevel;
-use tim_store::attachment::{Carrier, MessageState};
-use tim_store::migration::online::STEPS;
+use tim_store::attachment::{self, Carrier, MessageState};
+use tim_store::migration::online::{self, STEPS};
 
 use crate::online_migration::{PACE, chat_during};
 use crate::support::{EPOCH, Engine, Fresh, Pair, append_one, migrate_online, stored, submission};
@@ -25,7 +25,7 @@ async fn index_is_replaced_only_at_level_3() {
     pair.befriend(&fresh.node().await).await;
     let (store, database) = fresh.raw_node();
     store.features().raise(FeatureLevel(2));
-    let mut migration = Box::pin(database.migrate_online(STEPS, PACE, &|_| ()));
+    let mut migration = Box::pin(online::migrate(&database, STEPS, PACE, &|_| ()));
     assert!(tokio::time::timeout(PACE.lease, &mut migration).await.is_err());
     let columns = "ON public.tim_message USING btree (conversation, message)";
     assert!(has_indexes(&fresh, &format!("tim_message_key {columns}")).await);
@@ -66,7 +66,7 @@ async fn retries_are_found_by_index_with_plans_of_an_empty_table() {
             client_id: message.client_id,
             content: message.content_hash,
         };
-        let state = database.message_state(EPOCH, &pair.id, carrier).await;
+        let state = attachment::message_state(&database, EPOCH, &pair.id, carrier).await;
         assert_eq!(state.unwrap(), MessageState::Live);
     }
 

@@ -12,7 +12,7 @@ use tim_core::conversation::{
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, Epoch, MessageKey, Mid, Seq, Slot};
 use tim_core::placement;
-use tim_store::{Admitted, Advanced, CursorAdvance, Database, PlantedBug, Store};
+use tim_store::{Admitted, Advanced, CursorAdvance, Database, PlantedBug, Store, append, cursor};
 
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, database_name, migrate_online, submission};
@@ -349,7 +349,9 @@ impl World {
     }
 
     async fn commit(&mut self, node: usize, batches: &[ConversationBatch]) -> Result<(), TestCaseError> {
-        let outcomes = self.nodes[node].append(batches, self.now_ns).await.unwrap();
+        let outcomes = append::commit(&self.nodes[node], batches, self.now_ns)
+            .await
+            .unwrap();
         prop_assert_eq!(outcomes.len(), batches.len());
         for (batch, outcome) in batches.iter().zip(outcomes) {
             if let Err(refusal) = self.fence.admits(self.upper, batch.conversation) {
@@ -405,7 +407,7 @@ impl World {
         if !advances.is_empty() {
             prop_assert_eq!(
                 expected,
-                self.nodes[node].advance_cursors(&advances).await.unwrap()
+                cursor::advance(&self.nodes[node], &advances).await.unwrap()
             );
         }
         Ok(())

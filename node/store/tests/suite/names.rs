@@ -12,9 +12,10 @@ use tim_core::id::Slot;
 use tim_core::name_search::{Bearer, NameQuery, terms};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
-use tim_store::account_index::names::{NameScan, Named, Source, Term};
-use tim_store::erase::{DeletedId, Deletion};
-use tim_store::{Account, AccountPosition, Database, Store};
+use tim_store::account_index::names::{self, NameScan, Named, Source, Term};
+use tim_store::deletion::Deletion;
+use tim_store::erase::{self, DeletedId};
+use tim_store::{Account, AccountPosition, Database, Store, account, block, migration};
 
 use crate::account_index::quartiles;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Raw, account, on_every_engine, whole};
@@ -71,9 +72,9 @@ impl Node {
     async fn open(fresh: &Fresh) -> Self {
         let (store, database) = fresh.raw_node();
         store.features().raise(FeatureLevel(5));
-        store.flag_changed_names();
-        database.prepare().await.unwrap();
-        database.create_fences(&whole("d0")).await.unwrap();
+        names::flag_changes(&store);
+        migration::prepare(&database).await.unwrap();
+        migration::create_fences(&database, &whole("d0")).await.unwrap();
         Self { store, database }
     }
 
@@ -90,22 +91,19 @@ impl Node {
         };
         for names in names.chunks(100) {
             let accounts = Vec::from_iter(names.iter().map(|name| (named(name), EPOCH)));
-            self.database.create_accounts(&accounts).await.unwrap();
+            account::create_many(&self.database, &accounts).await.unwrap();
             self.index(self.changed().await).await;
         }
     }
 
     async fn rename(&self, id: &str, name: &str) {
-        self.database
-            .update_profile(EPOCH, &account(id), &nickname(name))
+        account::update_profile(&self.database, EPOCH, &account(id), &nickname(name))
             .await
             .unwrap();
     }
 
     async fn read(&self, source: Source<'_>, limit: usize) -> Vec<Named> {
-        let page = self
-            .database
-            .named_in_range(EPOCH, source, AccountPosition::default(), limit);
+        let page = names::list_in_range(&self.database, EPOCH, source, AccountPosition::default(), limit);
         page.await.unwrap().0
     }
 
@@ -114,7 +112,7 @@ impl Node {
     }
 
     fn term(&self, text: &str) -> Term {
-        self.store.name_term(Bearer::Person, &Tenant::default(), text)
+        names::term(&self.store, Bearer::Person, &Tenant::default(), text)
     }
 
     async fn index(&self, rows: Vec<Named>) {
@@ -123,7 +121,9 @@ impl Node {
             let texts = terms(Bearer::Person, &name_of(&row).unwrap());
             subjects.push((row, BTreeSet::from_iter(texts.iter().map(|text| self.term(text)))));
         }
-        self.database.replace_terms(EPOCH, &subjects).await.unwrap();
+        names::replace_terms(&self.database, EPOCH, &subjects)
+            .await
+            .unwrap();
     }
 
     async fn candidates(&self, text: &str) -> Vec<Named> {
@@ -134,12 +134,12 @@ impl Node {
     /// Times the reads of an administrator's search.
     async fn search_millis(&self, text: &str, results: usize) -> f64 {
         let begun = Instant::now();
-        self.database.name_scan(EPOCH).await.unwrap();
+        names::scan(&self.database, EPOCH).await.unwrap();
         self.changed().await;
         let rows = self.candidates(text).await;
         let ids = Vec::from_iter(rows.into_iter().map(|row| (row.account.unwrap().id, EPOCH)));
         if !ids.is_empty() {
-            self.database.block_ends(&ids).await.unwrap();
+            block::end_times(&self.database, &ids).await.unwrap();
         }
         assert_eq!(ids.len(), results, "{text}");
         begun.elapsed().as_secs_f64() * 1_000.0
@@ -150,11 +150,14 @@ impl Node {
 pub(crate) async fn fill(fresh: &Fresh) {
     let node = Node::open(fresh).await;
     node.add(&["Zoë Li".to_owned()]).await;
-    node.database
-        .update_profile(EPOCH, &account("Zoë Li"), &profile::listing(true))
+    account::update_profile(&node.database, EPOCH, &account("Zoë Li"), &profile::listing(true))
         .await
         .unwrap();
-    assert!(node.database.replace_name_scan(EPOCH, None, SCAN).await.unwrap());
+    assert!(
+        names::replace_scan(&node.database, EPOCH, None, SCAN)
+            .await
+            .unwrap()
+    );
 }
 
 pub(crate) async fn is_as_filled(fresh: &Fresh) {
@@ -166,7 +169,7 @@ pub(crate) async fn is_as_filled(fresh: &Fresh) {
         ..SCAN
     };
     for (expected, is_replaced) in [(None, false), (Some(SCAN), true), (Some(SCAN), false)] {
-        let replaced = node.database.replace_name_scan(EPOCH, expected, next).await;
+        let replaced = names::replace_scan(&node.database, EPOCH, expected, next).await;
         assert_eq!(replaced.unwrap(), is_replaced);
     }
 }
@@ -200,9 +203,10 @@ async fn terms_follow_the_latest_name_until_the_deletion(engine: Engine) {
         foreign: false,
         is_lost: false,
     };
-    other.begin_deletion(EPOCH, &deletion, false).await.unwrap();
-    other
-        .finish_deletion(EPOCH, &deletion.account, DeletedId::Free)
+    account::begin_deletion(&other, EPOCH, &deletion, false)
+        .await
+        .unwrap();
+    erase::finish_deletion(&other, EPOCH, &deletion.account, DeletedId::Free)
         .await
         .unwrap();
     node.index(stale).await;

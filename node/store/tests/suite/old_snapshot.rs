@@ -47,9 +47,11 @@ mod postgres {
             let database = fresh.node().await;
             let mut reader = Reader::default();
             for _ in 0..20 {
-                database.find_token(EPOCH, b"token", 0).await.unwrap();
-                database.read_journal(&mut reader).await.unwrap();
-                database.probe().await.unwrap();
+                tim_store::token::find(&database, EPOCH, b"token", 0)
+                    .await
+                    .unwrap();
+                tim_store::journal::read(&database, &mut reader).await.unwrap();
+                tim_store::probe::run(&database).await.unwrap();
             }
             costs.push(pages(&fresh).await - before);
         }
@@ -66,13 +68,21 @@ mod postgres {
         fresh.sql(&format!("CREATE ROLE {role} LOGIN")).await;
         fresh.dsn = fresh.dsn.replace("postgres@", &format!("{role}@"));
         let (_, database) = fresh.raw_node();
-        let mut first = database.oldest_snapshot(None).await.unwrap().unwrap();
+        let mut first = tim_store::old_snapshot::find(&database, None)
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!((first.application.as_str(), first.age), ("dump", Duration::ZERO));
         first.age = Duration::from_secs(3_600);
-        let second = database.oldest_snapshot(Some(&first)).await.unwrap().unwrap();
+        let second = tim_store::old_snapshot::find(&database, Some(&first))
+            .await
+            .unwrap()
+            .unwrap();
         assert!(second.pid == first.pid && second.age > first.age);
         holder.run("COMMIT").await;
-        let after = database.oldest_snapshot(Some(&second)).await.unwrap();
+        let after = tim_store::old_snapshot::find(&database, Some(&second))
+            .await
+            .unwrap();
         assert!(after.is_none_or(|other| other.pid != first.pid && other.age < first.age));
     }
 }

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use tim_core::feature::FeatureLevel;
-use tim_store::migration::online::{Change, Event, Pace, Step};
+use tim_store::migration::online::{self, Change, Event, Pace, Step};
+use tim_store::migration::{self};
 use tim_store::{Database, Limits};
 use tokio::sync::Notify;
 
@@ -150,14 +151,13 @@ async fn crash_and_compete(fresh: &Fresh, dsn: &str) {
         };
         let first = limited(dsn, PATIENT);
         tokio::select! {
-            result = Box::pin(first.migrate_online(&steps, PACE, &observe)) => panic!("ended before the crash: {result:?}"),
+            result = Box::pin(online::migrate(&first, &steps, PACE, &observe)) => panic!("ended before the crash: {result:?}"),
             () = crash.notified() => {}
         }
         assert!((1..600).contains(&fresh.visited_once().await));
-        assert!(!database.is_migrated(&BACKFILL).await.unwrap());
+        assert!(!online::is_migrated(&database, &BACKFILL).await.unwrap());
         let node = async || {
-            limited(dsn, PATIENT)
-                .migrate_online(&steps, PACE, &|_| ())
+            online::migrate(&limited(dsn, PATIENT), &steps, PACE, &|_| ())
                 .await
                 .unwrap()
         };
@@ -171,13 +171,12 @@ async fn crash_and_compete(fresh: &Fresh, dsn: &str) {
         .await;
     assert_eq!(stored, (2 + sent).to_string());
     let nothing_left = |event| assert_eq!(event, Event::Pending(0));
-    database
-        .migrate_online(&steps, PACE, &nothing_left)
+    online::migrate(&database, &steps, PACE, &nothing_left)
         .await
         .unwrap();
     // The schema version is unchanged, so older nodes still start.
     let versions = fresh.sql("SELECT COUNT(*) FROM tim_migration").await;
-    assert_eq!(versions, tim_store::migration::SCHEMA_VERSION.to_string());
+    assert_eq!(versions, migration::SCHEMA_VERSION.to_string());
 }
 
 /// Opens a transaction that has written to the table, which an index build must wait for.
@@ -219,7 +218,7 @@ async fn block_and_retry(fresh: &Fresh, dsn: &str) {
     };
     let build = async {
         let (result, ()) = tokio::join!(
-            Box::pin(database.migrate_online(&[INDEX], PACE, &observe)),
+            Box::pin(online::migrate(&database, &[INDEX], PACE, &observe)),
             Box::pin(unblock)
         );
         result.unwrap();
@@ -243,7 +242,7 @@ async fn index_build_of_a_crashed_runner_is_taken_over(engine: Engine) {
         }
     };
     tokio::select! {
-        result = Box::pin(database.migrate_online(&[INDEX], pace, &|_| ())) => panic!("ended before the crash: {result:?}"),
+        result = Box::pin(online::migrate(&database, &[INDEX], pace, &|_| ())) => panic!("ended before the crash: {result:?}"),
         () = Box::pin(until("the build", async || fresh.sql(building).await == "1")) => {}
     }
     let runner = "SELECT runner FROM tim_online_migration";
@@ -259,7 +258,7 @@ async fn index_build_of_a_crashed_runner_is_taken_over(engine: Engine) {
         writer.run("COMMIT").await;
     };
     let (result, ()) = tokio::join!(
-        Box::pin(database.migrate_online(&[INDEX], pace, &|_| ())),
+        Box::pin(online::migrate(&database, &[INDEX], pace, &|_| ())),
         Box::pin(unblock)
     );
     result.unwrap();
@@ -311,7 +310,7 @@ async fn index_build_outlasts_the_pools_statement_and_lock_timeouts() {
         writer.run("COMMIT").await;
     };
     let (result, ()) = tokio::join!(
-        Box::pin(database.migrate_online(&[INDEX], pace, &|_| ())),
+        Box::pin(online::migrate(&database, &[INDEX], pace, &|_| ())),
         Box::pin(unblock)
     );
     result.unwrap();
@@ -322,12 +321,12 @@ async fn index_build_outlasts_the_pools_statement_and_lock_timeouts() {
 async fn step_waits_for_its_feature_level() {
     let fresh = Fresh::new(Engine::Sqlite).await;
     let (store, database) = fresh.raw_node();
-    database.prepare().await.unwrap();
+    migration::prepare(&database).await.unwrap();
     let steps = [Step {
         level: FeatureLevel(2),
         ..INDEX
     }];
-    let mut migration = Box::pin(database.migrate_online(&steps, PACE, &|_| ()));
+    let mut migration = Box::pin(online::migrate(&database, &steps, PACE, &|_| ()));
     assert!(tokio::time::timeout(PACE.lease, &mut migration).await.is_err());
     assert!(!fresh.has_table("tim_online_migration").await);
     store.features().raise(FeatureLevel(2));
@@ -356,8 +355,7 @@ async fn full_ten_million_rows_are_migrated_while_chat_continues() {
         pair.befriend(&database).await;
         let started = Instant::now();
         let migrate = async {
-            database
-                .migrate_online(&[step], Pace::default(), &|_| ())
+            online::migrate(&database, &[step], Pace::default(), &|_| ())
                 .await
                 .unwrap()
         };

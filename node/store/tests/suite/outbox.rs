@@ -4,7 +4,8 @@ use tim_core::conversation::{ConversationOutcome, Operation, RoomOperation};
 use tim_core::placement;
 use tim_core::repartition::{Done, Step};
 use tim_store::{
-    Announce, Database, Event, EventBody, Recipient, RoomEvent, StorageKeys, Store, StoreConfig,
+    Announce, Database, Event, EventBody, Recipient, RoomEvent, StorageKeys, Store, StoreConfig, expiry,
+    migration, outbox,
 };
 
 use crate::repartition::{HALF, Split};
@@ -29,8 +30,8 @@ pub(crate) async fn announcing(fresh: &Fresh, content: bool) -> Database {
     let name = database_name("d0");
     store.configure([(name.clone(), fresh.dsn.as_str())]).unwrap();
     let database = store.database(&name).unwrap();
-    database.prepare().await.unwrap();
-    database.create_fences(&whole("d0")).await.unwrap();
+    migration::prepare(&database).await.unwrap();
+    migration::create_fences(&database, &whole("d0")).await.unwrap();
     database
 }
 
@@ -54,7 +55,9 @@ async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
     assert_eq!(stored(&outcome).len(), 2);
     // A duplicate adds no event.
     append_one(&database, pair.batch(3, messages.to_vec())).await;
-    let events = database.waiting_events(Recipient::Webhook, 10).await.unwrap();
+    let events = outbox::waiting_events(&database, Recipient::Webhook, 10)
+        .await
+        .unwrap();
     assert_eq!(events.len(), 2, "and none of the friend requests: {events:?}");
     let mut found = texts(&events);
     found.sort_unstable();
@@ -73,19 +76,19 @@ async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
     );
     assert_eq!((events[0].id, events[0].at_ns), (entry.key.0, entry.timestamp_ns));
     assert_eq!(
-        database
-            .count_waiting_events(Recipient::Webhook, 10)
+        outbox::count_waiting_events(&database, Recipient::Webhook, 10)
             .await
             .unwrap(),
         2
     );
-    database.remove_events(&events[..1]).await.unwrap();
-    let left = database.waiting_events(Recipient::Webhook, 10).await.unwrap();
+    outbox::remove_events(&database, &events[..1]).await.unwrap();
+    let left = outbox::waiting_events(&database, Recipient::Webhook, 10)
+        .await
+        .unwrap();
     assert_eq!(left, &events[1..]);
-    database.remove_events(&events).await.unwrap();
+    outbox::remove_events(&database, &events).await.unwrap();
     assert_eq!(
-        database
-            .count_waiting_events(Recipient::Webhook, 10)
+        outbox::count_waiting_events(&database, Recipient::Webhook, 10)
             .await
             .unwrap(),
         0
@@ -96,9 +99,11 @@ async fn moved_event_has_one_copy_per_recipient(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let accounts = [(account("alice"), EPOCH)];
-    let put = database.put_presence_events(&accounts, true, &[Recipient::Router], NOW_NS);
+    let put = outbox::put_presence_events(&database, &accounts, true, &[Recipient::Router], NOW_NS);
     put.await.unwrap();
-    let events = database.waiting_events(Recipient::Router, 10).await.unwrap();
+    let events = outbox::waiting_events(&database, Recipient::Router, 10)
+        .await
+        .unwrap();
     let recipients = [
         Recipient::Webhook,
         Recipient::Tenant(100),
@@ -106,16 +111,21 @@ async fn moved_event_has_one_copy_per_recipient(engine: Engine) {
     ];
     let copies = recipients.map(|to| (events[0].clone(), to));
     for _ in 0..2 {
-        database.move_events(&events, &copies).await.unwrap();
+        outbox::move_events(&database, &events, &copies).await.unwrap();
     }
-    assert_eq!(database.waiting_events(Recipient::Router, 10).await.unwrap(), []);
+    assert_eq!(
+        outbox::waiting_events(&database, Recipient::Router, 10)
+            .await
+            .unwrap(),
+        []
+    );
     // A repartition leaves such a row.
     let mut raw = Raw::open(&fresh).await;
     raw.run("UPDATE tim_outbox SET sent = 1 WHERE target = 32767")
         .await;
-    assert_eq!(database.sweep_expired(0).await.unwrap(), 1);
+    assert_eq!(expiry::sweep_expired(&database, 0).await.unwrap(), 1);
     for to in &recipients[..2] {
-        let queued = database.waiting_events(*to, 10).await.unwrap();
+        let queued = outbox::waiting_events(&database, *to, 10).await.unwrap();
         assert_eq!((queued.len(), queued[0].at_ns), (1, NOW_NS));
         assert_eq!(queued[0].happened, events[0].happened);
     }
@@ -127,7 +137,9 @@ async fn events_and_their_content_are_off_by_default(engine: Engine) {
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     append_one(&database, pair.batch(2, vec![pair.message(b"secret")])).await;
-    let events = database.waiting_events(Recipient::Webhook, 10).await.unwrap();
+    let events = outbox::waiting_events(&database, Recipient::Webhook, 10)
+        .await
+        .unwrap();
     assert_eq!(texts(&events), [&b""[..]]);
     let silent = fresh.node().await;
     append_one(&silent, pair.batch(3, vec![pair.message(b"more")])).await;
@@ -135,7 +147,9 @@ async fn events_and_their_content_are_off_by_default(engine: Engine) {
     let outcome = append_one(&silent, pair.batch(4, vec![refused])).await;
     assert!(matches!(outcome, ConversationOutcome::Done { .. }));
     assert_eq!(
-        silent.count_waiting_events(Recipient::Webhook, 10).await.unwrap(),
+        outbox::count_waiting_events(&silent, Recipient::Webhook, 10)
+            .await
+            .unwrap(),
         1
     );
 }
@@ -154,7 +168,9 @@ async fn room_messages_and_changes_add_events(engine: Engine) {
     ] {
         room.ask(&database, sender, target, operation).await.unwrap();
     }
-    let events = database.waiting_events(Recipient::Webhook, 10).await.unwrap();
+    let events = outbox::waiting_events(&database, Recipient::Webhook, 10)
+        .await
+        .unwrap();
     let (mut changes, mut said) = (Vec::new(), 0);
     for event in &events {
         match event.happened.as_ref().unwrap() {
@@ -192,7 +208,7 @@ async fn presence_events_are_queued_per_recipient(engine: Engine) {
         assert_eq!(put(&database, &["alice"], true, NOW_NS).await, [news]);
     }
     for to in RECIPIENTS {
-        let events = database.waiting_events(to, 10).await.unwrap();
+        let events = outbox::waiting_events(&database, to, 10).await.unwrap();
         let [event] = &events[..] else {
             panic!("{events:?}");
         };
@@ -201,14 +217,19 @@ async fn presence_events_are_queued_per_recipient(engine: Engine) {
             online: true,
         };
         assert_eq!((event.at_ns, event.happened.as_ref()), (NOW_NS, Some(&happened)));
-        database.remove_events(&events).await.unwrap();
-        assert!(database.waiting_events(to, 10).await.unwrap().is_empty());
+        outbox::remove_events(&database, &events).await.unwrap();
+        assert!(
+            outbox::waiting_events(&database, to, 10)
+                .await
+                .unwrap()
+                .is_empty()
+        );
     }
 }
 
 async fn put(database: &Database, names: &[&str], online: bool, at_ns: i64) -> Vec<bool> {
     let accounts: Vec<_> = names.iter().map(|name| (account(name), EPOCH)).collect();
-    let put = database.put_presence_events(&accounts, online, &RECIPIENTS, at_ns);
+    let put = outbox::put_presence_events(database, &accounts, online, &RECIPIENTS, at_ns);
     let news = put.await.unwrap().into_iter().map(Result::unwrap);
     news.collect()
 }
@@ -225,21 +246,29 @@ async fn presence_change_is_reported_once_and_online_accounts_are_listed(engine:
         put(&database, &["bob", "carol"], true, NOW_NS + 1).await,
         [false, true]
     );
-    let first = database.reported_online(None, 2).await.unwrap();
-    let rest = database.reported_online(first.last(), 2).await.unwrap();
+    let first = outbox::reported_online(&database, None, 2).await.unwrap();
+    let rest = outbox::reported_online(&database, first.last(), 2).await.unwrap();
     assert_eq!((first.len(), rest.len(), rest[0].at_ns), (2, 1, NOW_NS + 1));
     assert_eq!(
         put(&database, &["bob", "carol"], false, NOW_NS + 2).await,
         [true, true]
     );
     assert_eq!(put(&database, &["bob"], false, NOW_NS + 3).await, [false]);
-    assert_eq!(database.reported_online(None, 10).await.unwrap().len(), 1);
+    assert_eq!(
+        outbox::reported_online(&database, None, 10).await.unwrap().len(),
+        1
+    );
     // The change is reported whether or not the old marker has been swept.
     assert_eq!(put(&database, &["carol"], true, NOW_NS + 4).await, [true]);
-    database.sweep_expired(0).await.unwrap();
+    expiry::sweep_expired(&database, 0).await.unwrap();
     assert_eq!(put(&database, &["bob"], true, NOW_NS + 4).await, [true]);
-    assert_eq!(database.reported_online(None, 10).await.unwrap().len(), 3);
-    let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
+    assert_eq!(
+        outbox::reported_online(&database, None, 10).await.unwrap().len(),
+        3
+    );
+    let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
+        .await
+        .unwrap();
     assert_eq!(events.len(), 7);
 }
 
@@ -258,7 +287,9 @@ async fn events_of_a_moved_range_do_not_block_the_others(engine: Engine) {
     split.drain_all(&store).await;
     let done = split.step(&store, Step::Move { attempt: 1 }).await;
     assert_eq!(done, Done::Moved(true));
-    let events = database.waiting_events(Recipient::Webhook, 5).await.unwrap();
+    let events = outbox::waiting_events(&database, Recipient::Webhook, 5)
+        .await
+        .unwrap();
     assert_eq!(events.len(), 5);
     assert!(events.iter().all(|event| event.at_ns == NOW_NS + 1));
 }
@@ -273,8 +304,7 @@ async fn older_database_gets_the_outbox(engine: Engine) {
     let database = fresh.node().await;
     put(&database, &["alice"], true, NOW_NS).await;
     assert_eq!(
-        database
-            .count_waiting_events(Recipient::Webhook, 10)
+        outbox::count_waiting_events(&database, Recipient::Webhook, 10)
             .await
             .unwrap(),
         1

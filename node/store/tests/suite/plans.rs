@@ -20,7 +20,8 @@ use tim_core::id::{AccountId, DeviceClass, Mid, Seq};
 use tim_store::explain::Explained;
 use tim_store::{
     Account, CursorAdvance, Database, EntriesAfter, HistoryQuery, ListEntry, Listed, ListedConversation,
-    PositionQuery,
+    PositionQuery, account, append, backlog, block, cursor, gap, heads, history, load, roster, statistics,
+    token,
 };
 
 use crate::support::{self, EPOCH, Engine, Fresh, NOW_NS, Pair, Raw, submission};
@@ -179,10 +180,13 @@ async fn postgres_analyses_a_table_once_when_it_outgrows_its_statistics() {
         .await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
-    assert!(database.analyze_outgrown().await.unwrap().is_empty());
+    assert!(statistics::analyze_outgrown(&database).await.unwrap().is_empty());
     say(&database, &[pair], (1_000, 0)).await;
-    assert_eq!(database.analyze_outgrown().await.unwrap(), ["tim_message"]);
-    assert!(database.analyze_outgrown().await.unwrap().is_empty());
+    assert_eq!(
+        statistics::analyze_outgrown(&database).await.unwrap(),
+        ["tim_message"]
+    );
+    assert!(statistics::analyze_outgrown(&database).await.unwrap().is_empty());
 }
 
 /// Returns the statements of conversations between addresses. They need a database without data centres.
@@ -242,10 +246,12 @@ async fn fill(database: &Database) -> Vec<Pair> {
                 name: None,
                 domain: None,
             };
-            database.create_account(EPOCH, &made).await.unwrap();
+            account::create(database, EPOCH, &made).await.unwrap();
             let token = [id.as_bytes(), b"-token"].concat();
             let owner = id.as_bytes();
-            database.put_token(EPOCH, &token, owner, LATER_MS).await.unwrap();
+            token::put(database, EPOCH, &token, owner, LATER_MS)
+                .await
+                .unwrap();
         }
     }
     for some in pairs.chunks(CHUNK) {
@@ -272,7 +278,7 @@ async fn befriend(database: &Database, pairs: &[Pair]) {
         pair.batch(0, requests.into())
     };
     let batches: Vec<_> = pairs.iter().map(batch).collect();
-    for outcome in database.append(&batches, NOW_NS).await.unwrap() {
+    for outcome in append::commit(database, &batches, NOW_NS).await.unwrap() {
         assert_eq!(support::stored(&outcome).len(), 2);
     }
 }
@@ -289,8 +295,7 @@ async fn confirm(database: &Database, pairs: &[Pair], [from, to]: [u64; 2]) {
             to: Seq(to),
         })
     });
-    database
-        .advance_cursors(&advances.collect::<Vec<_>>())
+    cursor::advance(database, &advances.collect::<Vec<_>>())
         .await
         .unwrap();
 }
@@ -306,8 +311,7 @@ async fn list(database: &Database, pairs: &[Pair]) {
             },
         })
     });
-    database
-        .list_conversations(&entries.collect::<Vec<_>>())
+    roster::list_conversations(database, &entries.collect::<Vec<_>>())
         .await
         .unwrap();
 }
@@ -320,7 +324,7 @@ fn moment(round: usize) -> i64 {
 /// Runs one group commit over all pairs.
 async fn say(database: &Database, pairs: &[Pair], (count, round): (usize, usize)) {
     let conversations: Vec<_> = pairs.iter().map(|pair| (pair.id, EPOCH)).collect();
-    let states = database.open_conversations(&conversations).await.unwrap();
+    let states = load::open_conversations(database, &conversations).await.unwrap();
     let batches: Vec<ConversationBatch> = pairs
         .iter()
         .zip(states)
@@ -331,7 +335,7 @@ async fn say(database: &Database, pairs: &[Pair], (count, round): (usize, usize)
             pair.batch(state.unwrap().version.0, said)
         })
         .collect();
-    for outcome in database.append(&batches, moment(round)).await.unwrap() {
+    for outcome in append::commit(database, &batches, moment(round)).await.unwrap() {
         assert_eq!(support::stored(&outcome).len(), count);
     }
 }
@@ -351,20 +355,22 @@ async fn analyze(fresh: &Fresh) {
 /// Runs every statement of logging in and chatting.
 async fn chat(database: &Database, pairs: &[Pair]) {
     let pair = &pairs[PAIRS / 2];
-    database.find_account(EPOCH, &pair.one).await.unwrap().unwrap();
+    account::find(database, EPOCH, &pair.one).await.unwrap().unwrap();
     let both = [(pair.one.clone(), EPOCH), (pair.other.clone(), EPOCH)];
-    database.find_accounts(&both).await.unwrap();
-    database.blocked_until(EPOCH, &pair.one, 0).await.unwrap();
+    account::find_many(database, &both).await.unwrap();
+    block::active_until(database, EPOCH, &pair.one, 0).await.unwrap();
     let token = [pair.one.as_bytes(), b"-token"].concat();
-    let found = database.find_token(EPOCH, &token, 0).await.unwrap();
+    let found = token::find(database, EPOCH, &token, 0).await.unwrap();
     assert_eq!(found.as_deref(), Some(pair.one.as_bytes()));
-    assert!(database.take_token(EPOCH, &token, 0).await.unwrap());
-    database
-        .put_token(EPOCH, b"another", pair.one.as_bytes(), LATER_MS)
+    assert!(token::take(database, EPOCH, &token, 0).await.unwrap());
+    token::put(database, EPOCH, b"another", pair.one.as_bytes(), LATER_MS)
         .await
         .unwrap();
-    database.conversations_of(&both).await.unwrap();
-    assert_eq!(database.list_lengths(&both).await.unwrap(), [Ok(1), Ok(1)]);
+    roster::conversations_of(database, &both).await.unwrap();
+    assert_eq!(
+        roster::list_lengths(database, &both).await.unwrap(),
+        [Ok(1), Ok(1)]
+    );
     list(database, &[Pair::new("one-0", "other-1")]).await;
     say(database, &pairs[..8], (3, ROUNDS)).await;
     take_back(database, pair).await;
@@ -380,7 +386,7 @@ async fn chat(database: &Database, pairs: &[Pair]) {
     // The messages before the second round. Most of the conversation is newer.
     let not_after_ns = Some(moment(1) - 1);
     let page = async |query| {
-        let page = database.history(query).await.unwrap();
+        let page = history::page(database, query).await.unwrap();
         (page.len(), page[0].seq.0)
     };
     assert_eq!(page(query).await.0, 10);
@@ -421,12 +427,16 @@ async fn deliver(database: &Database, pair: &Pair) {
             account: account.clone(),
         })
         .into();
-    database.positions(&positions).await.unwrap();
-    database.ends_by(&[(pair.id, EPOCH, Seq(3))]).await.unwrap();
-    let pages = database.first_entries(&[(pair.id, EPOCH, Seq(3), 10)]).await;
+    load::positions(database, &positions).await.unwrap();
+    heads::ends_by(database, &[(pair.id, EPOCH, Seq(3))])
+        .await
+        .unwrap();
+    let pages = backlog::first_entries(database, &[(pair.id, EPOCH, Seq(3), 10)]).await;
     assert_eq!(pages.unwrap()[0].len(), 10);
     let accounts = [(pair.one.clone(), EPOCH), (pair.other.clone(), EPOCH)];
-    database.lists_within(&accounts, Some(16_384)).await.unwrap();
+    roster::lists_within(database, &accounts, Some(16_384))
+        .await
+        .unwrap();
     let wanted = EntriesAfter {
         conversation: pair.id,
         epoch: EPOCH,
@@ -434,8 +444,8 @@ async fn deliver(database: &Database, pair: &Pair) {
         limit: 10,
         max_bytes: 1 << 20,
     };
-    assert_eq!(database.entries_after(wanted).await.unwrap().len(), 10);
-    let around = database.around_gap(wanted, Seq(12)).await.unwrap();
+    assert_eq!(load::entries_after(database, wanted).await.unwrap().len(), 10);
+    let around = gap::entries_around(database, wanted, Seq(12)).await.unwrap();
     assert_eq!(around.first_skipped.unwrap().seq, Seq(4));
     assert_eq!(around.following.unwrap()[0].seq, Seq(13));
     confirm(database, std::slice::from_ref(pair), [2, 5]).await;

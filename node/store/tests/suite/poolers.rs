@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use sqlx::{Connection as _, Executor as _, Row as _};
 use tim_core::id::{DeviceClass, Seq};
-use tim_store::{Advanced, CursorAdvance, Foreign, Limits};
+use tim_store::{Advanced, CursorAdvance, Foreign, Limits, backup, cursor, migration, probe};
 
 use crate::database::{Kind, PgBouncer, Pgpool, Server};
 use crate::support::{
@@ -50,13 +50,13 @@ async fn chat_through(fresh: &Fresh, dsn: &str) {
                 to: Seq(version + 1),
             };
             assert_eq!(
-                database.advance_cursors(&[advance]).await.unwrap(),
+                cursor::advance(database, &[advance]).await.unwrap(),
                 [Ok(Advanced::Moved)]
             );
             let text = format!("SELECT {number} WHERE ? = 'carol'");
             assert_eq!(users.rows(&text, &["carol"], 1).await.unwrap().len(), 1);
         }
-        database.probe().await.unwrap();
+        probe::run(database).await.unwrap();
     }))
     .await;
     assert!(store.cached_batches() > 0);
@@ -95,8 +95,7 @@ async fn transaction_pooling_works_and_leaves_no_session_state() {
 async fn statement_pooling_is_refused_with_the_reason() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let pooler = PgBouncer::start(fresh.port(), "pool_mode = statement").unwrap();
-    let error = limited(&fresh.dsn_through(pooler.port()), PATIENT)
-        .prepare()
+    let error = migration::prepare(&limited(&fresh.dsn_through(pooler.port()), PATIENT))
         .await
         .unwrap_err();
     assert!(error.to_string().contains("statement pooling"), "{error}");
@@ -139,13 +138,13 @@ async fn pgpool_sends_no_read_to_a_standby_or_is_refused() {
         let before = state_of(&reader, &pair).await;
         pair.send(&database, version).await.unwrap();
         assert_ne!(state_of(&reader, &pair).await, before);
-        reader.probe().await.unwrap();
+        probe::run(&reader).await.unwrap();
     }
-    let (snapshot, _) = store.backup_snapshot().await.unwrap();
+    let (snapshot, _) = backup::snapshot(&store).await.unwrap();
     assert!(!crate::backup::read_all(snapshot).await.is_empty());
 
     let ignores_hints = Pgpool::start(&primary, &standby, "allow_sql_comments = on").unwrap();
     let refused = limited(&ignores_hints.dsn("postgres"), PATIENT);
-    let error = refused.prepare().await.unwrap_err();
+    let error = migration::prepare(&refused).await.unwrap_err();
     assert!(error.to_string().contains("load_balance_mode"), "{error}");
 }

@@ -6,8 +6,11 @@ use tim_core::feature::FeatureLevel;
 use tim_core::id::{DeviceClass, Epoch, Seq};
 use tim_core::placement;
 use tim_core::push::{Change, LIFETIME_MS, MessageRef, Missed, Provider, Registration};
-use tim_store::push::{Checked, DeviceId, QueuedNotice};
-use tim_store::{Account, Announce, Database, DeletedId, Deletion, StorageKeys, Store, StoreConfig};
+use tim_store::push::{self, Checked, DeviceId, QueuedNotice};
+use tim_store::{
+    Account, Announce, Database, DeletedId, Deletion, StorageKeys, Store, StoreConfig, account, erase,
+    expiry, migration,
+};
 
 use crate::repartition::{HALF, Split};
 use crate::support::{
@@ -37,13 +40,12 @@ pub(crate) async fn with_push(fresh: &Fresh, name: &str, level: FeatureLevel) ->
     store.configure([(database_name(name), &fresh.dsn)]).unwrap();
     store.features().raise(level);
     let database = store.database(&database_name(name)).unwrap();
-    database.prepare().await.unwrap();
+    migration::prepare(&database).await.unwrap();
     database
 }
 
 async fn notices(database: &Database) -> Vec<QueuedNotice> {
-    database
-        .push_notices(NOW_MS + 9, NOW_MS + 1, 10, &Default::default())
+    push::notices(database, NOW_MS + 9, NOW_MS + 1, 10, &Default::default())
         .await
         .unwrap()
 }
@@ -62,8 +64,7 @@ async fn queued(database: &Database) -> Vec<(u64, i64)> {
 async fn settle(database: &Database, notices: Vec<QueuedNotice>, checked: Checked) {
     let checked: Vec<_> = notices.into_iter().map(|queued| (queued, checked)).collect();
     assert!(
-        database
-            .settle_push_notices(&checked, NOW_MS + 5, NOW_MS + 2)
+        push::settle_notices(database, &checked, NOW_MS + 5, NOW_MS + 2)
             .await
             .unwrap()
     );
@@ -75,17 +76,14 @@ pub(crate) async fn register(database: &Database, name: &str, class: DeviceClass
         class,
     };
     let registration = Registration::new(Provider::Apns, "00ff".to_owned(), NOW_MS);
-    let is_registered = database
-        .register_push(EPOCH, &device, &registration)
+    let is_registered = push::register(database, EPOCH, &device, &registration)
         .await
         .unwrap();
     is_registered.then_some(device)
 }
 
 pub(crate) async fn change(database: &Database, device: &DeviceId, change: Change) {
-    let changed = database
-        .change_push(&[((device.clone(), change), EPOCH)], NOW_MS)
-        .await;
+    let changed = push::change(database, &[((device.clone(), change), EPOCH)], NOW_MS).await;
     assert_eq!(changed.unwrap(), [Ok(())]);
 }
 
@@ -102,8 +100,7 @@ pub(crate) fn missed(pair: &Pair) -> Change {
 }
 
 async fn classes(database: &Database, name: &str, epoch: Epoch, now_ms: i64) -> Vec<i8> {
-    let mut found = database
-        .push_registrations(&[(account(name), epoch)], now_ms)
+    let mut found = push::registrations(database, &[(account(name), epoch)], now_ms)
         .await
         .unwrap();
     found
@@ -130,8 +127,7 @@ async fn notice_keeps_its_first_message_and_then_moves_to_the_newest(engine: Eng
     pair.send(&database, 5).await.unwrap();
     assert_eq!(queued(&database).await, [(5, 0), (6, 0)]);
     assert_eq!(
-        database
-            .push_notices(NOW_MS - 1, NOW_MS, 10, &Default::default())
+        push::notices(&database, NOW_MS - 1, NOW_MS, 10, &Default::default())
             .await
             .unwrap(),
         []
@@ -139,8 +135,7 @@ async fn notice_keeps_its_first_message_and_then_moves_to_the_newest(engine: Eng
 
     settle(&database, notices(&database).await, Checked::Postponed).await;
     assert_eq!(
-        database
-            .push_notices(NOW_MS + 4, NOW_MS, 10, &Default::default())
+        push::notices(&database, NOW_MS + 4, NOW_MS, 10, &Default::default())
             .await
             .unwrap(),
         []
@@ -168,7 +163,7 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         name: None,
         domain: None,
     };
-    database.create_account(EPOCH, &made).await.unwrap();
+    account::create(&database, EPOCH, &made).await.unwrap();
     let identity = Identity::explicit("phone", DeviceClass(1), None).unwrap();
     let add = |list: &mut DeviceList, used: &std::collections::BTreeSet<DeviceClass>| {
         let constraints = Constraints {
@@ -178,7 +173,10 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         };
         list.register(&identity, constraints, NOW_MS).unwrap().class
     };
-    let class = database.change_devices(EPOCH, &bob, &add).await.unwrap().unwrap();
+    let class = account::change_devices(&database, EPOCH, &bob, &add)
+        .await
+        .unwrap()
+        .unwrap();
     let phone = register(&database, "bob", class).await.unwrap();
     register(&database, "bob", DeviceClass(2)).await.unwrap();
     change(&database, &phone, missed(&Pair::new("alice", "bob"))).await;
@@ -188,8 +186,7 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         (Provider::Web, i64::MAX, 0),
     ] {
         assert_eq!(
-            database
-                .due_wakes(provider, now_ms, 10, &Default::default())
+            push::due_wakes(&database, provider, now_ms, 10, &Default::default())
                 .await
                 .unwrap()
                 .len(),
@@ -197,15 +194,15 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         );
     }
 
-    let removed = database.change_devices(EPOCH, &bob, &|list, _| list.remove("phone", NOW_MS));
+    let removed = account::change_devices(&database, EPOCH, &bob, &|list, _| list.remove("phone", NOW_MS));
     assert_eq!(removed.await.unwrap(), Some(vec![class]));
     assert_eq!(register(&database, "bob", class).await, None);
     assert_eq!(classes(&database, "bob", EPOCH, NOW_MS).await, [2]);
 
     let end_ms = NOW_MS + LIFETIME_MS;
     assert_eq!(classes(&database, "bob", EPOCH, end_ms).await, [0; 0]);
-    assert_eq!(database.sweep_expired(end_ms - 1).await.unwrap(), 0);
-    assert_eq!(database.sweep_expired(end_ms).await.unwrap(), 1);
+    assert_eq!(expiry::sweep_expired(&database, end_ms - 1).await.unwrap(), 0);
+    assert_eq!(expiry::sweep_expired(&database, end_ms).await.unwrap(), 1);
 
     register(&database, "bob", DeviceClass(2)).await.unwrap();
     let deletion = Deletion {
@@ -215,10 +212,11 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         foreign: false,
         is_lost: false,
     };
-    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    account::begin_deletion(&database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
     assert_eq!(register(&database, "bob", DeviceClass(3)).await, None);
-    database
-        .finish_deletion(EPOCH, &bob, DeletedId::Taken)
+    erase::finish_deletion(&database, EPOCH, &bob, DeletedId::Taken)
         .await
         .unwrap();
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_push").await, "0");
@@ -251,12 +249,11 @@ async fn changes_during_a_copy_reach_the_target(engine: Engine) {
     assert_eq!(queued(&target).await, [(4, 0)]);
     assert_eq!(classes(&target, name, Epoch(2), NOW_MS).await, [1]);
     assert_eq!(
-        target
-            .due_wakes(Provider::Apns, NOW_MS, 10, &Default::default())
+        push::due_wakes(&target, Provider::Apns, NOW_MS, 10, &Default::default())
             .await
             .unwrap()[0]
             .0,
         kept
     );
-    assert_eq!(target.sweep_expired(NOW_MS).await.unwrap(), 1);
+    assert_eq!(expiry::sweep_expired(&target, NOW_MS).await.unwrap(), 1);
 }

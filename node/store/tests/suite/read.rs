@@ -5,7 +5,8 @@ use tim_core::id::{DeviceClass, Epoch, Mid, Seq};
 use tim_core::placement;
 use tim_store::{
     AccountList, Admitted, Advanced, ClassEntry, CursorAdvance, EntriesAfter, HistoryQuery, ListEntry,
-    Listed, ListedConversation, Listing, PositionQuery, StoreError,
+    Listed, ListedConversation, Listing, PositionQuery, StoreError, append, backlog, cursor, heads, history,
+    load, roster,
 };
 
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, submission};
@@ -40,7 +41,7 @@ async fn entries_are_limited_by_count_and_by_bytes(engine: Engine) {
     let messages = (0..6).map(|_| pair.message(&large)).collect();
     append_one(&database, pair.batch(2, messages)).await;
     let seqs = async |query| {
-        let entries = database.entries_after(query).await.unwrap();
+        let entries = load::entries_after(&database, query).await.unwrap();
         entries.iter().map(|entry| entry.seq.0).collect::<Vec<_>>()
     };
     assert_eq!(
@@ -70,8 +71,7 @@ async fn history_is_newest_first_and_has_messages_only(engine: Engine) {
     pair.befriend(&database).await;
     for number in 0..4 {
         let batch = pair.batch(2 + number, vec![pair.message(b"text")]);
-        database
-            .append(&[batch], NOW_NS + 1_000 * (1 + number as i64))
+        append::commit(&database, &[batch], NOW_NS + 1_000 * (1 + number as i64))
             .await
             .unwrap();
     }
@@ -84,7 +84,7 @@ async fn history_is_newest_first_and_has_messages_only(engine: Engine) {
         max_bytes: 1 << 20,
     };
     let seqs = async |query| {
-        let entries = database.history(query).await.unwrap();
+        let entries = history::page(&database, query).await.unwrap();
         entries.iter().map(|entry| entry.seq.0).collect::<Vec<_>>()
     };
     assert_eq!(seqs(all).await, [6, 5, 4, 3]);
@@ -136,8 +136,7 @@ async fn positions_of_many_sessions_take_one_query(engine: Engine) {
         pair.befriend(&database).await;
         let messages = (0..number).map(|_| pair.message(b"text")).collect();
         append_one(&database, pair.batch(2, messages)).await;
-        database
-            .advance_cursors(&[advance(pair, 1, 0, 1), advance(pair, 2, 0, 2)])
+        cursor::advance(&database, &[advance(pair, 1, 0, 1), advance(pair, 2, 0, 2)])
             .await
             .unwrap();
     }
@@ -150,7 +149,7 @@ async fn positions_of_many_sessions_take_one_query(engine: Engine) {
         })
         .collect();
     let before = database.statements_sent();
-    let positions = database.positions(&queries).await.unwrap();
+    let positions = load::positions(&database, &queries).await.unwrap();
     let cost = database.statements_sent() - before;
     assert!(cost <= 4, "{cost} statements");
     for (number, (pair, position)) in pairs.iter().zip(positions).enumerate() {
@@ -183,7 +182,7 @@ async fn conversations_with_new_entries_are_detected(engine: Engine) {
         (friends.id, Epoch(9), Seq(2)),
     ];
     assert_eq!(
-        database.ends_by(&known).await.unwrap(),
+        heads::ends_by(&database, &known).await.unwrap(),
         [false, true, true, false]
     );
     let ranges = [
@@ -193,7 +192,7 @@ async fn conversations_with_new_entries_are_detected(engine: Engine) {
         (friends.id, EPOCH, Seq(1), 5),
         (friends.id, Epoch(9), Seq(0), 5),
     ];
-    let pages = database.first_entries(&ranges).await.unwrap();
+    let pages = backlog::first_entries(&database, &ranges).await.unwrap();
     let seqs = pages
         .iter()
         .map(|page| Vec::from_iter(page.iter().map(|entry| entry.seq.0)));
@@ -209,7 +208,7 @@ async fn cursor_advances_only_from_the_expected_value(engine: Engine) {
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     let answers = async |advances: &[CursorAdvance]| {
-        let answers = database.advance_cursors(advances).await.unwrap();
+        let answers = cursor::advance(&database, advances).await.unwrap();
         answers.into_iter().map(Result::unwrap).collect::<Vec<_>>()
     };
     let moved = Advanced::Moved;
@@ -233,7 +232,11 @@ async fn cursor_advances_only_from_the_expected_value(engine: Engine) {
         epoch: EPOCH,
         account: pair.other.clone(),
     };
-    let position = database.positions(&[query]).await.unwrap().remove(0).unwrap();
+    let position = load::positions(&database, &[query])
+        .await
+        .unwrap()
+        .remove(0)
+        .unwrap();
     let mut cursors: Vec<_> = position
         .cursors
         .iter()
@@ -252,7 +255,8 @@ async fn two_writers_of_one_cursor_do_not_both_win(engine: Engine) {
     for round in 0..8_u64 {
         let from = round * 10;
         let one = [advance(&pair, 1, from, from + 10)];
-        let (first, second) = tokio::join!(nodes[0].advance_cursors(&one), nodes[1].advance_cursors(&one));
+        let (first, second) =
+            tokio::join!(cursor::advance(&nodes[0], &one), cursor::advance(&nodes[1], &one));
         let answers = [first, second].map(|answers| answers.unwrap().remove(0).unwrap());
         let moved = answers
             .iter()
@@ -287,8 +291,7 @@ async fn lists_are_read_back_for_many_accounts_at_once(engine: Engine) {
         .collect();
     for _ in 0..2 {
         assert!(
-            database
-                .list_conversations(&entries)
+            roster::list_conversations(&database, &entries)
                 .await
                 .unwrap()
                 .iter()
@@ -301,17 +304,27 @@ async fn lists_are_read_back_for_many_accounts_at_once(engine: Engine) {
         class: DeviceClass(class),
     });
     for _ in 0..2 {
-        let listed = database.list_classes(&logged_in).await.unwrap();
+        let listed = roster::list_classes(&database, &logged_in).await.unwrap();
         assert_eq!(listed, vec![Ok(Listing::Listed); 3]);
     }
     let asked = ["alice", "friend-3", "nobody"].map(|name| (account(name), EPOCH));
-    let found = database.lists_of(&asked).await.unwrap();
+    let found = roster::lists_of(&database, &asked).await.unwrap();
     let lists = found.iter().flatten();
     let rows: usize = lists
         .map(|list| list.conversations.len() + list.classes.len())
         .sum();
-    assert!(database.lists_within(&asked, Some(rows)).await.unwrap().is_some());
-    assert_eq!(database.lists_within(&asked, Some(rows - 1)).await.unwrap(), None);
+    assert!(
+        roster::lists_within(&database, &asked, Some(rows))
+            .await
+            .unwrap()
+            .is_some()
+    );
+    assert_eq!(
+        roster::lists_within(&database, &asked, Some(rows - 1))
+            .await
+            .unwrap(),
+        None
+    );
     let classes = |list: &Admitted<AccountList>| {
         let mut classes: Vec<i8> = list
             .as_ref()
@@ -325,8 +338,7 @@ async fn lists_are_read_back_for_many_accounts_at_once(engine: Engine) {
     };
     let classes: Vec<_> = found.iter().map(classes).collect();
     assert_eq!(classes, [vec![-3, 1], vec![], vec![]]);
-    let lists: Vec<_> = database
-        .conversations_of(&asked)
+    let lists: Vec<_> = roster::conversations_of(&database, &asked)
         .await
         .unwrap()
         .into_iter()
@@ -348,30 +360,33 @@ async fn wrong_epoch_is_refused(engine: Engine) {
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     let wrong = Epoch(2);
-    let states = database
-        .open_conversations(&[(pair.id, wrong), (pair.id, EPOCH)])
+    let states = load::open_conversations(&database, &[(pair.id, wrong), (pair.id, EPOCH)])
         .await
         .unwrap();
     assert_eq!(states[0], Err(FenceRefusal::Stale));
     assert!(states[1].is_ok());
-    let error = database
-        .entries_after(EntriesAfter {
+    let error = load::entries_after(
+        &database,
+        EntriesAfter {
             epoch: wrong,
             ..after(&pair, 0)
-        })
-        .await
-        .unwrap_err();
+        },
+    )
+    .await
+    .unwrap_err();
     assert!(matches!(error, StoreError::FenceRefused { slot, .. } if slot == placement::slot(&pair.id.0)));
-    let moved = database
-        .advance_cursors(&[
+    let moved = cursor::advance(
+        &database,
+        &[
             CursorAdvance {
                 epoch: wrong,
                 ..advance(&pair, 1, 0, 1)
             },
             advance(&pair, 1, 0, 2),
-        ])
-        .await
-        .unwrap();
+        ],
+    )
+    .await
+    .unwrap();
     assert_eq!(moved, [Err(FenceRefusal::Stale), Ok(Advanced::Moved)]);
     // The conversation that the fence refuses is skipped, and the rest of the batch commits.
     let other = Pair::new("carol", "dave");
@@ -387,7 +402,7 @@ async fn wrong_epoch_is_refused(engine: Engine) {
             b"",
         )],
     );
-    let outcomes = database.append(&[stale, fine], NOW_NS).await.unwrap();
+    let outcomes = append::commit(&database, &[stale, fine], NOW_NS).await.unwrap();
     assert!(matches!(
         outcomes[0],
         tim_core::conversation::ConversationOutcome::Fenced(FenceRefusal::Stale)

@@ -14,11 +14,12 @@ use std::path::Path;
 use tim_core::conversation::{ConversationState, Entry, MemberState, Room, RoomMember};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
 use tim_core::placement;
-use tim_store::attachment::Attachment;
+use tim_store::attachment::{self, Attachment};
 use tim_store::keys::StorageKey;
 use tim_store::{
     BlockQuery, Database, EntriesAfter, EventBody, FenceState, MemberStateId, PositionQuery, Recipient,
-    StandingQuery, Store,
+    StandingQuery, Store, account, append, block, deletion, load, member_state, message, migration, outbox,
+    push, rewind, room, roster, rotation, token,
 };
 use tim_test_support::fixture;
 
@@ -164,12 +165,15 @@ impl Released {
                 Raw::open(side).await.run(&dump).await;
             }
             let (store, database) = node_with("default.chat", *ring[0], name, &side.dsn);
-            store.extend_keys(&ring).unwrap();
-            database.prepare().await.unwrap();
+            rotation::extend_keys(&store, &ring).unwrap();
+            migration::prepare(&database).await.unwrap();
             // Since schema 10, PostgreSQL reveals a loaded dump. A node then declares a rewind in the same way.
-            let rewind = database.settle_timeline(true).await.unwrap();
+            let rewind = rewind::settle_timeline(&database, true).await.unwrap();
             assert!(rewind.is_none() || engine == Engine::Postgres, "{rewind:?}");
-            assert_eq!(database.key_state().unwrap().completed as usize, ring.len());
+            assert_eq!(
+                rotation::key_state(&database).unwrap().completed as usize,
+                ring.len()
+            );
             stores.push(store);
             databases.push(database);
         }
@@ -245,7 +249,7 @@ impl Released {
                 (HALF, 2, FenceState::Open)
             ]
         );
-        let founder = self.databases[0].bootstrap().await.unwrap().unwrap();
+        let founder = migration::bootstrap(&self.databases[0]).await.unwrap().unwrap();
         assert_eq!(founder.node.as_str(), "chat-0");
     }
 
@@ -255,7 +259,7 @@ impl Released {
         for name in NAMES {
             let id = self.id(name);
             let (database, epoch) = self.place(id.as_bytes());
-            match database.find_account(epoch, &id).await.unwrap() {
+            match account::find(&database, epoch, &id).await.unwrap() {
                 Some(found) => {
                     assert!(
                         found.id == id && found.password_hash.contains("argon2id"),
@@ -264,7 +268,7 @@ impl Released {
                     assert_eq!(contains(&found.profile, "Alice in Wonderland"), name == "alice");
                 }
                 None => assert!(
-                    name == "erin" && database.is_deleted(epoch, &id).await.unwrap(),
+                    name == "erin" && account::is_deleted(&database, epoch, &id).await.unwrap(),
                     "{name}"
                 ),
             }
@@ -284,7 +288,7 @@ impl Released {
     async fn read_list(&mut self, name: &str) -> Vec<ConversationId> {
         let id = self.id(name);
         let (database, epoch) = self.place(id.as_bytes());
-        let mut lists = database.lists_of(&[(id, epoch)]).await.unwrap();
+        let mut lists = roster::lists_of(&database, &[(id, epoch)]).await.unwrap();
         let list = lists.remove(0).unwrap();
         self.count(
             "tim_account_conversation",
@@ -301,8 +305,8 @@ impl Released {
             let token = self.facts[name].parse::<i64>().unwrap().to_be_bytes();
             let (database, epoch) = self.place(&token);
             let owner = match name {
-                "used_token" => database.find_used_token(epoch, &token, 0).await,
-                _ => database.find_token(epoch, &token, 0).await,
+                "used_token" => token::find_used(&database, epoch, &token, 0).await,
+                _ => token::find(&database, epoch, &token, 0).await,
             };
             assert!(contains(&owner.unwrap().unwrap(), &self.facts["alice"]), "{name}");
             self.count("tim_token", 1);
@@ -319,7 +323,7 @@ impl Released {
             limit: 500,
             max_bytes: usize::MAX,
         };
-        database.entries_after(query).await.unwrap()
+        load::entries_after(&database, query).await.unwrap()
     }
 
     /// Returns the entries in the form of [`CONVERSATIONS`].
@@ -334,9 +338,12 @@ impl Released {
         let entries = self.entries(name).await;
         let conversation = self.conversation(name);
         let (database, epoch) = self.place(&conversation.0);
-        let states = database.open_conversations(&[(conversation, epoch)]).await;
+        let states = load::open_conversations(&database, &[(conversation, epoch)]).await;
         let state = states.unwrap().remove(0).unwrap();
-        let trimmed = database.trimmed_up_to(epoch, &conversation).await.unwrap().0;
+        let trimmed = message::trimmed_up_to(&database, epoch, &conversation)
+            .await
+            .unwrap()
+            .0;
         assert_eq!(state.head.0, trimmed + entries.len() as u64, "{name}");
         self.count("tim_conversation", 1);
         self.count("tim_message", entries.len());
@@ -354,7 +361,11 @@ impl Released {
             epoch,
             account,
         };
-        let position = database.positions(&[query]).await.unwrap().remove(0).unwrap();
+        let position = load::positions(&database, &[query])
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap();
         self.count("tim_member", position.cursors.len());
         position.cursors.iter().map(|cursor| cursor.cursor.0).max()
     }
@@ -367,7 +378,11 @@ impl Released {
             epoch,
             account,
         };
-        let member = database.standings(&[query]).await.unwrap().remove(0).unwrap();
+        let member = room::standings(&database, &[query])
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap();
         self.count("tim_room_member", usize::from(member.is_some()));
         member
     }
@@ -379,8 +394,7 @@ impl Released {
             conversation,
             account,
         };
-        let state = database
-            .member_states(&[(id, epoch)])
+        let state = member_state::find_many(&database, &[(id, epoch)])
             .await
             .unwrap()
             .remove(0)
@@ -393,7 +407,7 @@ impl Released {
     async fn attachment(&mut self, name: &str) -> Attachment {
         let mut found = Vec::new();
         for database in &self.databases {
-            found.extend(database.scan_attachments(None).await.unwrap().0);
+            found.extend(attachment::scan(database, None).await.unwrap().0);
         }
         found.retain(|attachment| attachment.name == name);
         assert_eq!(found.len(), 1, "{name}");
@@ -457,8 +471,7 @@ impl Released {
         let mut push_notices = Vec::new();
         for database in &self.databases {
             push_notices.extend(
-                database
-                    .push_notices(i64::MAX, 0, 500, &Default::default())
+                push::notices(database, i64::MAX, 0, 500, &Default::default())
                     .await
                     .unwrap(),
             );
@@ -467,10 +480,14 @@ impl Released {
                 set_after_ms: 0,
                 after: None,
             };
-            blocks.extend(database.list_blocks(query).await.unwrap().0);
-            deletions.extend(database.deletions().await.unwrap());
-            events.extend(database.waiting_events(Recipient::Webhook, 500).await.unwrap());
-            events.extend(database.reported_online(None, 500).await.unwrap());
+            blocks.extend(block::list(database, query).await.unwrap().0);
+            deletions.extend(deletion::list(database).await.unwrap());
+            events.extend(
+                outbox::waiting_events(database, Recipient::Webhook, 500)
+                    .await
+                    .unwrap(),
+            );
+            events.extend(outbox::reported_online(database, None, 500).await.unwrap());
         }
         let blocked: Vec<_> = blocks
             .iter()
@@ -547,14 +564,16 @@ impl Released {
     async fn check_writes_continue(&self) {
         let pair = Pair::new(&self.facts["alice"], &self.facts["bob"]);
         let (database, epoch) = self.place(&pair.id.0);
-        let mut states = database.open_conversations(&[(pair.id, epoch)]).await.unwrap();
+        let mut states = load::open_conversations(&database, &[(pair.id, epoch)])
+            .await
+            .unwrap();
         let mut batch = pair.batch(
             states.remove(0).unwrap().version.0,
             vec![pair.message(b"upgraded")],
         );
         batch.epoch = epoch;
         assert_eq!(
-            stored(&database.append(&[batch], NOW_NS).await.unwrap()[0]),
+            stored(&append::commit(&database, &[batch], NOW_NS).await.unwrap()[0]),
             [Seq(12)]
         );
     }

@@ -19,7 +19,7 @@ mod writers;
 use tim_core::id::{Epoch, Slot, Term};
 use tim_core::placement::{self};
 use tim_core::repartition::{Done, Step, StepError};
-use tim_store::{FenceState, Store, StoreError, step_result};
+use tim_store::{FenceState, Store, StoreError, repartition, step_result};
 
 use crate::database::PgBouncer;
 use crate::journal;
@@ -157,12 +157,14 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     let twice = async |step: Step, expected: Done| {
         for _ in 0..2 {
             assert_eq!(
-                store.run_step(&split.plan, Term(5), &step).await.unwrap(),
+                repartition::run_step(&store, &split.plan, Term(5), &step)
+                    .await
+                    .unwrap(),
                 expected,
                 "{step:?}"
             );
         }
-        let stale = store.run_step(&split.plan, Term(4), &step).await;
+        let stale = repartition::run_step(&store, &split.plan, Term(4), &step).await;
         if step != Step::OpenTarget {
             assert!(
                 matches!(stale, Err(StoreError::StaleTerm { seen: Term(5), .. })),
@@ -173,8 +175,7 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     };
     twice(Step::PrepareTarget, Done::Ok).await;
     twice(Step::MarkSource, Done::Ok).await;
-    while store
-        .run_step(&split.plan, Term(5), &Step::CopyChunk)
+    while repartition::run_step(&store, &split.plan, Term(5), &Step::CopyChunk)
         .await
         .unwrap()
         != (Done::Copied {
@@ -193,17 +194,16 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     twice(Step::DrainChanges, Done::Drained { left: 0 }).await;
     twice(Step::DrainExclusively { millis: 0 }, Done::Drained { left: 0 }).await;
     let first = Step::Verify { after: Vec::new() };
-    let verified = store.run_step(&split.plan, Term(5), &first).await.unwrap();
+    let verified = repartition::run_step(&store, &split.plan, Term(5), &first)
+        .await
+        .unwrap();
     assert!(matches!(verified, Done::Verified { equal: true, .. }));
     twice(first, verified).await;
     twice(Step::Close { attempt: 1 }, Done::Ok).await;
     twice(Step::Reopen { attempt: 1 }, Done::Ok).await;
     // A delayed `close` of an aborted attempt is ignored.
     twice(Step::Close { attempt: 1 }, Done::Ok).await;
-    let closing = store
-        .database(&database_name("d0"))
-        .unwrap()
-        .closing(HALF)
+    let closing = repartition::closing(&store.database(&database_name("d0")).unwrap(), HALF)
         .await
         .unwrap();
     assert_eq!(closing, None);
@@ -217,7 +217,7 @@ async fn every_step_twice_and_none_of_a_lower_term(source: Engine, target: Engin
     twice(Step::OpenTarget, Done::Ok).await;
     twice(Step::PrepareTarget, Done::Ok).await;
     twice(Step::CleanSource, Done::Cleaned { finished: true }).await;
-    let never = step_result(store.run_step(&split.plan, Term(5), &Step::CleanTarget).await);
+    let never = step_result(repartition::run_step(&store, &split.plan, Term(5), &Step::CleanTarget).await);
     assert!(matches!(never, Err(StepError::Never(_))), "{never:?}");
     twice(Step::UnmarkSource, Done::Moved(true)).await;
 }

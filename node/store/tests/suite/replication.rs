@@ -13,8 +13,10 @@ use tim_core::conversation::{
 };
 use tim_core::id::{DeviceClass, Mid, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
-use tim_store::replication::{CursorId, OwedKind, Subject, Topology};
-use tim_store::{EventBody, HistoryQuery, Recipient, StandingQuery};
+use tim_store::ids::CursorId;
+use tim_store::owed::{OwedKind, Subject};
+use tim_store::replication::{self, Topology, digest};
+use tim_store::{EventBody, HistoryQuery, Recipient, StandingQuery, append, history, outbox, room};
 
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, Pair, account, next_key, on_every_engine, state_of, submission};
@@ -102,9 +104,7 @@ fn in_room(room: &Room, sender: &str, target: &str, operation: RoomOperation) ->
 }
 
 async fn members(site: &Site, room: &Room) -> Vec<String> {
-    let members = site
-        .database
-        .room_accounts(&room.conversation, EPOCH, &[Standing::MEMBER]);
+    let members = room::accounts(&site.database, &room.conversation, EPOCH, &[Standing::MEMBER]);
     let mut names: Vec<String> = members.await.unwrap().into_iter().map(String::from).collect();
     names.sort();
     names
@@ -180,7 +180,11 @@ async fn histories_converge_behind_older_entries(engine: Engine) {
     east.send(two.revoke(sent[1].mid())).await;
     two.exchange().await;
     two.assert_history(&["four", &long, "one", "old"]).await;
-    let by_mid = async |mid| west.database.entry_by_mid(EPOCH, &pair.id, mid).await.unwrap();
+    let by_mid = async |mid| {
+        history::entry_by_mid(&west.database, EPOCH, &pair.id, mid)
+            .await
+            .unwrap()
+    };
     let tombstone = by_mid(sent[1].mid()).await.unwrap();
     assert_eq!(
         (tombstone.kind, tombstone.mid),
@@ -189,9 +193,7 @@ async fn histories_converge_behind_older_entries(engine: Engine) {
     assert_eq!(by_mid(Mid(3)).await.unwrap().body, "old");
     assert_eq!(by_mid(Mid(5)).await, None, "the seq of an event is not its mid");
 
-    let webhooks = east
-        .database
-        .waiting_events(Recipient::Webhook, 100)
+    let webhooks = outbox::waiting_events(&east.database, Recipient::Webhook, 100)
         .await
         .unwrap();
     let mids = webhooks.iter().map(|event| match &event.happened {
@@ -216,9 +218,7 @@ async fn twin_is_listed_once_and_either_mid_revokes_it(engine: Engine) {
     let higher = west.send(with_id(7, "twice")).await;
     two.exchange().await;
     two.assert_history(&["between", "twice"]).await;
-    let listed = west
-        .database
-        .history(west.newest(pair.id))
+    let listed = history::page(&west.database, west.newest(pair.id))
         .await
         .unwrap()
         .remove(1);
@@ -276,7 +276,7 @@ async fn concurrent_room_changes_converge(engine: Engine) {
             epoch: EPOCH,
             account: account("carol"),
         };
-        let row = site.database.standings(&[carol]).await.unwrap().remove(0);
+        let row = room::standings(&site.database, &[carol]).await.unwrap().remove(0);
         assert_eq!(row.unwrap().unwrap().windows.floor(), Seq(carol_joined_after));
     }
 }
@@ -306,18 +306,16 @@ async fn cursor_digests_differ_until_the_cursors_are_shipped(engine: Engine) {
     west.confirm(&cursors[0], 3).await;
     let differing = async || {
         let all = (Slot(0), Slot(SLOT_COUNT));
-        let own = east
-            .database
-            .digests(EPOCH, Kind::Cursors, all, 100)
+        let own = digest::page(&east.database, EPOCH, Kind::Cursors, all, 100)
             .await
             .unwrap();
-        let theirs = west
-            .database
-            .digests(EPOCH, Kind::Cursors, all, 100)
+        let theirs = digest::page(&west.database, EPOCH, Kind::Cursors, all, 100)
             .await
             .unwrap();
         let keyed = own.cursors(&unmatched(&own.digests, &theirs.digests));
-        east.database.cursor_subjects(EPOCH, &keyed).await.unwrap()
+        digest::cursor_subjects(&east.database, EPOCH, &keyed)
+            .await
+            .unwrap()
     };
     let subjects = differing().await;
     assert!(
@@ -366,12 +364,11 @@ async fn cursor_passes_only_confirmed_entries(engine: Engine) {
     assert_eq!(west.cursor(&phone).await, Some(45));
 
     // A cursor that was marked again stays owed. One that does not move is not marked.
-    west.database.clear_owed(&relayed).await.unwrap();
+    tim_store::owed::clear(&west.database, &relayed).await.unwrap();
     assert_eq!(west.owed(3, OwedKind::Cursor).await.len(), 1);
     west.confirm(&laptop, 45).await;
     east.confirm(&laptop, 4).await;
-    west.database
-        .clear_owed(&west.owed(3, OwedKind::Cursor).await)
+    tim_store::owed::clear(&west.database, &west.owed(3, OwedKind::Cursor).await)
         .await
         .unwrap();
     east.ship_cursors(west).await;
@@ -385,7 +382,7 @@ async fn replicated_conversation_is_never_written_without_events(engine: Engine)
     east.send(pair.message(b"event")).await;
     let late = Site::open(&two.databases[0], 1).await;
     let batch = late.batch(vec![pair.message(b"refused")]).await;
-    let outcomes = late.database.append(&[batch], now_ns()).await.unwrap();
+    let outcomes = append::commit(&late.database, &[batch], now_ns()).await.unwrap();
     assert_eq!(outcomes, [ConversationOutcome::Fenced(FenceRefusal::Closing)]);
     assert_eq!(late.texts(pair.id).await, ["event"]);
 
@@ -442,8 +439,7 @@ async fn log_reads_are_limited_and_isolate_damage(engine: Engine) {
             Page::End(heads) => format!("End {}", heads.len()),
             other => format!("{other:?}"),
         };
-        east.database
-            .read_logs(ranges, max_bytes)
+        replication::read_logs(&east.database, ranges, max_bytes)
             .await
             .unwrap()
             .into_iter()
@@ -484,7 +480,7 @@ async fn log_reads_are_limited_and_isolate_damage(engine: Engine) {
     ]
     .map(|one| (one, EPOCH));
     assert_eq!(
-        east.database.has_events(&wanted).await.unwrap(),
+        replication::has_events(&east.database, &wanted).await.unwrap(),
         [Ok(true), Ok(false), Ok(false)]
     );
 
@@ -517,14 +513,15 @@ async fn events_after_a_damaged_one_are_replicated(engine: Engine) {
     // The block was in a damaged record, so it arrives through the sweep.
     let digests = async |site: &Site| {
         let all = (Slot(0), Slot(SLOT_COUNT));
-        let page = site.database.digests(EPOCH, Kind::Registers, all, 100);
+        let page = digest::page(&site.database, EPOCH, Kind::Registers, all, 100);
         page.await.unwrap().digests
     };
     assert_ne!(digests(east).await, digests(west).await);
-    let page = east.database.registers(EPOCH, &pair.id, None).await.unwrap();
+    let page = replication::registers(&east.database, EPOCH, &pair.id, None)
+        .await
+        .unwrap();
     assert_eq!(
-        west.database
-            .has_events(&[((pair.id, page.heads), EPOCH)])
+        replication::has_events(&west.database, &[((pair.id, page.heads), EPOCH)])
             .await
             .unwrap(),
         [Ok(true)]
@@ -543,14 +540,16 @@ async fn register_repair_enables_encryption(engine: Engine) {
         .await;
     let digests = async |site: &Site| {
         let all = (Slot(0), Slot(SLOT_COUNT));
-        let page = site.database.digests(EPOCH, Kind::Registers, all, 100);
+        let page = digest::page(&site.database, EPOCH, Kind::Registers, all, 100);
         page.await.unwrap().digests
     };
     let (mut own, theirs) = (digests(east).await, digests(west).await);
     assert_eq!(unmatched(&own, &theirs), []);
     own[0].hash_encryption();
     assert_eq!(unmatched(&own, &theirs), own);
-    let page = east.database.registers(EPOCH, &pair.id, None).await.unwrap();
+    let page = replication::registers(&east.database, EPOCH, &pair.id, None)
+        .await
+        .unwrap();
     assert!(west.receive(page.parts).await);
     assert_ne!(state_of(&west.database, pair).await.key_epoch, 0);
     assert_eq!(digests(east).await, digests(west).await);

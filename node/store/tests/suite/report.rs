@@ -2,8 +2,8 @@
 
 use tim_core::id::{AccountId, Epoch, Mid, RoomId, Slot};
 use tim_core::placement;
-use tim_store::report::{AbuseReport, Details, Evidence, Filed, Filing, Query, Resolution, Terms};
-use tim_store::{Database, DeletedId, Recipient, Removal};
+use tim_store::report::{self, AbuseReport, Details, Evidence, Filed, Filing, Query, Resolution, Terms};
+use tim_store::{Database, DeletedId, Recipient, Removal, erase, expiry, outbox};
 
 use crate::repartition::{HALF, Split};
 use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
@@ -53,7 +53,7 @@ pub(crate) async fn file(database: &Database, report: &AbuseReport, later_ms: i6
         expires_ms: now_ms + 2 * DAY_MS,
         per_day: 2,
     };
-    database.file_report(EPOCH, report, terms).await.unwrap()
+    report::file(database, EPOCH, report, terms).await.unwrap()
 }
 
 pub(crate) fn query(is_resolved: bool) -> Query {
@@ -65,7 +65,7 @@ pub(crate) fn query(is_resolved: bool) -> Query {
 }
 
 pub(crate) async fn list(database: &Database, (epoch, from): (Epoch, Slot), query: &Query) -> Vec<Filed> {
-    let (rows, _) = database.reports_in_range(epoch, from, query).await.unwrap();
+    let (rows, _) = report::list_in_range(database, epoch, from, query).await.unwrap();
     rows.into_iter().map(|(_, filed)| filed.unwrap()).collect()
 }
 
@@ -78,7 +78,12 @@ async fn reports_are_limited_per_day_and_expire(engine: Engine) {
     assert_eq!(stored, Filing::Stored(id));
     assert!(matches!(file(&database, &second, 10).await, Filing::Stored(_)));
     assert_eq!(file(&database, &first, 20).await, Filing::Repeated(id));
-    assert_eq!(database.waiting_events(Recipient::Webhook, 9).await.unwrap(), []);
+    assert_eq!(
+        outbox::waiting_events(&database, Recipient::Webhook, 9)
+            .await
+            .unwrap(),
+        []
+    );
 
     let of_carol = Query {
         account: second.account.clone(),
@@ -86,13 +91,15 @@ async fn reports_are_limited_per_day_and_expire(engine: Engine) {
     };
     let found = list(&database, all, &of_carol).await;
     assert_eq!(Vec::from_iter(found.iter().map(|filed| &filed.report)), [&second]);
-    database.resolve_report(EPOCH, id, &resolution()).await.unwrap();
+    report::resolve(&database, EPOCH, id, &resolution())
+        .await
+        .unwrap();
     for (domain, expected) in [(None, 1), (Some("shop"), 1), (Some("bank"), 0)] {
         let open = Query {
             domain: domain.map(str::to_owned),
             ..query(false)
         };
-        let counted = database.count_open_reports_in_range(EPOCH, Slot(0), &open).await;
+        let counted = report::count_open_in_range(&database, EPOCH, Slot(0), &open).await;
         assert_eq!(counted.unwrap().0, expected, "{domain:?}");
     }
     assert_eq!(
@@ -114,11 +121,11 @@ async fn reports_are_limited_per_day_and_expire(engine: Engine) {
         .await;
         assert_eq!(resolved.len(), count);
         assert_eq!(
-            database.find_report(EPOCH, id, now_ms).await.unwrap().as_ref(),
+            report::find(&database, EPOCH, id, now_ms).await.unwrap().as_ref(),
             resolved.first()
         );
     }
-    database.sweep_expired(end_ms).await.unwrap();
+    expiry::sweep_expired(&database, end_ms).await.unwrap();
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_report").await, "2");
 }
 
@@ -138,24 +145,29 @@ async fn reports_move_with_their_range_and_only_open_ones_outlast_their_subject(
     edited.details.seen_text = Some("rude words".to_owned());
     file(&source, &edited, 1).await;
     let open = list(&source, (EPOCH, HALF), &query(false)).await;
-    let resolved = source
-        .resolve_report(EPOCH, open[0].id, &resolution())
+    let resolved = report::resolve(&source, EPOCH, open[0].id, &resolution())
         .await
         .unwrap();
-    let removed = source.remove_reports_in_range(EPOCH, HALF, &bob).await;
+    let removed = report::remove_in_range(&source, EPOCH, HALF, &bob).await;
     assert_eq!(removed.unwrap().0, Removal::Copying);
     split.finish(&store).await;
 
-    assert!(source.reports_in_range(EPOCH, HALF, &query(false)).await.is_err());
+    assert!(
+        report::list_in_range(&source, EPOCH, HALF, &query(false))
+            .await
+            .is_err()
+    );
     let moved = (Epoch(EPOCH.0 + 1), HALF);
     assert_eq!(list(&target, moved, &query(true)).await, [resolved.unwrap()]);
-    target.remove_reports_in_range(moved.0, HALF, &bob).await.unwrap();
+    report::remove_in_range(&target, moved.0, HALF, &bob)
+        .await
+        .unwrap();
     assert_eq!(list(&target, moved, &query(true)).await, []);
     assert_eq!(list(&target, moved, &query(false)).await, open[1..]);
 
     let carol = AccountId::new("carol").unwrap();
     for expected in [Removal::Some, Removal::Done] {
-        let removed = target.remove_reports_in_range(moved.0, HALF, &carol).await;
+        let removed = report::remove_in_range(&target, moved.0, HALF, &carol).await;
         assert_eq!(removed.unwrap().0, expected);
     }
     let kept = list(&target, moved, &query(false)).await.remove(0);
@@ -165,8 +177,7 @@ async fn reports_move_with_their_range_and_only_open_ones_outlast_their_subject(
         ..query(false)
     };
     assert_eq!(list(&target, moved, &of_next_owner).await, []);
-    target
-        .finish_deletion(moved.0, &reporter, DeletedId::Taken)
+    erase::finish_deletion(&target, moved.0, &reporter, DeletedId::Taken)
         .await
         .unwrap();
     assert_eq!(list(&target, moved, &query(false)).await, []);

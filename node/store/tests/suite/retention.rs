@@ -3,7 +3,10 @@
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Seq};
 use tim_core::placement;
-use tim_store::{CursorAdvance, Database, EntriesAfter, Keep, Retention, TrimmedPage};
+use tim_store::{
+    CursorAdvance, Database, EntriesAfter, Keep, Retention, TrimmedPage, append, cursor, load, message,
+    retention,
+};
 
 use crate::repartition::{HALF, Split};
 use crate::room::Room;
@@ -43,7 +46,9 @@ async fn walk(database: &Database, retention: &Retention, now_ns: i64) -> u64 {
     let mut behind = None;
     let mut removed = 0;
     loop {
-        let walked = database.trim_page(retention, behind, now_ns).await.unwrap();
+        let walked = retention::trim_page(database, retention, behind, now_ns)
+            .await
+            .unwrap();
         removed += walked.removed;
         behind = walked.next;
         if behind.is_none() {
@@ -54,8 +59,7 @@ async fn walk(database: &Database, retention: &Retention, now_ns: i64) -> u64 {
 
 async fn say(database: &Database, pair: &Pair, version: u64, count: usize, at_ns: i64) {
     let said = (0..count).map(|_| pair.message(b"said")).collect();
-    let outcomes = database
-        .append(&[pair.batch(version, said)], at_ns)
+    let outcomes = append::commit(database, &[pair.batch(version, said)], at_ns)
         .await
         .unwrap();
     assert_eq!(stored(&outcomes[0]).len(), count);
@@ -69,7 +73,7 @@ async fn left(database: &Database, conversation: ConversationId) -> Vec<u64> {
         limit: 500,
         max_bytes: usize::MAX,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(database, query).await.unwrap();
     entries.iter().map(|entry| entry.seq.0).collect()
 }
 
@@ -82,7 +86,7 @@ async fn confirm(database: &Database, conversation: ConversationId, of: &Account
         from: Seq(0),
         to: Seq(to),
     };
-    database.advance_cursors(&[advance]).await.unwrap();
+    cursor::advance(database, &[advance]).await.unwrap();
 }
 
 async fn only_expired_entries_are_deleted(engine: Engine) {
@@ -95,11 +99,17 @@ async fn only_expired_entries_are_deleted(engine: Engine) {
     let now_ns = NOW_NS + 6 * HOUR_NS;
     assert_eq!(walk(&database, &Retention::default(), now_ns).await, 0);
     assert_eq!(walk(&database, &direct(older_than(24)), now_ns).await, 0);
-    assert_eq!(database.trimmed_up_to(EPOCH, &pair.id).await.unwrap(), Seq(0));
+    assert_eq!(
+        message::trimmed_up_to(&database, EPOCH, &pair.id).await.unwrap(),
+        Seq(0)
+    );
     let retention = direct(older_than(3));
     assert_eq!(walk(&database, &retention, now_ns).await, 5);
     assert_eq!(left(&database, pair.id).await, [6, 7]);
-    assert_eq!(database.trimmed_up_to(EPOCH, &pair.id).await.unwrap(), Seq(5));
+    assert_eq!(
+        message::trimmed_up_to(&database, EPOCH, &pair.id).await.unwrap(),
+        Seq(5)
+    );
     assert_eq!(
         walk(&database, &retention, now_ns).await,
         0,
@@ -123,7 +133,10 @@ async fn long_conversation_is_trimmed_in_batches(engine: Engine) {
         1_202
     );
     assert_eq!(left(&database, pair.id).await, [0; 0]);
-    assert_eq!(database.trimmed_up_to(EPOCH, &pair.id).await.unwrap(), Seq(1_202));
+    assert_eq!(
+        message::trimmed_up_to(&database, EPOCH, &pair.id).await.unwrap(),
+        Seq(1_202)
+    );
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_trimmed").await, "1");
 }
 
@@ -240,10 +253,12 @@ async fn scan_visits_every_conversation_once(engine: Engine) {
                 )
             })
             .collect();
-        database.append(&batches, NOW_NS).await.unwrap();
+        append::commit(&database, &batches, NOW_NS).await.unwrap();
     }
     let retention = direct(older_than(1));
-    let first = database.trim_page(&retention, None, NOW_NS).await.unwrap();
+    let first = retention::trim_page(&database, &retention, None, NOW_NS)
+        .await
+        .unwrap();
     assert!(
         matches!(
             first,
@@ -277,5 +292,8 @@ async fn range_is_not_trimmed_during_a_copy(engine: Engine) {
     split.finish(&store).await;
     assert_eq!(walk(&target, &retention, now_ns).await, 2);
     let epoch = tim_core::id::Epoch(2);
-    assert_eq!(target.trimmed_up_to(epoch, &pair.id).await.unwrap(), Seq(2));
+    assert_eq!(
+        message::trimmed_up_to(&target, epoch, &pair.id).await.unwrap(),
+        Seq(2)
+    );
 }

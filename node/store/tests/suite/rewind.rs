@@ -9,14 +9,15 @@ use tim_core::id::{AccountId, DeviceClass, Epoch, Seq, Slot};
 use tim_core::mailbox::MailboxId;
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_core::rewind::{Cause, HighWaterMark, RESTORED};
-use tim_store::repartition::Standbys;
+use tim_store::repartition::{self, Standbys};
 use tim_store::{
     ADDRESS_CREDENTIAL, Account, Advanced, Changed, Created, CursorAdvance, Database, EntriesAfter,
-    ListEntry, Listed, ListedConversation, ScanPosition, Store, StoreError,
+    ListEntry, Listed, ListedConversation, ScanPosition, Store, StoreError, account, append, backup, cursor,
+    erase, load, mailbox, probe, rewind, roster, token,
 };
 
 use crate::encryption::{encrypted_room, key_epoch};
-use crate::mailbox;
+use crate::mailbox::{CONTEXT, INVITATION};
 use crate::repartition::{HALF, Split};
 use crate::replication::site::{Site, now_ns};
 use crate::room::Room;
@@ -41,7 +42,11 @@ const LOSE_COMMITS: &str = "UPDATE tim_timeline SET mark = mark - 1";
 /// Declares a failover, and returns its epoch. No row is lost.
 pub(crate) async fn rewind(fresh: &Fresh, database: &Database) -> u64 {
     fresh.sql(FAIL_OVER).await;
-    database.settle_timeline(true).await.unwrap().unwrap().epoch
+    rewind::settle_timeline(database, true)
+        .await
+        .unwrap()
+        .unwrap()
+        .epoch
 }
 
 #[track_caller]
@@ -85,7 +90,7 @@ fn addressee(entry: &Entry) -> Option<AccountId> {
 
 /// Takes a snapshot. Returns the error code.
 async fn back_up(store: &Store) -> Result<(), &'static str> {
-    let taken = Box::pin(store.backup_snapshot()).await;
+    let taken = Box::pin(backup::snapshot(store)).await;
     let (snapshot, _) = taken.map_err(|report| report.cause().code)?;
     snapshot.close().await;
     Ok(())
@@ -109,31 +114,31 @@ async fn operate(database: &Database, pair: &Pair) -> Vec<(&'static str, Option<
         },
     }];
     let (batches, advances) = ([pair.batch(2, vec![pair.message(b"text")])], advance(pair, 1));
-    let invitation = [((MailboxId([1; 32]), mailbox::INVITATION), EPOCH)];
+    let invitation = [((MailboxId([1; 32]), INVITATION), EPOCH)];
     let (alice, start) = (person(pair.one.clone(), "hash"), ScanPosition::at(Slot(0)));
     let mut codes = Vec::new();
     macro_rules! run {
-        ($($method:ident($($argument:expr),*);)+) => {$(
-            let error = Box::pin(database.$method($($argument),*)).await.err();
-            codes.push((stringify!($method), error.map(|error| error.cause().code)));
+        ($($module:ident::$function:ident($($argument:expr),*);)+) => {$(
+            let error = Box::pin($module::$function(database $(, $argument)*)).await.err();
+            codes.push((stringify!($module::$function), error.map(|error| error.cause().code)));
         )+};
     }
     run! {
-        record_repair(database.high_water_mark().epoch(), None);
-        append(&batches, NOW_NS);
-        open_conversations(&[(pair.id, EPOCH)]);
-        entries_after(entries);
-        advance_cursors(&advances);
-        create_account(EPOCH, &alice);
-        find_account(EPOCH, &pair.one);
-        put_token(EPOCH, b"token", b"alice", i64::MAX);
-        list_conversations(&listed);
-        change_mailboxes(&invitation, &mailbox::CONTEXT, None);
-        changed_conversations(EPOCH, &start, 0, addressee);
-        current_fences();
-        reopen_closing(Slot(0), 1);
-        abort_repartitions();
-        probe();
+        rewind::record_repair(database.high_water_mark().epoch(), None);
+        append::commit(&batches, NOW_NS);
+        load::open_conversations(&[(pair.id, EPOCH)]);
+        load::entries_after(entries);
+        cursor::advance(&advances);
+        account::create(EPOCH, &alice);
+        account::find(EPOCH, &pair.one);
+        token::put(EPOCH, b"token", b"alice", i64::MAX);
+        roster::list_conversations(&listed);
+        mailbox::change(&invitation, &CONTEXT, None);
+        rewind::changed_conversations(EPOCH, &start, 0, addressee);
+        repartition::current_fences();
+        repartition::reopen_closing(Slot(0), 1);
+        repartition::abort_repartitions();
+        probe::run();
     }
     codes
 }
@@ -153,10 +158,10 @@ async fn operations_are_refused_until_the_timeline_is_settled(engine: Engine) {
         for (operation, code) in Box::pin(operate(&database, &pair)).await {
             assert_eq!(code, Some("TIM-S172"), "{cause:?}: {operation}");
         }
-        assert_server_changed(database.advance_high_water_mark().await);
+        assert_server_changed(rewind::advance_high_water_mark(&database).await);
         assert_eq!(back_up(&store).await, Err("TIM-S172"));
 
-        let rewind = database.settle_timeline(true).await.unwrap().unwrap();
+        let rewind = rewind::settle_timeline(&database, true).await.unwrap().unwrap();
         assert_eq!((rewind.cause, rewind.epoch), (cause, store.rewind_epoch()));
         assert!(rewind.epoch > before);
         for (operation, code) in Box::pin(operate(&database, &pair)).await {
@@ -180,7 +185,12 @@ async fn concurrent_nodes_declare_one_rewind(engine: Engine) {
     };
     assert_eq!(idle.standbys().await.unwrap(), standbys);
     let settle = async || {
-        let settled = join_all(nodes.iter().map(|database| database.settle_timeline(true))).await;
+        let settled = join_all(
+            nodes
+                .iter()
+                .map(|database| rewind::settle_timeline(database, true)),
+        )
+        .await;
         Vec::from_iter(settled.into_iter().filter_map(Result::unwrap))
     };
     assert_eq!(settle().await, []);
@@ -203,9 +213,9 @@ async fn concurrent_nodes_declare_one_rewind(engine: Engine) {
     // Positions that were read before it may name other entries.
     let (epoch, advances) = (rewind(&fresh, &nodes[0]).await, advance(&pair, 3));
     for database in [&nodes[0], &idle] {
-        assert_server_changed(database.advance_cursors_as_of(declared[0].epoch, &advances).await);
+        assert_server_changed(cursor::advance_as_of(database, declared[0].epoch, &advances).await);
     }
-    let moved = idle.advance_cursors_as_of(epoch, &advances).await.unwrap();
+    let moved = cursor::advance_as_of(&idle, epoch, &advances).await.unwrap();
     assert_eq!(moved, [Ok(Advanced::Moved)]);
 }
 
@@ -216,7 +226,7 @@ async fn new_process_finds_lost_commits_only_through_a_saved_mark(engine: Engine
     Pair::new("alice", "bob").befriend(&database).await;
     // The second call follows no write.
     for _ in 0..2 {
-        database.advance_high_water_mark().await.unwrap();
+        rewind::advance_high_water_mark(&database).await.unwrap();
         assert_eq!(database.high_water_mark(), HighWaterMark(first.0 + 1));
     }
     let marked_ms = database.timeline().unwrap().marked_ms;
@@ -224,10 +234,10 @@ async fn new_process_finds_lost_commits_only_through_a_saved_mark(engine: Engine
 
     fresh.sql(LOSE_COMMITS).await;
     let (store, restarted) = node(&fresh).await;
-    restarted.probe().await.unwrap();
+    probe::run(&restarted).await.unwrap();
     store.expect_high_water_mark(database.name(), database.high_water_mark());
-    assert_server_changed(restarted.probe().await);
-    let rewind = restarted.settle_timeline(true).await.unwrap().unwrap();
+    assert_server_changed(probe::run(&restarted).await);
+    let rewind = rewind::settle_timeline(&restarted, true).await.unwrap().unwrap();
     assert_eq!((rewind.cause, rewind.intact_ms), (Cause::LostCommits, marked_ms));
     assert_eq!(store.rewind_summary().repair.since_ms, marked_ms);
 }
@@ -257,7 +267,7 @@ async fn every_rewind_changes_every_key_epoch(engine: Engine) {
     for declaring in [&site.database, &other] {
         let stale = Box::pin(messages()).await;
         rewind(&fresh, declaring).await;
-        for outcome in site.database.append(&stale, now_ns()).await.unwrap() {
+        for outcome in append::commit(&site.database, &stale, now_ns()).await.unwrap() {
             let ConversationOutcome::Done { verdicts, .. } = outcome else {
                 panic!("{outcome:?}");
             };
@@ -265,7 +275,7 @@ async fn every_rewind_changes_every_key_epoch(engine: Engine) {
         }
 
         let (current, cached) = (Box::pin(messages()).await, site.store.cached_batches());
-        for outcome in site.database.append(&current, now_ns()).await.unwrap() {
+        for outcome in append::commit(&site.database, &current, now_ns()).await.unwrap() {
             assert_eq!(stored(&outcome).len(), 1);
         }
         assert_eq!(site.store.cached_batches() > cached, engine == Engine::Postgres);
@@ -302,26 +312,31 @@ async fn new_accounts_and_backups_wait_for_the_repair(engine: Engine) {
         for (database, epoch, is_upper) in [(&intact, EPOCH, false), (&rewound, Epoch(2), true)] {
             let mut ids = (0..).map(|number| account(&format!("{prefix}-{number}")));
             let id = ids.find(|id| (placement::slot(id.as_bytes()) >= HALF) == is_upper);
-            let created = Box::pin(database.create_account(epoch, &person(id.unwrap(), password_hash))).await;
+            let created = Box::pin(account::create(
+                database,
+                epoch,
+                &person(id.unwrap(), password_hash),
+            ))
+            .await;
             results.push(created.map_err(|error| error.cause().code));
         }
         results
     };
     let epoch = rewind(&split.target, &rewound).await;
-    intact.probe().await.unwrap();
-    assert!(intact.is_timeline_outdated());
-    assert_eq!(intact.settle_timeline(true).await.unwrap(), None);
+    probe::run(&intact).await.unwrap();
+    assert!(rewind::is_timeline_outdated(&intact));
+    assert_eq!(rewind::settle_timeline(&intact, true).await.unwrap(), None);
     assert_eq!(intact.high_water_mark().epoch(), epoch);
 
-    intact.record_repair(epoch, Some(HALF)).await.unwrap();
+    rewind::record_repair(&intact, epoch, Some(HALF)).await.unwrap();
     assert_eq!(store.rewind_summary().repair.scanned, HALF);
-    assert_server_changed(intact.record_repair(epoch - 1, None).await);
+    assert_server_changed(rewind::record_repair(&intact, epoch - 1, None).await);
     assert_eq!(create("person", "hash").await, [Err("TIM-S170"); 2]);
     assert_eq!(back_up(&store).await, Err("TIM-S170"));
     // An address belongs to its key.
     assert_eq!(create("address", ADDRESS_CREDENTIAL).await, [Ok(Created::New); 2]);
 
-    intact.record_repair(epoch, None).await.unwrap();
+    rewind::record_repair(&intact, epoch, None).await.unwrap();
     assert_eq!(create("person", "hash").await, [Ok(Created::New); 2]);
     assert_eq!(back_up(&store).await, Ok(()));
     let names = store.rewind_summary().databases.into_iter().map(|(name, _)| name);
@@ -361,11 +376,11 @@ async fn scan_finds_the_accounts_of_changed_conversations(engine: Engine) {
         first(&system, Operation::System, b"carol"),
         first(&Pair::new("alice", "unnamed"), Operation::AddFriend, b""),
     ]);
-    for outcome in database.append(&batches, NOW_NS).await.unwrap() {
+    for outcome in append::commit(&database, &batches, NOW_NS).await.unwrap() {
         assert_eq!(stored(&outcome).len(), 1);
     }
     expected.insert((system.other, None));
-    let outcomes = database.append(&[request(&old)], SINCE_NS - 1_000_000_000).await;
+    let outcomes = append::commit(&database, &[request(&old)], SINCE_NS - 1_000_000_000).await;
     assert_eq!(stored(&outcomes.unwrap()[0]).len(), 1);
 
     // Only the senders name the accounts. Frank's ID has been freed.
@@ -373,8 +388,7 @@ async fn scan_finds_the_accounts_of_changed_conversations(engine: Engine) {
     for pair in [&friends, &freed] {
         pair.befriend(&database).await;
     }
-    database
-        .hide_history(EPOCH, &freed.id, &freed.other)
+    erase::hide_history(&database, EPOCH, &freed.id, &freed.other)
         .await
         .unwrap();
     expected.insert(side(&freed, &freed.one, &freed.other));
@@ -399,7 +413,7 @@ async fn scan_finds_the_accounts_of_changed_conversations(engine: Engine) {
     let (mut position, mut found) = (ScanPosition::at(Slot(0)), BTreeSet::new());
     let (mut pages, mut unidentified) = (0, 0);
     while position.slot().0 < SLOT_COUNT {
-        let page = database.changed_conversations(EPOCH, &position, SINCE_NS, addressee);
+        let page = rewind::changed_conversations(&database, EPOCH, &position, SINCE_NS, addressee);
         let page = page.await.unwrap();
         found.extend(page.found.into_iter().map(|one| (one.account, one.listed)));
         position = page.next;

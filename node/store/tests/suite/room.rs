@@ -9,7 +9,10 @@ use tim_core::conversation::{
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, Epoch, RoomId, Seq, Version};
 use tim_core::placement;
-use tim_store::{CursorAdvance, Database, EntriesAfter, HistoryQuery, PositionQuery, StandingQuery};
+use tim_store::{
+    CursorAdvance, Database, EntriesAfter, HistoryQuery, PositionQuery, StandingQuery, cursor, history, load,
+    room,
+};
 
 use crate::support::{EPOCH, Engine, Fresh, account, append_one, next_key, on_every_engine};
 
@@ -124,8 +127,7 @@ impl Room {
 
     pub(crate) async fn state(&self, database: &Database) -> ConversationState {
         let asked = [(self.conversation, self.epoch)];
-        database
-            .open_conversations(&asked)
+        load::open_conversations(database, &asked)
             .await
             .unwrap()
             .remove(0)
@@ -138,7 +140,11 @@ impl Room {
             epoch: self.epoch,
             account: account(of),
         };
-        database.positions(&[query]).await.unwrap().remove(0).unwrap()
+        load::positions(database, &[query])
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap()
     }
 }
 
@@ -179,7 +185,7 @@ async fn room_stores_its_members_and_messages(engine: Engine) {
         limit: 10,
         max_bytes: usize::MAX,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(&database, query).await.unwrap();
     let kinds: Vec<EntryKind> = entries.iter().map(|entry| entry.kind).collect();
     assert_eq!(
         kinds,
@@ -192,8 +198,7 @@ async fn room_stores_its_members_and_messages(engine: Engine) {
         ]
     );
     assert_eq!(entries[4].audience, [account("f")]);
-    let quiet = database
-        .quiet_runs(&room.conversation, EPOCH, &account("nobody"))
+    let quiet = room::quiet_runs(&database, &room.conversation, EPOCH, &account("nobody"))
         .await
         .unwrap();
     let founder = room.position(&database, "f").await.windows.unwrap();
@@ -211,18 +216,18 @@ async fn room_stores_its_members_and_messages(engine: Engine) {
         limit: 10,
         max_bytes: 1 << 20,
     };
-    let history = database.history(query).await.unwrap();
+    let history = history::page(&database, query).await.unwrap();
     assert_eq!(history.iter().map(|entry| entry.seq).collect::<Vec<_>>(), [said]);
     room.ask(&database, "p", "p", RoomOperation::Revoke(said.into()))
         .await
         .unwrap();
-    assert!(database.history(query).await.unwrap().is_empty());
+    assert!(history::page(&database, query).await.unwrap().is_empty());
     let standings = ["f", "a", "s"].map(|name| StandingQuery {
         conversation: room.conversation,
         epoch: EPOCH,
         account: account(name),
     });
-    let found = database.standings(&standings).await.unwrap();
+    let found = room::standings(&database, &standings).await.unwrap();
     let found: Vec<Option<Standing>> = found
         .into_iter()
         .map(|row| row.unwrap().map(|row| row.standing))
@@ -277,7 +282,7 @@ async fn removed_member_sees_only_earlier_messages(engine: Engine) {
         from: Seq(came.0 - 1),
         to: kicked,
     };
-    database.advance_cursors(&[advance]).await.unwrap();
+    cursor::advance(&database, &[advance]).await.unwrap();
     assert_eq!(room.position(&database, "p").await.cursor(&p, class), kicked);
 }
 
@@ -301,8 +306,7 @@ async fn large_room_is_read_in_pages(engine: Engine) {
         let pulls = pulls.collect();
         room.run(&database, pulls).await;
     }
-    let mut found = database
-        .room_accounts(&room.conversation, EPOCH, &[Standing::MEMBER])
+    let mut found = room::accounts(&database, &room.conversation, EPOCH, &[Standing::MEMBER])
         .await
         .unwrap();
     found.sort();
@@ -328,7 +332,7 @@ async fn large_room_is_read_in_pages(engine: Engine) {
         max_bytes: 1 << 20,
     };
     let before = database.statements_sent();
-    let history = database.history(query).await.unwrap();
+    let history = history::page(&database, query).await.unwrap();
     let statements = database.statements_sent() - before;
     assert_eq!(history.len(), 2);
     assert_eq!(history[1].seq, first.unwrap());

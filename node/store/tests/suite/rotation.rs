@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use tim_store::keys::StorageKey;
-use tim_store::rotation::{KeyState, RotationStep};
-use tim_store::{Account, Database, Recipient, StorageKeys, Store, StoreConfig, StoreError};
+use tim_store::rotation::{self, KeyState, RotationStep};
+use tim_store::{
+    Account, Database, Recipient, StorageKeys, Store, StoreConfig, StoreError, account, attachment,
+    migration, outbox, probe,
+};
 
 use crate::repartition::{Split, check_filled, fill, pairs};
 use crate::support::{
@@ -45,13 +48,15 @@ pub(crate) fn ring() -> [StorageKey; 2] {
 /// A node that has just started with both keys.
 fn restarted(fresh: &Fresh) -> Database {
     let (store, database) = fresh.raw_node();
-    store.extend_keys(&ring()).unwrap();
+    rotation::extend_keys(&store, &ring()).unwrap();
     database
 }
 
 /// Counts the cells that have the first key, in SQL.
 async fn with_old_key(fresh: &Fresh) -> u64 {
-    let id = fresh.raw_node().0.extend_keys(&ring()[..1]).unwrap().0 as u32;
+    let id = rotation::extend_keys(&fresh.raw_node().0, &ring()[..1])
+        .unwrap()
+        .0 as u32;
     let id = match fresh.engine {
         Engine::Postgres => format!(r"'\x{id:08x}'"),
         Engine::Sqlite | Engine::MariaDb => format!("X'{id:08x}'"),
@@ -66,7 +71,9 @@ async fn with_old_key(fresh: &Fresh) -> u64 {
 /// Rotates until the scan is done or paused.
 pub(crate) async fn rotate(database: &Database) -> RotationStep {
     loop {
-        if let step @ (RotationStep::Done | RotationStep::Paused) = database.rotate(2).await.unwrap() {
+        if let step @ (RotationStep::Done | RotationStep::Paused) =
+            rotation::rotate(database, 2).await.unwrap()
+        {
             return step;
         }
     }
@@ -84,13 +91,16 @@ async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: En
         .sql("UPDATE tim_message SET sealed = substr(sealed, 1, 40) WHERE seq = 1")
         .await;
     assert_eq!(with_old_key(&fresh).await, 1_102);
-    let (ticket, late_writer) = (store.issue_ticket(&7_u8).unwrap(), restarted(&fresh));
+    let (ticket, late_writer) = (
+        attachment::issue_ticket(&store, &7_u8).unwrap(),
+        restarted(&fresh),
+    );
 
     let mut version = 3;
     loop {
         let node = restarted(&fresh);
-        if node.rotate(2).await.unwrap() == RotationStep::Done {
-            assert_eq!(node.key_state(), Some(COMPLETE));
+        if rotation::rotate(&node, 2).await.unwrap() == RotationStep::Done {
+            assert_eq!(rotation::key_state(&node), Some(COMPLETE));
             break;
         }
         pair.send(&node, version).await.unwrap();
@@ -100,13 +110,15 @@ async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: En
     // It encrypts with the first key before its transaction reads the fence.
     pair.send(&late_writer, version).await.unwrap();
     let online = [(pair.one.clone(), EPOCH)];
-    let event = late_writer.put_presence_events(&online, true, &[Recipient::Webhook], NOW_NS);
+    let event = outbox::put_presence_events(&late_writer, &online, true, &[Recipient::Webhook], NOW_NS);
     event.await.unwrap();
     for error in [
         pair.send(&without_key, version + 1).await,
-        without_key.probe().await,
+        probe::run(&without_key).await,
         // This scan takes no fence, and must not report the event as corrupt.
-        without_key.waiting_events(Recipient::Webhook, 1).await.map(drop),
+        outbox::waiting_events(&without_key, Recipient::Webhook, 1)
+            .await
+            .map(drop),
     ] {
         assert!(
             matches!(error, Err(StoreError::StorageKeyMissing { generation: 2, .. })),
@@ -116,15 +128,21 @@ async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: En
     assert_eq!(with_old_key(&fresh).await, 1, "the corrupt row blocks nothing");
     assert_eq!(state_of(&late_writer, &pair).await.version.0, version + 1);
 
-    assert_eq!(store.open_ticket(&ticket), Some(7_u8));
-    store.extend_keys(&ring()).unwrap();
+    assert_eq!(attachment::open_ticket(&store, &ticket), Some(7_u8));
+    rotation::extend_keys(&store, &ring()).unwrap();
     pair.send(&without_key, version + 1).await.unwrap();
-    assert_eq!(store.open_ticket::<u8>(&ticket), None);
-    assert_eq!(store.open_ticket(&store.issue_ticket(&8_u8).unwrap()), Some(8_u8));
+    assert_eq!(attachment::open_ticket::<u8>(&store, &ticket), None);
+    assert_eq!(
+        attachment::open_ticket(&store, &attachment::issue_ticket(&store, &8_u8).unwrap()),
+        Some(8_u8)
+    );
 
     let (other, other_key) = fresh.raw_node();
-    other.extend_keys(&[KEY.into(), [3; 32].into()]).unwrap();
-    assert_eq!(other_key.prepare().await.unwrap_err().cause().code, "TIM-S123");
+    rotation::extend_keys(&other, &[KEY.into(), [3; 32].into()]).unwrap();
+    assert_eq!(
+        migration::prepare(&other_key).await.unwrap_err().cause().code,
+        "TIM-S123"
+    );
 }
 
 /// A node that has retired the first key.
@@ -149,9 +167,9 @@ async fn retired_key_opens_no_row_and_is_refused_while_in_use(engine: Engine) {
         domain: None,
     };
     let (fresh, alice, forged) = (Fresh::new(engine).await, row("alice"), row("forged"));
-    fresh.node().await.create_account(EPOCH, &alice).await.unwrap();
+    account::create(&fresh.node().await, EPOCH, &alice).await.unwrap();
     let (old, strict) = (restarted(&fresh), with_retired_key(&fresh));
-    let early = strict.prepare().await;
+    let early = migration::prepare(&strict).await;
     assert!(
         matches!(early, Err(StoreError::StorageKeyRetired { generation: 1, .. })),
         "{early:?}"
@@ -160,24 +178,24 @@ async fn retired_key_opens_no_row_and_is_refused_while_in_use(engine: Engine) {
 
     // An attacker with the first key and write access to the database adds a row with that key.
     fresh.sql("UPDATE tim_storage_key SET active = 1").await;
-    old.create_account(EPOCH, &forged).await.unwrap();
+    account::create(&old, EPOCH, &forged).await.unwrap();
     fresh.sql("UPDATE tim_storage_key SET active = 2").await;
-    strict.prepare().await.unwrap();
+    migration::prepare(&strict).await.unwrap();
     assert_eq!(
-        strict.find_account(EPOCH, &alice.id).await.unwrap(),
+        account::find(&strict, EPOCH, &alice.id).await.unwrap(),
         Some(alice.clone())
     );
-    assert!(old.find_account(EPOCH, &forged.id).await.unwrap().is_some());
-    let read = strict.find_account(EPOCH, &forged.id).await;
+    assert!(account::find(&old, EPOCH, &forged.id).await.unwrap().is_some());
+    let read = account::find(&strict, EPOCH, &forged.id).await;
     assert!(matches!(read, Err(StoreError::DamagedRow { .. })), "{read:?}");
 
     let added = Fresh::new(engine).await;
     let database = with_retired_key(&added);
-    database.prepare().await.unwrap();
-    database.create_fences(&whole("d0")).await.unwrap();
-    database.create_account(EPOCH, &alice).await.unwrap();
+    migration::prepare(&database).await.unwrap();
+    migration::create_fences(&database, &whole("d0")).await.unwrap();
+    account::create(&database, EPOCH, &alice).await.unwrap();
     assert_eq!(
-        (database.key_state(), with_old_key(&added).await),
+        (rotation::key_state(&database), with_old_key(&added).await),
         (Some(COMPLETE), 0)
     );
 }
@@ -194,9 +212,12 @@ async fn rotation_waits_for_running_transactions(engine: Engine) {
     };
     // Before the activation, and before the scan.
     for _ in 0..2 {
-        assert_eq!(database.rotate(2).await.unwrap(), RotationStep::Switched);
+        assert_eq!(
+            rotation::rotate(&database, 2).await.unwrap(),
+            RotationStep::Switched
+        );
         running.run(hold_fence).await;
-        let step = tokio::time::timeout(Duration::from_millis(200), database.rotate(2)).await;
+        let step = tokio::time::timeout(Duration::from_millis(200), rotation::rotate(&database, 2)).await;
         assert!(!matches!(step, Ok(Ok(_))), "{step:?}");
         running.run("ROLLBACK").await;
     }
@@ -208,9 +229,9 @@ async fn repartition_pauses_the_scan_and_restarts_it_in_the_target(engine: Engin
     let store: Store = split.node().await;
     let pairs = pairs(10);
     fill(&store, &pairs).await;
-    store.extend_keys(&ring()).unwrap();
+    rotation::extend_keys(&store, &ring()).unwrap();
     let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
-    target.prepare().await.unwrap();
+    migration::prepare(&target).await.unwrap();
     assert_eq!(rotate(&target).await, RotationStep::Done);
 
     split.copied(&store).await;
@@ -251,7 +272,7 @@ async fn postgres_rewrites_messages_in_stored_order_and_returns_for_moved_ones()
     };
     let (old, database) = (key_of(1).await, restarted(&fresh));
     while key_of(2_000).await == old {
-        assert_ne!(database.rotate(2).await.unwrap(), RotationStep::Done);
+        assert_ne!(rotation::rotate(&database, 2).await.unwrap(), RotationStep::Done);
     }
     assert_eq!(key_of(1).await, old, "it is on the last page");
 

@@ -4,8 +4,11 @@ use std::path::Path;
 
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{DeviceClass, Mid, Seq};
-use tim_store::replication::CursorId;
-use tim_store::{Account, Block, CursorAdvance, Keep, ListEntry, Listed, ListedConversation, Retention};
+use tim_store::ids::CursorId;
+use tim_store::{
+    Account, Block, CursorAdvance, Keep, ListEntry, Listed, ListedConversation, Retention, account, cursor,
+    retention, roster, token,
+};
 
 use crate::replication::site::Site;
 use crate::room::Room;
@@ -43,7 +46,9 @@ async fn erased_ciphertext_is_not_left_in_a_sqlite_file() {
         direct: nothing,
         ..Retention::default()
     };
-    let trimmed = database.trim_page(&retention, None, NOW_NS + 10).await.unwrap();
+    let trimmed = retention::trim_page(&database, &retention, None, NOW_NS + 10)
+        .await
+        .unwrap();
     assert_eq!(trimmed.removed, 5);
     assert_eq!(found_in_file(&fresh, &sealed).await, [false, false]);
 }
@@ -89,30 +94,37 @@ async fn database_dump_contains_no_plaintext(engine: Engine) {
         name: None,
         domain: None,
     };
-    database.create_account(EPOCH, &one).await.unwrap();
-    database
-        .put_token(EPOCH, CANARIES[5].as_bytes(), CANARIES[0].as_bytes(), 1)
-        .await
-        .unwrap();
+    account::create(&database, EPOCH, &one).await.unwrap();
+    token::put(
+        &database,
+        EPOCH,
+        CANARIES[5].as_bytes(),
+        CANARIES[0].as_bytes(),
+        1,
+    )
+    .await
+    .unwrap();
     let block = Block {
         account: account(CANARIES[0]),
         until_ms: 1,
     };
-    database.block_account(EPOCH, &block, 1).await.unwrap();
+    account::block(&database, EPOCH, &block, 1).await.unwrap();
     let listed = ListedConversation {
         conversation: pair.id,
         what: Listed::Direct(pair.other.clone()),
     };
-    database
-        .list_conversations(&[ListEntry {
+    roster::list_conversations(
+        &database,
+        &[ListEntry {
             account: pair.one.clone(),
             epoch: EPOCH,
             listed,
-        }])
-        .await
-        .unwrap()
-        .remove(0)
-        .unwrap();
+        }],
+    )
+    .await
+    .unwrap()
+    .remove(0)
+    .unwrap();
     let advance = CursorAdvance {
         conversation: pair.id,
         epoch: EPOCH,
@@ -121,7 +133,7 @@ async fn database_dump_contains_no_plaintext(engine: Engine) {
         from: Seq(0),
         to: Seq(3),
     };
-    database.advance_cursors(&[advance]).await.unwrap();
+    cursor::advance(&database, &[advance]).await.unwrap();
 
     let site = Site::open(&fresh, 1).await.replicating(&[2]);
     let mid = site.send(pair.message(CANARIES[2].as_bytes())).await.mid();

@@ -6,11 +6,13 @@ use tim_core::conversation::{ConversationBatch, Entry, Operation, RoomOperation,
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
-use tim_store::replication::snapshot::{CopyToken, Page, Position, Stage};
-use tim_store::replication::{Subject, Topology};
+use tim_store::owed::Subject;
+use tim_store::replication::snapshot::{self, CopyToken, Page, Position, Stage};
+use tim_store::replication::{Topology, digest};
 use tim_store::{
     Account, Block, CursorAdvance, Database, Deletion, EntriesAfter, Keep, ListEntry, Listed,
-    ListedConversation, Removal, Retention, StandingQuery, StorageKeys, Store, StoreConfig,
+    ListedConversation, Removal, Retention, StandingQuery, StorageKeys, Store, StoreConfig, account,
+    annotation, append, cursor, deletion, load, migration, retention, room, roster, rotation,
 };
 
 use crate::annotations::edit;
@@ -55,10 +57,10 @@ impl Site {
             homes: HomePlacement::PerConversation,
         };
         let map = PartitionMap::new(vec![range(0), range(SLOT_COUNT / 4 * u32::from(number))], 1).unwrap();
-        database.prepare().await.unwrap();
-        database.create_fences(&map).await.unwrap();
-        while database.key_state().unwrap().active < 2 {
-            database.rotate(2).await.unwrap();
+        migration::prepare(&database).await.unwrap();
+        migration::create_fences(&database, &map).await.unwrap();
+        while rotation::key_state(&database).unwrap().active < 2 {
+            rotation::rotate(&database, 2).await.unwrap();
         }
         Self {
             fresh,
@@ -86,7 +88,7 @@ impl Site {
             name: None,
             domain: None,
         };
-        self.database.create_account(EPOCH, &account).await.unwrap();
+        account::create(&self.database, EPOCH, &account).await.unwrap();
     }
 
     async fn list(&self, pair: &Pair) {
@@ -98,7 +100,9 @@ impl Site {
                 what: Listed::Direct(pair.other.clone()),
             },
         };
-        self.database.list_conversations(&[entry]).await.unwrap();
+        roster::list_conversations(&self.database, &[entry])
+            .await
+            .unwrap();
     }
 
     async fn delete(&self, name: &str) {
@@ -109,8 +113,7 @@ impl Site {
             foreign: false,
             is_lost: false,
         };
-        self.database
-            .begin_deletion(EPOCH, &deletion, false)
+        account::begin_deletion(&self.database, EPOCH, &deletion, false)
             .await
             .unwrap()
             .unwrap();
@@ -151,7 +154,9 @@ impl Site {
             )
         };
         let changes: Vec<_> = accounts.iter().map(change).collect();
-        self.database.change_member_states(&changes, 1).await.unwrap();
+        tim_store::member_state::change(&self.database, &changes, 1)
+            .await
+            .unwrap();
     }
 
     async fn keep_newest(&self, count: u64) {
@@ -164,8 +169,7 @@ impl Site {
             ..Retention::default()
         };
         assert!(
-            self.database
-                .trim_page(&retention, None, NOW_NS)
+            retention::trim_page(&self.database, &retention, None, NOW_NS)
                 .await
                 .unwrap()
                 .removed
@@ -183,7 +187,7 @@ impl Site {
                 limit: 500,
                 max_bytes: usize::MAX,
             };
-            let page = self.database.entries_after(query).await.unwrap();
+            let page = load::entries_after(&self.database, query).await.unwrap();
             if page.is_empty() {
                 return all;
             }
@@ -207,9 +211,7 @@ impl Site {
     async fn digests(&self, kind: Kind, limit: usize) -> Vec<Digest> {
         let (mut all, mut from) = (Vec::new(), Slot(0));
         while from < END {
-            let page = self
-                .database
-                .digests(EPOCH, kind, (from, END), limit)
+            let page = digest::page(&self.database, EPOCH, kind, (from, END), limit)
                 .await
                 .unwrap();
             assert!(page.until > from && page.until <= self.map.end_of(from));
@@ -231,8 +233,8 @@ struct Join<'a> {
 impl<'a> Join<'a> {
     async fn resume(source: &'a Site, target: &'a Site) -> Self {
         let token = CopyToken::random();
-        let checkpoint = target.database.claim_copy(token).await.unwrap();
-        let discard = || target.database.discard_partial_copy(EPOCH, token, checkpoint);
+        let checkpoint = snapshot::claim_copy(&target.database, token).await.unwrap();
+        let discard = || snapshot::discard_partial_copy(&target.database, EPOCH, token, checkpoint);
         while discard().await.unwrap().unwrap() != Removal::Done {}
         Self {
             source,
@@ -245,10 +247,7 @@ impl<'a> Join<'a> {
     async fn read(&self) -> Option<Page> {
         let position = Position::decode(&self.position.encode()).unwrap();
         let until = self.target.map.end_of(position.slot);
-        let page = self
-            .source
-            .database
-            .read_snapshot(EPOCH, &position, until)
+        let page = snapshot::read(&self.source.database, EPOCH, &position, until)
             .await
             .unwrap()?;
         Some(Page::decode(&page.encode()).unwrap())
@@ -258,9 +257,7 @@ impl<'a> Join<'a> {
     async fn step(&mut self) -> usize {
         let page = self.read().await.unwrap();
         assert!(
-            self.target
-                .database
-                .write_snapshot(EPOCH, self.token, &page)
+            snapshot::write(&self.target.database, EPOCH, self.token, &page)
                 .await
                 .unwrap()
         );
@@ -336,7 +333,7 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
     };
     let requests: Vec<ConversationBatch> = (0..2_400).map(request).collect();
     for batch in requests.chunks(200) {
-        source.database.append(batch, NOW_NS).await.unwrap();
+        append::commit(&source.database, batch, NOW_NS).await.unwrap();
     }
     let mut room = Room::named("room");
     room.ask(&source.database, "alice", "alice", RoomOperation::Create)
@@ -351,14 +348,14 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
         account: account("bob"),
         until_ms: i64::MAX,
     };
-    source.database.block_account(EPOCH, &block, 1).await.unwrap();
+    account::block(&source.database, EPOCH, &block, 1).await.unwrap();
     // A device class may get a cursor before its conversation has a row.
     let unborn = placement::system_conversation(&pair.one);
     let cursors = [
         cursor(pair.id, &pair.other, 1, 9),
         cursor(unborn, &pair.one, 1, 0),
     ];
-    source.database.advance_cursors(&cursors).await.unwrap();
+    cursor::advance(&source.database, &cursors).await.unwrap();
 
     let sizes = Join::resume(&source, &target).await.finish().await;
     assert!(
@@ -384,9 +381,12 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
         assert_eq!(BucketHashes::of(&own), BucketHashes::of(&other));
     }
     let accounts = ["alice", "gone"].map(|name| (account(name), EPOCH));
-    let found = target.database.find_accounts(&accounts).await.unwrap();
-    assert_eq!(found, source.database.find_accounts(&accounts).await.unwrap());
-    assert_eq!(target.database.deletions().await.unwrap().len(), 1);
+    let found = account::find_many(&target.database, &accounts).await.unwrap();
+    assert_eq!(
+        found,
+        account::find_many(&source.database, &accounts).await.unwrap()
+    );
+    assert_eq!(deletion::list(&target.database).await.unwrap().len(), 1);
     target.say(&pair, 1, b"continued").await;
     assert_eq!(target.entries(pair.id).await.last().unwrap().seq, Seq(14));
 }
@@ -408,9 +408,7 @@ async fn large_room_is_copied_at_one_version_while_it_changes(engine: Engine) {
     let cursors = members
         .iter()
         .map(|member| cursor(room.conversation, member, 1, 1));
-    source
-        .database
-        .advance_cursors(&cursors.collect::<Vec<_>>())
+    cursor::advance(&source.database, &cursors.collect::<Vec<_>>())
         .await
         .unwrap();
 
@@ -441,9 +439,7 @@ async fn large_room_is_copied_at_one_version_while_it_changes(engine: Engine) {
         epoch: EPOCH,
         account: member.clone(),
     });
-    let found = target
-        .database
-        .standings(&queries.collect::<Vec<_>>())
+    let found = room::standings(&target.database, &queries.collect::<Vec<_>>())
         .await
         .unwrap();
     let is_member = found
@@ -467,7 +463,10 @@ async fn edit_after_the_copied_head_is_left_to_replication() {
     source.edit(&pair, Mid(1_100), b"later").await;
     join.finish().await;
     let message = [((pair.id, Seq(1_100)), EPOCH)];
-    let copy = target.database.annotations(&message, 0).await.unwrap().remove(0);
+    let copy = annotation::read(&target.database, &message, 0)
+        .await
+        .unwrap()
+        .remove(0);
     let edits = copy.unwrap().unwrap().annotations.edits;
     assert_eq!(Vec::from_iter(edits.into_values()), [Seq(1_203)]);
 }
@@ -488,9 +487,7 @@ async fn interrupted_copy_discards_its_partial_conversation(engine: Engine) {
     let mut second = Join::resume(&source, &target).await;
     assert_eq!(second.position.stage, Stage::Conversations);
     assert!(
-        !target
-            .database
-            .write_snapshot(EPOCH, first.token, &stale)
+        !snapshot::write(&target.database, EPOCH, first.token, &stale)
             .await
             .unwrap()
     );
@@ -525,8 +522,7 @@ async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
     behind.delete("gone").await;
 
     let arrived = async |site: &Site, kind, digest: &Digest| {
-        site.database
-            .count_arrived(EPOCH, kind, std::slice::from_ref(digest))
+        digest::count_arrived(&site.database, EPOCH, kind, std::slice::from_ref(digest))
             .await
             .unwrap()
             == 1
@@ -534,9 +530,7 @@ async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
     let [newer] = &unmatched(&ahead.digests(Kind::Conversations, 1).await, &earlier)[..] else {
         panic!("one conversation has changed");
     };
-    let page = ahead
-        .database
-        .digests(EPOCH, Kind::Conversations, (newer.slot, END), 1)
+    let page = digest::page(&ahead.database, EPOCH, Kind::Conversations, (newer.slot, END), 1)
         .await
         .unwrap();
     assert_eq!(
@@ -572,13 +566,13 @@ async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
     }
     let (mut position, mut added) = (Position::at(Stage::Lists, Slot(0)), 0);
     while position.stage == Stage::Lists {
-        let page = ahead
-            .database
-            .read_snapshot(EPOCH, &position, END)
+        let page = snapshot::read(&ahead.database, EPOCH, &position, END)
             .await
             .unwrap()
             .unwrap();
-        added += behind.database.merge_lists(EPOCH, &page).await.unwrap();
+        added += snapshot::merge_lists(&behind.database, EPOCH, &page)
+            .await
+            .unwrap();
         position = page.next().clone();
     }
     assert_eq!(added, 2, "nothing for the deleted account");

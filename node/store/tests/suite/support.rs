@@ -14,8 +14,9 @@ use tim_core::id::{
 };
 use tim_core::map::PartitionMap;
 use tim_core::placement;
-use tim_store::migration::online::{Pace, STEPS, Step};
-use tim_store::{Database, Limits, StorageKeys, Store, StoreConfig, StoreError};
+use tim_store::migration::online::{self, Pace, STEPS, Step};
+use tim_store::migration::{self};
+use tim_store::{Database, Limits, StorageKeys, Store, StoreConfig, StoreError, append, load};
 
 use crate::database::{Kind, Server};
 
@@ -167,8 +168,8 @@ impl Fresh {
     /// Opens the database as a node, migrated and with one fence over all slots.
     pub(crate) async fn node(&self) -> Database {
         let (_, database) = self.raw_node();
-        database.prepare().await.unwrap();
-        database.create_fences(&whole("d0")).await.unwrap();
+        migration::prepare(&database).await.unwrap();
+        migration::create_fences(&database, &whole("d0")).await.unwrap();
         database
     }
 
@@ -176,8 +177,8 @@ impl Fresh {
     pub(crate) async fn node_at(&self, level: u8) -> Database {
         let (store, database) = self.raw_node();
         store.features().raise(FeatureLevel(level));
-        database.prepare().await.unwrap();
-        database.create_fences(&whole("d0")).await.unwrap();
+        migration::prepare(&database).await.unwrap();
+        migration::create_fences(&database, &whole("d0")).await.unwrap();
         database
     }
 }
@@ -209,7 +210,7 @@ pub(crate) fn limited_node(dsn: &str, limits: Limits) -> (Store, Database) {
 pub(crate) async fn migrate_online(database: &Database) {
     let level = FeatureLevel::BASE;
     let steps: Vec<Step> = STEPS.iter().map(|step| Step { level, ..*step }).collect();
-    Box::pin(database.migrate_online(&steps, Pace::default(), &|_| ()))
+    Box::pin(online::migrate(database, &steps, Pace::default(), &|_| ()))
         .await
         .unwrap();
 }
@@ -217,8 +218,8 @@ pub(crate) async fn migrate_online(database: &Database) {
 /// A migrated database in which alice and bob are friends, at version 2.
 pub(crate) async fn with_friends(dsn: &str, limits: Limits) -> (Database, Pair) {
     let database = limited(dsn, limits);
-    database.prepare().await.unwrap();
-    database.create_fences(&whole("d0")).await.unwrap();
+    migration::prepare(&database).await.unwrap();
+    migration::create_fences(&database, &whole("d0")).await.unwrap();
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     (database, pair)
@@ -273,7 +274,10 @@ impl Pair {
     /// Stores one message at `version`.
     pub(crate) async fn send(&self, database: &Database, version: u64) -> Result<(), StoreError> {
         let batch = self.batch(version, vec![self.message(b"text")]);
-        assert_eq!(stored(&database.append(&[batch], NOW_NS).await?[0]).len(), 1);
+        assert_eq!(
+            stored(&append::commit(database, &[batch], NOW_NS).await?[0]).len(),
+            1
+        );
         Ok(())
     }
 
@@ -324,12 +328,17 @@ pub(crate) fn next_key() -> MessageKey {
 pub(crate) const NOW_NS: i64 = 1_700_000_000_000_000_000;
 
 pub(crate) async fn append_one(database: &Database, batch: ConversationBatch) -> ConversationOutcome {
-    database.append(&[batch], NOW_NS).await.unwrap().remove(0)
+    append::commit(database, &[batch], NOW_NS)
+        .await
+        .unwrap()
+        .remove(0)
 }
 
 /// Loads the state of a pair's conversation, like a home.
 pub(crate) async fn state_of(database: &Database, pair: &Pair) -> ConversationState {
-    let mut states = database.open_conversations(&[(pair.id, EPOCH)]).await.unwrap();
+    let mut states = load::open_conversations(database, &[(pair.id, EPOCH)])
+        .await
+        .unwrap();
     states.remove(0).unwrap()
 }
 

@@ -10,7 +10,7 @@ use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_core::placement;
 use tim_store::{
     Admitted, Database, EntriesAfter, Limits, ListEntry, Listed, ListedConversation, PlantedBug,
-    PositionQuery, StandingQuery, StoreError,
+    PositionQuery, StandingQuery, StoreError, history, inbox, load, migration, room, roster,
 };
 
 use crate::repartition::{HALF, Split};
@@ -67,7 +67,7 @@ impl Rows {
             epoch: EPOCH,
             listed: ListedConversation { conversation, what },
         };
-        database.list_conversations(&[entry]).await.unwrap();
+        roster::list_conversations(database, &[entry]).await.unwrap();
         Self {
             conversation,
             founder,
@@ -85,18 +85,18 @@ impl Rows {
                     limit: 10,
                     max_bytes: usize::MAX,
                 };
-                shown(database.entries_after(query).await)
+                shown(load::entries_after(database, query).await)
             }
-            Read::Reader => shown(database.history_reader(epoch, &conversation, &account).await),
-            Read::List => shown(database.inbox_list(epoch, &account, None).await),
-            Read::Members => shown(database.room_members(&conversation, epoch).await),
+            Read::Reader => shown(history::reader(database, epoch, &conversation, &account).await),
+            Read::List => shown(inbox::list(database, epoch, &account, None).await),
+            Read::Members => shown(room::members(database, &conversation, epoch).await),
             Read::Position => {
                 let query = PositionQuery {
                     conversation,
                     epoch,
                     account,
                 };
-                first(database.positions(&[query]).await)
+                first(load::positions(database, &[query]).await)
             }
             Read::Standing => {
                 let query = StandingQuery {
@@ -104,9 +104,9 @@ impl Rows {
                     epoch,
                     account,
                 };
-                first(database.standings(&[query]).await)
+                first(room::standings(database, &[query]).await)
             }
-            Read::State => first(database.open_conversations(&[(conversation, epoch)]).await),
+            Read::State => first(load::open_conversations(database, &[(conversation, epoch)]).await),
         }
     }
 }
@@ -187,7 +187,7 @@ async fn reads_after_a_cutover(bug: Option<PlantedBug>) -> Vec<Admitted<String>>
         split.finish(&store).await;
         for ((read, database), result) in READS.into_iter().zip(readers).zip(&mut results) {
             database.explain_from_now_on();
-            database.ping().await.unwrap();
+            migration::ping(&database).await.unwrap();
             let found = rows.read(&database, read).await;
             // The bug affects only a read that takes no lock.
             let has_locked = database
@@ -221,7 +221,7 @@ async fn read_across_a_cutover(bug: Option<PlantedBug>) -> Admitted<String> {
         fresh.sql(statement).await;
     }
     loop {
-        database.ping().await.unwrap();
+        migration::ping(&database).await.unwrap();
         let result = rows.read(&database, Read::Entries).await;
         // A read in a transaction rolls the cutover back.
         if fresh.sum("epoch", "tim_fence").await == "2" {

@@ -25,7 +25,8 @@ use tim_core::conversation::{Entry, RoomOperation, SentMessages, starting_cursor
 use tim_core::id::{ConversationId, DeviceClass, NodeName, Seq};
 use tim_store::{
     Account, Block, Bootstrap, Created, CursorAdvance, Database, Deletion, EntriesAfter, Keep, ListEntry,
-    Listed, ListedConversation, PositionQuery, Recipient, Retention,
+    Listed, ListedConversation, PositionQuery, Recipient, Retention, account, block, cursor, deletion,
+    figures, load, migration, outbox, retention, roster, token,
 };
 
 use crate::outbox::announcing;
@@ -67,7 +68,7 @@ fn filled(schema: usize) -> PathBuf {
 
 /// Returns the names of all migration steps, in order.
 fn steps() -> Vec<String> {
-    let files = fs::read_dir(folder("src/migration/steps")).unwrap();
+    let files = fs::read_dir(folder("src/system/migration/steps")).unwrap();
     let name = |file: io::Result<fs::DirEntry>| file.unwrap().file_name().into_string().unwrap();
     let mut names: Vec<String> = files
         .filter_map(|file| name(file).strip_suffix(".sqlite.sql").map(str::to_owned))
@@ -82,7 +83,7 @@ fn text_of(step: &str, engine: Engine) -> String {
         Engine::Postgres => "postgres",
         Engine::MariaDb => "mysql",
     };
-    fs::read_to_string(folder("src/migration/steps").join(format!("{step}.{engine}.sql"))).unwrap()
+    fs::read_to_string(folder("src/system/migration/steps").join(format!("{step}.{engine}.sql"))).unwrap()
 }
 
 /// Returns a line with the checksum of these steps' SQL.
@@ -147,7 +148,9 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
         let rows = leave_filled(&fresh, &steps[..schema]).await;
         let database = fresh.node().await;
         assert_eq!(
-            database.schema_number(crate::figures::TIMEOUT).await.unwrap(),
+            figures::schema_number(&database, crate::figures::TIMEOUT)
+                .await
+                .unwrap(),
             steps.len() as u64
         );
         assert_eq!(count_rows(&fresh).await, rows, "schema {schema}");
@@ -262,10 +265,10 @@ fn listed() -> ListedConversation {
 /// Stores some of every kind of row that a schema has.
 async fn fill(database: &Database, schema: usize) {
     for name in ["alice", "bob", "mallory"] {
-        let created = database.create_account(EPOCH, &person(name)).await.unwrap();
+        let created = account::create(database, EPOCH, &person(name)).await.unwrap();
         assert_eq!(created, Created::New);
     }
-    database.claim_bootstrap(&bootstrap()).await.unwrap();
+    migration::claim_bootstrap(database, &bootstrap()).await.unwrap();
     let chat = chat();
     chat.befriend(database).await;
     let mut with_an_id = chat.message(b"two");
@@ -276,7 +279,7 @@ async fn fill(database: &Database, schema: usize) {
         epoch: EPOCH,
         listed: listed(),
     };
-    database.list_conversations(&[entry]).await.unwrap();
+    roster::list_conversations(database, &[entry]).await.unwrap();
     let advance = CursorAdvance {
         conversation: chat.id,
         epoch: EPOCH,
@@ -285,14 +288,14 @@ async fn fill(database: &Database, schema: usize) {
         from: Seq(0),
         to: Seq(3),
     };
-    database.advance_cursors(&[advance]).await.unwrap();
-    let token = database.put_token(EPOCH, b"token", b"alice", 1_000);
+    cursor::advance(database, &[advance]).await.unwrap();
+    let token = token::put(database, EPOCH, b"token", b"alice", 1_000);
     token.await.unwrap();
     let block = Block {
         account: account("mallory"),
         until_ms: 9_000,
     };
-    database.block_account(EPOCH, &block, 1_000).await.unwrap();
+    account::block(database, EPOCH, &block, 1_000).await.unwrap();
     let mut room = Room::named("room");
     for (sender, target, operation) in [
         ("alice", "alice", RoomOperation::Create),
@@ -319,7 +322,9 @@ async fn trim_and_delete(database: &Database) {
         direct,
         ..Retention::default()
     };
-    let trimmed = database.trim_page(&retention, None, NOW_NS).await.unwrap();
+    let trimmed = retention::trim_page(database, &retention, None, NOW_NS)
+        .await
+        .unwrap();
     assert_eq!(trimmed.removed, 2);
     let deletion = Deletion {
         account: account("mallory"),
@@ -328,23 +333,24 @@ async fn trim_and_delete(database: &Database) {
         foreign: false,
         is_lost: false,
     };
-    database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    account::begin_deletion(database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
 }
 
 /// Checks that the rows of [`fill`] can be read and extended.
 async fn is_as_filled(database: &Database, schema: usize) {
-    let found = database.find_account(EPOCH, &account("alice")).await.unwrap();
+    let found = account::find(database, EPOCH, &account("alice")).await.unwrap();
     assert_eq!(found, Some(person("alice")));
-    assert_eq!(database.bootstrap().await.unwrap(), Some(bootstrap()));
-    let lists = database
-        .conversations_of(&[(account("alice"), EPOCH)])
+    assert_eq!(migration::bootstrap(database).await.unwrap(), Some(bootstrap()));
+    let lists = roster::conversations_of(database, &[(account("alice"), EPOCH)])
         .await
         .unwrap();
     assert_eq!(lists, [Ok(vec![listed()])]);
-    let found = database.find_token(EPOCH, b"token", 999).await.unwrap();
+    let found = token::find(database, EPOCH, b"token", 999).await.unwrap();
     assert_eq!(found.as_deref(), Some(&b"alice"[..]));
-    assert!(database.take_token(EPOCH, b"token", 999).await.unwrap());
-    let blocked = database.blocked_until(EPOCH, &account("mallory"), 8_999).await;
+    assert!(token::take(database, EPOCH, b"token", 999).await.unwrap());
+    let blocked = block::active_until(database, EPOCH, &account("mallory"), 8_999).await;
     assert_eq!(blocked.unwrap(), Some(9_000));
     let chat = chat();
     assert_eq!(texts(database, chat.id).await, ["hello", "hello", "one", "two"]);
@@ -353,7 +359,11 @@ async fn is_as_filled(database: &Database, schema: usize) {
         epoch: EPOCH,
         account: account("bob"),
     };
-    let position = database.positions(&[query]).await.unwrap().remove(0).unwrap();
+    let position = load::positions(database, &[query])
+        .await
+        .unwrap()
+        .remove(0)
+        .unwrap();
     let cursor = starting_cursor(&position.cursors, &account("bob"), DeviceClass(1));
     assert_eq!((position.head, cursor), (Seq(4), Seq(3)));
     let version = state_of(database, &chat).await.version.0;
@@ -362,12 +372,11 @@ async fn is_as_filled(database: &Database, schema: usize) {
     let room = Room::named("room");
     let said = texts(database, room.conversation).await;
     assert_eq!(said.last().unwrap(), "something said in the room");
-    let events = database
-        .count_waiting_events(Recipient::Webhook, 10)
+    let events = outbox::count_waiting_events(database, Recipient::Webhook, 10)
         .await
         .unwrap();
     assert_eq!(events > 0, schema >= SCHEMA_OF_EVENTS);
-    let deletions = database.deletions().await.unwrap().len();
+    let deletions = deletion::list(database).await.unwrap().len();
     let left = texts(database, long_chat().id).await.len();
     let expected = if schema < SCHEMA_OF_DELETIONS {
         (0, 6)
@@ -386,7 +395,7 @@ async fn texts(database: &Database, conversation: ConversationId) -> Vec<String>
         limit: 100,
         max_bytes: usize::MAX,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(database, query).await.unwrap();
     let text = |entry: &Entry| String::from_utf8_lossy(&entry.body).into_owned();
     entries.iter().map(text).collect()
 }

@@ -21,7 +21,7 @@ use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, NodeName, RoomId, Seq};
 use tim_core::placement;
 use tim_proto::control::v1::RepartitionPhase;
-use tim_store::{EntriesAfter, PositionQuery};
+use tim_store::{EntriesAfter, PositionQuery, account, load, room, roster};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, Encoding, TimNodes, TimUserBean};
 
@@ -48,7 +48,11 @@ impl Databases {
             epoch,
             account: account.clone(),
         };
-        let position = database.positions(&[query]).await.unwrap().remove(0).unwrap();
+        let position = load::positions(&database, &[query])
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap();
         assert!(position.cursors.is_empty(), "{position:?}");
         let query = EntriesAfter {
             conversation,
@@ -57,7 +61,7 @@ impl Databases {
             limit: 500,
             max_bytes: usize::MAX,
         };
-        let entries = database.entries_after(query).await.unwrap();
+        let entries = load::entries_after(&database, query).await.unwrap();
         for entry in &entries {
             assert!(
                 entry.sender != *account && !entry.audience.contains(account),
@@ -69,8 +73,7 @@ impl Databases {
 
     async fn listed(&self, account: &AccountId) -> usize {
         let (database, epoch) = self.at(account.as_bytes());
-        let lists = database
-            .conversations_of(&[(account.clone(), epoch)])
+        let lists = roster::conversations_of(&database, &[(account.clone(), epoch)])
             .await
             .unwrap();
         lists[0].as_ref().unwrap().len()
@@ -205,13 +208,12 @@ async fn deletion_survives_a_node_crash(kind: Option<Kind>) {
     // Bob keeps the room, and the direct conversation with his own messages.
     assert_eq!((looked.listed(&id).await, looked.listed(&peer).await), (0, 2));
     let (database, epoch) = looked.at(&conversation.0);
-    let members = database
-        .room_accounts(&conversation, epoch, &[Standing::MEMBER])
+    let members = room::accounts(&database, &conversation, epoch, &[Standing::MEMBER])
         .await
         .unwrap();
     assert_eq!(members.len(), 2);
     let (database, epoch) = looked.at(id.as_bytes());
-    assert_eq!(database.find_account(epoch, &id).await.unwrap(), None);
+    assert_eq!(account::find(&database, epoch, &id).await.unwrap(), None);
     it.cluster.run(victim).await;
     is_refused(it.cluster.port(victim)).await;
 }

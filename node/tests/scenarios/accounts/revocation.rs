@@ -10,7 +10,7 @@ use crate::support::{TestCluster, sqlite};
 use serde_json::json;
 use std::time::Duration;
 use tim_core::id::AccountId;
-use tim_store::{Account, Block};
+use tim_store::{Account, Block, account};
 use tokio::time::Instant;
 
 /// Opens one session of alice on each node.
@@ -98,7 +98,7 @@ async fn node_finds_a_revocation_that_it_was_not_notified_of() {
         account.revoke_access(0);
         true
     };
-    database.change_account(epoch, &alice, &revoke).await.unwrap();
+    account::change(&database, epoch, &alice, &revoke).await.unwrap();
     assert_logged_out(open).await;
     changer.ping().await;
 }
@@ -128,7 +128,7 @@ async fn failing_check_for_blocks_is_shown_and_keeps_its_deadline() {
         account: alice,
         until_ms: now_ms + 3_600_000,
     };
-    database.block_account(epoch, &block, now_ms).await.unwrap();
+    account::block(&database, epoch, &block, now_ms).await.unwrap();
     let blocked_at = Instant::now();
     session.logged_out().await;
     assert!(blocked_at.elapsed().as_secs() <= 45, "on virtual time");

@@ -13,7 +13,7 @@ use tim_core::id::AccountId;
 use tim_proto::control::v1::{
     BlockAccountRequest, ListBlockedAccountsReply, ListBlockedAccountsRequest, UnblockAccountRequest,
 };
-use tim_store::Block;
+use tim_store::{Block, account};
 use tim_wire::{Command, Encoding, TimAck, TimAuth, Token};
 use tokio::time::Instant;
 
@@ -396,7 +396,9 @@ async fn node_that_missed_an_unblock_accepts_the_login() {
     let account = AccountId::new(&bob).unwrap();
     let (database, epoch) = Databases::of(&cluster).await.at(account.as_bytes());
     let lifted = Block { account, until_ms: 0 };
-    database.block_account(epoch, &lifted, unix_ms()).await.unwrap();
+    account::block(&database, epoch, &lifted, unix_ms())
+        .await
+        .unwrap();
     let (_, ack) = log_in(&cluster, 0, &of_class("bob", 1)).await;
     assert!(ack.ok, "{ack:?}");
 }

@@ -9,6 +9,7 @@ use crate::support::raw::{self, Raw, while_there};
 use crate::support::{TestCluster, WAIT_TIMEOUT};
 use serde_json::{Value, json};
 use std::time::Duration;
+use tim_store::token;
 use tim_wire::{Command, Encoding, LoginToken, Tid, TimAuth, TimReq, Token, WireStruct};
 
 /// Starts a cluster whose unused tokens outlast the test, with more lines for `[sessions]`.
@@ -208,7 +209,9 @@ async fn token_stored_by_the_previous_release_logs_in_and_resumes() {
     let key = token.number().to_be_bytes();
     let (database, epoch) = Databases::of(&it.cluster).await.at(&key);
     let owner = Tid::of(alice.as_str()).encode_payload(Encoding::Thrift);
-    database.put_token(epoch, &key, &owner, i64::MAX).await.unwrap();
+    token::put(&database, epoch, &key, &owner, i64::MAX)
+        .await
+        .unwrap();
     let auth = by_token(Token::Number(token.number()));
     lose_connection(&it, &alice, it.cluster.try_login(0, &auth).await.unwrap()).await;
     it.cluster.try_login(0, &auth).await.unwrap();

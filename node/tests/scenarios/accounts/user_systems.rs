@@ -17,6 +17,7 @@ use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::{TestCluster, eventually, reference};
 use serde_json::json;
 use tim_core::id::AccountId;
+use tim_store::account;
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, IdScheme, Tid, TimAuth, TimMessage, TimPresence, TimReq};
 
@@ -438,7 +439,7 @@ async fn history_is_empty_after_both_accounts_are_deleted() {
 /// Returns an account's stored password hash.
 async fn stored_hash(cluster: &TestCluster, account: &AccountId) -> String {
     let (database, epoch) = Databases::of(cluster).await.at(account.as_bytes());
-    let found = database.find_account(epoch, account).await.unwrap();
+    let found = account::find(&database, epoch, account).await.unwrap();
     found.unwrap().password_hash
 }
 
@@ -483,7 +484,10 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
     assert_eq!(stored_hash(&it.cluster, &account).await, hash);
     let by_number = AccountId::new(&erik).unwrap();
     let (database, epoch) = Databases::of(&it.cluster).await.at(by_number.as_bytes());
-    let stored = database.find_account(epoch, &by_number).await.unwrap().unwrap();
+    let stored = account::find(&database, epoch, &by_number)
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(stored.domain.as_deref(), Some(DOMAIN));
     let port = it.cluster.port(0);
     let login = Raw::connect(port).await.login("erik", "of erik").await;

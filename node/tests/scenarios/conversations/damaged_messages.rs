@@ -13,6 +13,7 @@ use tim_core::conversation::{ConversationBatch, ConversationOutcome, Operation, 
 use tim_core::id::{AccountId, DeviceClass, MessageKey};
 use tim_core::placement;
 use tim_peer::envelope::Envelope;
+use tim_store::{append, load};
 use tim_wire::structs::operation;
 use tim_wire::{Encoding, Tid, TimMessage};
 
@@ -34,7 +35,10 @@ async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str
     let conversation = placement::direct_conversation(from, to);
     let (database, epoch) = Databases::of(cluster).await.at(&conversation.0);
     let asked = [(conversation, epoch)];
-    let state = database.open_conversations(&asked).await.unwrap().remove(0);
+    let state = load::open_conversations(&database, &asked)
+        .await
+        .unwrap()
+        .remove(0);
     let state = state.unwrap();
     let submissions = texts.iter().zip(state.head.0 + 1..).map(|(text, number)| {
         let message = TimMessage {
@@ -70,7 +74,10 @@ async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str
     };
     let now = tim_environment::clock::unix_time();
     let now_ns = i64::try_from(now.as_nanos()).unwrap();
-    let outcome = database.append(&[batch], now_ns).await.unwrap().remove(0);
+    let outcome = append::commit(&database, &[batch], now_ns)
+        .await
+        .unwrap()
+        .remove(0);
     assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
 }
 

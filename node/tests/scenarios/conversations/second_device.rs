@@ -12,7 +12,7 @@ use crate::support::{TestCluster, WAIT_TIMEOUT, eventually};
 use std::time::Duration;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::placement;
-use tim_store::PositionQuery;
+use tim_store::{PositionQuery, load};
 use tim_wire::frame::client_frame;
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, TimReq, WireStruct};
@@ -70,7 +70,9 @@ async fn normal_close_confirms_the_echo() {
         account: bob,
     };
     let is_confirmed = async || {
-        let found = database.positions(std::slice::from_ref(&query)).await.unwrap();
+        let found = load::positions(&database, std::slice::from_ref(&query))
+            .await
+            .unwrap();
         let mut cursors = found[0].as_ref().unwrap().cursors.iter();
         cursors.any(|cursor| cursor.class == DeviceClass(TELEPHONE) && cursor.cursor.0 == mid.cast_unsigned())
     };

@@ -9,6 +9,7 @@ use serde_json::Value;
 use std::time::Duration;
 use tim_core::id::DataCenterNumber;
 use tim_proto::control::v1::{DataCenterPhase, DataCenterState, StatusRequest};
+use tim_store::owed;
 
 /// Waits until `/readyz` of the first node has this status and names this code.
 async fn until_readyz(cluster: &TestCluster, status: u16, code: &str) {
@@ -30,7 +31,7 @@ async fn until_metric(cluster: &TestCluster, name: &str, peer: &str, wanted: imp
 async fn owed_rows(cluster: &TestCluster, site: usize) -> u64 {
     let (database, _) = Databases::of(cluster).await.at(b"");
     let peer = DataCenterNumber(u8::try_from(site + 1).unwrap());
-    database.backlog(peer).await.unwrap().rows
+    owed::backlog(&database, peer).await.unwrap().rows
 }
 
 #[tim_macros::scenario]

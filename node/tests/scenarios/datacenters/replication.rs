@@ -17,6 +17,7 @@ use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mes
 use tim_core::placement;
 use tim_peer::envelope::Envelope;
 use tim_proto::control::v1::RepartitionPhase;
+use tim_store::append;
 use tim_store::replication::Topology;
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Tid, TimMessage};
@@ -456,7 +457,10 @@ async fn store(deployment: &Deployment, conversations: &[(ConversationId, [Accou
             submissions: (1..=count).map(submission).map(Arc::new).collect(),
         };
         let now_ns = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_nanos()).unwrap();
-        let outcome = database.append(&[batch], now_ns).await.unwrap().remove(0);
+        let outcome = append::commit(&database, &[batch], now_ns)
+            .await
+            .unwrap()
+            .remove(0);
         assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
     }
 }
@@ -512,7 +516,7 @@ async fn full_backlog_of_many_conversations_is_shipped_over_a_slow_link() {
     let databases = Databases::of(&deployment[WEST]).await;
     for (conversation, _) in conversations {
         let (database, epoch) = databases.at(&conversation.0);
-        let states = database.open_conversations(&[(conversation, epoch)]).await;
+        let states = tim_store::load::open_conversations(&database, &[(conversation, epoch)]).await;
         assert_eq!(u128::from(states.unwrap().remove(0).unwrap().head.0), MESSAGES);
     }
 }

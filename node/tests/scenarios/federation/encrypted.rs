@@ -14,7 +14,7 @@ use tim_client::network::{AddressLogin, Join, JoinMode};
 use tim_client::{Client, Credentials, Options};
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
-use tim_store::EntriesAfter;
+use tim_store::{EntriesAfter, load};
 use tim_wire::extension::message::ENCRYPTED_PLACEHOLDER;
 use tim_wire::structs::{business, operation};
 
@@ -121,7 +121,7 @@ async fn content_is_unreadable_on_the_link_and_in_both_databases() {
             limit: 100,
             max_bytes: usize::MAX,
         };
-        let entries = database.entries_after(query).await.unwrap();
+        let entries = load::entries_after(&database, query).await.unwrap();
         let stored: Vec<u8> = entries.iter().flat_map(|entry| entry.body.to_vec()).collect();
         for (place, bytes) in [("database", stored), ("link", net.traffic(site, peer))] {
             let text = String::from_utf8_lossy(&bytes);

@@ -11,6 +11,7 @@ use crate::support::{TestCluster, Wait};
 use std::sync::Mutex;
 use std::time::Duration;
 use tim_core::id::AccountId;
+use tim_store::account;
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, TimReq, WireStruct};
 
@@ -134,7 +135,7 @@ impl Lock {
             let runtime = tokio::runtime::Runtime::new().unwrap();
             // The node also writes, and may win the lock many times.
             while held.lock().unwrap().is_some() {
-                let changed = runtime.block_on(database.change_account(epoch, &account, &change));
+                let changed = runtime.block_on(account::change(&database, epoch, &account, &change));
                 assert!(
                     !changed.is_ok_and(|account| account.is_none()),
                     "there is the account"

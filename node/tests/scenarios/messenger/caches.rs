@@ -16,6 +16,7 @@ use std::time::Duration;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_proto::control::v1::RepartitionPhase;
+use tim_store::erase;
 use tim_test_support::Proxy;
 use tim_wire::Encoding;
 use tim_wire::complete::{TimConversation, TimRequest, op};
@@ -401,7 +402,9 @@ async fn caches_are_bypassed_below_feature_level_4() {
     let [one, other] = [&alice_id, &bob_id].map(|id| AccountId::new(id).unwrap());
     let conversation = placement::direct_conversation(&one, &other);
     let (database, epoch) = Databases::of(&cluster).await.at(&conversation.0);
-    database.detach_from_chat(epoch, &conversation).await.unwrap();
+    erase::detach_from_chat(&database, epoch, &conversation)
+        .await
+        .unwrap();
     alice.sync().await;
     assert_eq!(alice.direct(), None);
     let error = alice.typing_error(with_peer(op::TYPING, &bob_id)).await;

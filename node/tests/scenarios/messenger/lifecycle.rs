@@ -16,7 +16,7 @@ use std::time::Duration;
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_proto::control::v1::RepartitionPhase;
-use tim_store::Annotated;
+use tim_store::{Annotated, annotation, attachment, member_state};
 use tim_wire::complete::{TimConversation, TimEvent, TimHistoryItem, TimRequest, event, message, op};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding};
@@ -38,11 +38,10 @@ fn data_center() -> TestCluster {
 /// Ends the grace period of an account's uploads. Until then the sweep keeps a file without a message, as not sent yet.
 async fn end_grace_period(cluster: &TestCluster, owner: &AccountId) {
     let (database, epoch) = Databases::of(cluster).await.at(owner.as_bytes());
-    for mut attachment in database.scan_attachments(None).await.unwrap().0 {
+    for mut attachment in attachment::scan(&database, None).await.unwrap().0 {
         attachment.expires_ms = 0;
         assert!(
-            database
-                .replace_attachment(epoch, &attachment)
+            attachment::replace(&database, epoch, &attachment)
                 .await
                 .unwrap()
                 .is_some()
@@ -285,7 +284,7 @@ async fn retention_and_account_deletion_remove_messenger_state() {
     let (database, epoch) = Databases::of(&it.cluster).await.at(&conversation.0);
     let is_annotated = async |mid: i64| {
         let message = [((conversation, Seq(mid.unsigned_abs())), epoch)];
-        database.annotations(&message, 0).await.unwrap() != [Ok(Some(Annotated::default()))]
+        annotation::read(&database, &message, 0).await.unwrap() != [Ok(Some(Annotated::default()))]
     };
     let old = chat(&mut alice, &mut bob).await;
     assert!(is_annotated(old).await);
@@ -306,8 +305,7 @@ async fn retention_and_account_deletion_remove_messenger_state() {
     let path = format!("/accounts/{}", alice_id.as_str());
     assert_eq!(it.api("DELETE", &path, Value::Null).await.0, 202);
     let readers = async || {
-        database
-            .receipts(epoch, &conversation, None, 10)
+        member_state::receipts(&database, epoch, &conversation, None, 10)
             .await
             .unwrap()
             .receipts

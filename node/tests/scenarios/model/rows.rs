@@ -7,7 +7,7 @@ use crate::support::Wait;
 use tim_core::conversation::ConversationState;
 use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
-use tim_store::EntriesAfter;
+use tim_store::{EntriesAfter, annotation, load};
 use tokio::time::sleep;
 
 impl Checker<'_> {
@@ -48,13 +48,12 @@ impl Checker<'_> {
                 limit: 500,
                 max_bytes: 1 << 24,
             };
-            let entries = database.entries_after(query).await.unwrap();
+            let entries = load::entries_after(&database, query).await.unwrap();
             let places: Vec<_> = entries
                 .iter()
                 .map(|entry| ((conversation, entry.seq), epoch))
                 .collect();
-            let annotated = database
-                .annotations(&places, 1 << 24)
+            let annotated = annotation::read(&database, &places, 1 << 24)
                 .await
                 .unwrap()
                 .into_iter()
@@ -85,8 +84,7 @@ impl Checker<'_> {
             .databases
             .borrow()
             .at(&conversation.0);
-        let mut states = database
-            .open_conversations(&[(conversation, epoch)])
+        let mut states = load::open_conversations(&database, &[(conversation, epoch)])
             .await
             .unwrap();
         states.remove(0).unwrap()

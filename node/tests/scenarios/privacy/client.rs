@@ -16,7 +16,7 @@ use tim_client::messenger::{Chat, TransferError, Update};
 use tim_client::{CloseReason, Event};
 use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
-use tim_store::EntriesAfter;
+use tim_store::{EntriesAfter, load};
 use tim_test_support::proxy::{ANY_PORT, Direction, Link, connect, tunnel};
 use tim_test_support::push::PushReceiver;
 use tim_wire::extension::message;
@@ -106,7 +106,7 @@ async fn entries(cluster: &TestCluster, one: &str, other: &str) -> String {
         limit: 500,
         max_bytes: usize::MAX,
     };
-    let entries = database.entries_after(query).await.unwrap();
+    let entries = load::entries_after(&database, query).await.unwrap();
     entries
         .iter()
         .map(|entry| String::from_utf8_lossy(&entry.body))

@@ -13,7 +13,7 @@ use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, eventually, http};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_store::Recipient;
+use tim_store::{Recipient, outbox};
 use tim_wire::complete::{TimAttachment, TimRequest, op};
 use tim_wire::extension::message::{ATTACHMENT, EDIT, REACTION};
 use tim_wire::structs::business;
@@ -365,7 +365,9 @@ async fn webhooks_neither_store_nor_send_erased_or_replaced_text() {
     scene.login("ida").await.0.send_text("ida", "kept: note").await;
 
     let (database, _) = Databases::of(&scene.it.cluster).await.at(b"any");
-    let queued = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
+    let queued = outbox::waiting_events(&database, Recipient::Webhook, 100)
+        .await
+        .unwrap();
     let kept =
         ["last edit", "last reaction", "message", "note", "only edit"].map(|text| format!("kept: {text}"));
     let texts = scene.webhook_texts(15).await;

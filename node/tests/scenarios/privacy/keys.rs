@@ -15,6 +15,7 @@ use tim_core::account_keys::KeysUpdate;
 use tim_core::id::AccountId;
 use tim_core::placement;
 use tim_proto::control::v1::RepartitionPhase;
+use tim_store::{account, grant};
 use tim_wire::complete::{TimKeyBox, TimRequest, TimResponse, TimSessionName, op};
 use tim_wire::extension::message::{ENCRYPTED_PLACEHOLDER, KEY_EPOCH, REACTION};
 use tim_wire::structs::business;
@@ -389,8 +390,7 @@ async fn deletion_removes_keys_and_grants(
     let (database, fence) = Databases::of(cluster).await.at(&conversation.0);
     let session = [(alice.clone(), epoch.to_owned())];
     assert!(
-        database
-            .grants(fence, &conversation, &alice, &session)
+        grant::list(&database, fence, &conversation, &alice, &session)
             .await
             .unwrap()
             .is_empty()
@@ -484,9 +484,9 @@ async fn interrupted_rekey_is_finished(cluster: &TestCluster, user: &mut User) {
         rekey: true,
     };
     let (database, fence) = Databases::of(cluster).await.at(id.as_bytes());
-    database.put_account_keys(fence, &id, &update).await.unwrap();
+    account::put_keys(&database, fence, &id, &update).await.unwrap();
     eventually("no pending account", async || {
-        database.pending_rekeys().await.unwrap().is_empty()
+        account::pending_rekeys(&database).await.unwrap().is_empty()
     })
     .await;
     assert_ne!(user.epoch().await, epoch);

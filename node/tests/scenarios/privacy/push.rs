@@ -15,7 +15,7 @@ use std::time::Duration;
 use tim_core::id::NodeName;
 use tim_core::placement;
 use tim_core::push::{Provider, Registration};
-use tim_store::Database;
+use tim_store::{Database, push};
 use tim_test_support::push::{Push, PushReceiver};
 use tim_wire::complete::{TimRequest, message, op};
 use tim_wire::structs::{business, operation};
@@ -85,8 +85,7 @@ async fn pending(database: &Database) -> Vec<Registration> {
     let mut found = Vec::new();
     for provider in [Provider::Web, Provider::Apns, Provider::Fcm] {
         found.extend(
-            database
-                .due_wakes(provider, i64::MAX, 100, &Default::default())
+            push::due_wakes(database, provider, i64::MAX, 100, &Default::default())
                 .await
                 .unwrap(),
         );
@@ -98,8 +97,7 @@ async fn pending(database: &Database) -> Vec<Registration> {
 async fn settled(cluster: &TestCluster, receiver: &PushReceiver, deferred: usize) -> Vec<String> {
     let (database, _) = Databases::of(cluster).await.at(b"any");
     let wait = async {
-        while !database
-            .push_notices(i64::MAX, 0, 1, &Default::default())
+        while !push::notices(&database, i64::MAX, 0, 1, &Default::default())
             .await
             .unwrap()
             .is_empty()

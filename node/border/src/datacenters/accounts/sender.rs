@@ -15,7 +15,7 @@ use tim_node_runtime::periodic::Periodic;
 use tim_proto::border::v1::MergeAccountsRequest;
 use tim_proto::border::v1::accounts_client::AccountsClient;
 use tim_store::StoreError;
-use tim_store::replication::{Owed, OwedKind, OwedOrder, OwedPosition, OwedQuery, Subject};
+use tim_store::owed::{Owed, OwedKind, OwedOrder, OwedPosition, OwedQuery, Subject};
 use tonic::transport::Channel;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

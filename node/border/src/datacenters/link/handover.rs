@@ -13,7 +13,7 @@ use tim_core::id::DataCenterNumber;
 use tim_node_runtime::clock;
 use tim_proto::border::v1::StandingRequest;
 use tim_proto::border::v1::link_client::LinkClient;
-use tim_store::replication::{OwedKind, OwedOrder, OwedQuery};
+use tim_store::owed::{OwedKind, OwedOrder, OwedQuery};
 use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use tim_catalogue::{Cause, Report, node as causes};
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DeploymentId, Phase, Topology};
 use tim_proto::border::v1 as api;
-use tim_store::Store;
+use tim_store::{Store, migration};
 
 /// The other end of a connection, as its last heartbeat described it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,8 +25,8 @@ pub(super) fn introduce(topology: &Topology, store: &Store) -> api::Introduction
     api::Introduction {
         name: topology.own.name.clone(),
         number: topology.own.number.0.into(),
-        storage_key_check: store.storage_key_check().to_vec().into(),
-        account_rule: store.account_rule_check().to_vec().into(),
+        storage_key_check: migration::storage_key_check(store).to_vec().into(),
+        account_rule: migration::account_rule_check(store).to_vec().into(),
         deployment: topology.deployment.map(Vec::from).unwrap_or_default().into(),
         phase: phase.into(),
     }

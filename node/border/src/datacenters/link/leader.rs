@@ -16,6 +16,7 @@ use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{Phase, Topology};
 use tim_node_runtime::periodic::Periodic;
+use tim_store::level;
 use tokio::time::sleep;
 
 /// Nodes learn of a retirement at different times, so its owed rows are dropped repeatedly, at doubling intervals.
@@ -29,11 +30,8 @@ impl BorderLink {
             // The usual delay protects existing data from an older node that is just starting.
             let level = StoredLevel::at(Feature::DataCenters.level());
             for database in open(databases) {
-                if let Some(stored) = database
-                    .stored_level()
-                    .filter(|stored| stored.active < level.active)
-                {
-                    attempt(database.replace_level(stored, level)).await;
+                if let Some(stored) = level::stored(&database).filter(|stored| stored.active < level.active) {
+                    attempt(level::replace(&database, stored, level)).await;
                 }
             }
         }

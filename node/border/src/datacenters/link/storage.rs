@@ -8,7 +8,7 @@ use tim_catalogue::Report;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::periodic::Periodic;
-use tim_store::{Database, RareRows, StoreError};
+use tim_store::{Database, RareRows, StoreError, migration, probe};
 use tokio::time::timeout;
 
 /// A database that takes longer is skipped.
@@ -50,7 +50,7 @@ impl Copies {
     /// Fails unless a database that holds a range responds. A new database may not have its copy yet.
     pub(super) async fn read(databases: &Databases) -> Result<Self, Report> {
         let reads = open(databases).into_iter().map(|database| async move {
-            let bytes = attempt(database.data_center_record()).await?;
+            let bytes = attempt(migration::data_center_record(&database)).await?;
             let record = bytes.as_deref().map(serde_json::from_slice).transpose();
             let record = record
                 .inspect_err(|error| tracing::debug!(%error, "cannot decode tim_data_center"))
@@ -91,11 +91,11 @@ impl Copies {
             .iter()
             .filter(|replica| replica.record.as_ref() != Some(wanted))
         {
-            writes.push(attempt(
-                replica
-                    .database
-                    .swap_data_center_record(replica.bytes.as_deref(), &bytes),
-            ));
+            writes.push(attempt(migration::swap_data_center_record(
+                &replica.database,
+                replica.bytes.as_deref(),
+                &bytes,
+            )));
         }
         !join_all(writes).await.is_empty()
     }
@@ -105,7 +105,7 @@ impl Copies {
 pub(super) async fn holds_data(databases: &Databases) -> Option<bool> {
     let queries = open(databases)
         .into_iter()
-        .map(|database| async move { attempt(database.holds_data()).await });
+        .map(|database| async move { attempt(migration::holds_data(&database)).await });
     let answers: Vec<bool> = join_all(queries).await.into_iter().flatten().collect();
     let found = answers.contains(&true);
     (found || answers.len() == databases.declared().len()).then_some(found)
@@ -138,7 +138,7 @@ pub async fn watch_unconfigured(runtime: &Runtime) {
 async fn stop_if_replicating(runtime: &Runtime, task: &mut Periodic<'_>) -> Result<(), Report> {
     let may_replicate = open(&runtime.databases)
         .iter()
-        .any(|database| database.may_have(RareRows::DataCenterRecord));
+        .any(|database| probe::may_have(database, RareRows::DataCenterRecord));
     if may_replicate && let Err(report) = check_unconfigured(runtime).await {
         tracing::error!(code = report.cause().code, "{report}");
         task.stop();

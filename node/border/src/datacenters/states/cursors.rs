@@ -6,7 +6,9 @@ use crate::shared::cursors::{decode, encode};
 use tim_catalogue::Report;
 use tim_core::id::DataCenterNumber;
 use tim_proto::border::v1::{MergeCursorsRequest, ShippedCursor};
-use tim_store::replication::{CursorId, ForeignCursor, Owed, Subject};
+use tim_store::ids::CursorId;
+use tim_store::owed::{Owed, Subject};
+use tim_store::replication::ForeignCursor;
 use tonic::Status;
 
 /// Sends the current positions of owed rows. Returns the rows that can be cleared.

@@ -9,7 +9,7 @@ use tim_core::conversation::MemberState;
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
 use tim_node_service::messenger::Chat;
 use tim_proto::border::v1::{MergeMemberStatesRequest, ShippedMemberState};
-use tim_store::replication::{Owed, Subject};
+use tim_store::owed::{Owed, Subject};
 use tim_store::{Listed, MemberStateId, MemberStateOutcome};
 use tonic::Status;
 

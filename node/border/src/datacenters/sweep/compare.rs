@@ -8,7 +8,7 @@ use tim_core::id::{DataCenterNumber, Slot};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::datacenters::Member;
 use tim_proto::border::v1::{HashRangeRequest, ReconcileRequest};
-use tim_store::replication::Resend;
+use tim_store::owed::Resend;
 use tim_store::replication::digest::DigestPage;
 use tim_store::replication::snapshot::{Position, Stage};
 

@@ -8,7 +8,7 @@ use tim_core::border::sweep::{Digest, unmatched};
 use tim_core::id::ConversationId;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::datacenters::Member;
-use tim_store::replication::Subject;
+use tim_store::owed::Subject;
 use tim_store::replication::digest::DigestPage;
 
 /// The most conversations per comparison. Most differences are events on their way, and the next pass finds the others again.

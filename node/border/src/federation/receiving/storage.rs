@@ -11,7 +11,7 @@ use tim_core::placement::SLOT_COUNT;
 use tim_federation::{Address, Body, ClusterId, Event, Full, OWED_FOR_NS, Payer, StorageLimits};
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::{Consumer, Databases, RemoteUsage, Reservation};
-use tim_store::replication::RemoteRecord;
+use tim_store::remote_usage::RemoteRecord;
 use tim_telemetry::{attribute, counter, names, observe_u64};
 use tokio::time::{Instant, sleep};
 

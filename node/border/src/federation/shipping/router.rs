@@ -13,7 +13,7 @@ use tim_core::id::{ConversationId, Seq};
 use tim_core::inbox::shares_receipts;
 use tim_federation::{Address, ClusterId};
 use tim_node_runtime::periodic::Periodic;
-use tim_store::replication::{Owed, OwedKind, OwedOrder, OwedPeer, Routed, Subject};
+use tim_store::owed::{Owed, OwedKind, OwedOrder, OwedPeer, Routed, Subject};
 
 const PAGE_ROWS: usize = 256;
 /// The shortest time between two passes, so that a busy database routes in batches.

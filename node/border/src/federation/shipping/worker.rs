@@ -13,7 +13,7 @@ use tim_core::id::ConversationId;
 use tim_core::mutation::Mutations;
 use tim_federation::ClusterId;
 use tim_node_runtime::clock;
-use tim_store::replication::{MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer, Subject};
+use tim_store::owed::{MAX_OWED_LISTED, OwedKind, OwedOrder, OwedPeer, Subject};
 use tokio::sync::Notify;
 
 /// Rows that remain are retried after a tenth of the newest one's age, within these bounds.

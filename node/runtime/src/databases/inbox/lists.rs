@@ -14,7 +14,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::AccountId;
 use tim_core::journal::CacheVersion;
-use tim_store::{InboxList, ListedConversation, Priority};
+use tim_store::{InboxList, ListedConversation, Priority, inbox};
 use tokio_util::sync::CancellationToken;
 
 /// Sync points keep the lists of connected clients, so this only has to cover logins and searches.
@@ -77,7 +77,7 @@ impl ListLoad {
             && let Some(databases) = self.databases.upgrade()
             && let Ok(database) = databases.database(&databases.place(self.account.as_bytes()).0)
         {
-            let list = Arc::new(database.to_inbox_list(conversations));
+            let list = Arc::new(inbox::to_list(&database, conversations));
             databases
                 .lists
                 .lists
@@ -124,7 +124,7 @@ impl Databases {
         is_long.then_some((list, cache_version?))
     }
 
-    /// Reads an account's conversations, and caches them. See [`tim_store::Database::inbox_list`].
+    /// Reads an account's conversations, and caches them. See [`tim_store::inbox::list`].
     #[crate::boxed]
     pub async fn inbox_list(
         &self,
@@ -136,7 +136,7 @@ impl Databases {
         let list = self
             .at(account.as_bytes(), false, |database, epoch| async move {
                 Priority::Interactive
-                    .at_most(database.inbox_list(epoch, account, known))
+                    .at_most(inbox::list(&database, epoch, account, known))
                     .await
             })
             .await?;

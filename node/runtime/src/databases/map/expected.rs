@@ -8,7 +8,7 @@ use std::time::Duration;
 use tim_core::control::ControlState;
 use tim_core::id::DatabaseName;
 use tim_core::repartition::Phase;
-use tim_store::{Database, StoreError};
+use tim_store::{Database, StoreError, migration};
 
 /// How often, and how many times, the other databases are checked before an empty one is read again.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -64,7 +64,7 @@ impl Databases {
         self.expected.empty.lock().insert(database.name().clone());
         for _ in 0..POLLS_MAX {
             if self.should_hold_data(database.name()) {
-                return Err(database.empty("is empty, but should hold a range"));
+                return Err(migration::empty(database, "is empty, but should hold a range"));
             }
             let is_known =
                 |name: &DatabaseName| self.is_open(name) || self.expected.empty.lock().contains(name);
@@ -93,7 +93,10 @@ impl Databases {
         }
         let is_explained = map.is_some_and(|map| seen.is_silent(&map.range_of(slot).database));
         if !is_explained && is_founded(&self.store, &seen).await? {
-            Err(database.empty(&format!("is empty, and no other database holds slot {slot}")))
+            Err(migration::empty(
+                database,
+                &format!("is empty, and no other database holds slot {slot}"),
+            ))
         } else {
             Ok(true)
         }

@@ -12,7 +12,7 @@ use crate::databases::Databases;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::PartitionMap;
 use tim_core::rewind::Ledger;
-use tim_store::repartition::FenceRepair;
+use tim_store::repartition::{self, FenceRepair};
 use tim_store::{Fence, FenceState, StoreError};
 
 /// A change to one fence.
@@ -130,9 +130,9 @@ impl Databases {
         repair: &Repair,
     ) -> Result<bool, StoreError> {
         let Repair::Fence(repair) = repair else {
-            return self.store.finish_move(name, fence.from).await;
+            return repartition::finish_move(&self.store, name, fence.from).await;
         };
-        let is_applied = self.store.database(name)?.repair_fence(fence, repair).await?;
+        let is_applied = repartition::repair_fence(&self.store.database(name)?, fence, repair).await?;
         if is_applied {
             let action = match repair {
                 FenceRepair::Supersede { .. } => "gives up slots that had moved to another database",

@@ -4,7 +4,7 @@ use super::{PAGE_BYTES_MAX, Reader};
 use crate::session::Envelope;
 use tim_core::conversation::{Entry, EntryKind, QuietRuns, Windows};
 use tim_core::id::Seq;
-use tim_store::{Database, EntriesAfter, StoreError};
+use tim_store::{Database, EntriesAfter, StoreError, gap};
 use tim_wire::extension::message::GAP;
 use tim_wire::{Tid, TimMessage};
 
@@ -40,7 +40,7 @@ impl Reader<'_> {
             limit: WHOLE_MAX,
             max_bytes: PAGE_BYTES_MAX,
         };
-        let found = database.around_gap(query, end).await?;
+        let found = gap::entries_around(database, query, end).await?;
         let mut entries = found.kept;
         for (entry, seq) in found
             .following

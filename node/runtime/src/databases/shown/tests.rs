@@ -11,7 +11,7 @@ use tim_core::conversation::{
 use tim_core::id::{ContentHash, DatabaseName, DeviceClass, MessageKey, RoomId, Version};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::placement;
-use tim_store::{PositionQuery, StorageKeys, Store, StoreConfig};
+use tim_store::{PositionQuery, StorageKeys, Store, StoreConfig, append, backlog, load, migration};
 
 const EPOCH: Epoch = Epoch(1);
 const NOW_NS: i64 = 1_700_000_000_000_000_000;
@@ -44,9 +44,9 @@ impl Room {
         let dsn = format!("sqlite:{}", directory.path().join("d0.db").display());
         store.configure([(name.clone(), dsn)]).unwrap();
         let database = store.database(&name).unwrap();
-        database.prepare().await.unwrap();
+        migration::prepare(&database).await.unwrap();
         let map = PartitionMap::even(&[(name, HomePlacement::PerConversation)]).unwrap();
-        database.create_fences(&map).await.unwrap();
+        migration::create_fences(&database, &map).await.unwrap();
         let id = RoomId::new("room").unwrap();
         let mut room = Self {
             database,
@@ -94,7 +94,10 @@ impl Room {
             encrypted_members_max: 100,
             submissions,
         };
-        let outcome = self.database.append(&[batch], NOW_NS).await.unwrap().remove(0);
+        let outcome = append::commit(&self.database, &[batch], NOW_NS)
+            .await
+            .unwrap()
+            .remove(0);
         let ConversationOutcome::Done {
             verdicts, version, ..
         } = outcome
@@ -112,8 +115,7 @@ impl Room {
             epoch: EPOCH,
             account: of.clone(),
         };
-        self.database
-            .positions(&[query])
+        load::positions(&self.database, &[query])
             .await
             .unwrap()
             .remove(0)
@@ -190,9 +192,7 @@ async fn prefetched_pages_give_the_same_entries_as_single_reads() {
         let ranges = (0..16)
             .map(page)
             .map(|(after, count)| (room.conversation, EPOCH, after, count));
-        let pages = room
-            .database
-            .first_entries(&Vec::from_iter(ranges))
+        let pages = backlog::first_entries(&room.database, &Vec::from_iter(ranges))
             .await
             .unwrap();
         for (from, page) in (0..).map(Seq).zip(pages) {

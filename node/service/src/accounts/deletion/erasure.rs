@@ -15,7 +15,7 @@ use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::placement;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
-use tim_store::{DeletedId, Deletion, Listed, ListedConversation, Removal};
+use tim_store::{DeletedId, Deletion, Listed, ListedConversation, Removal, job};
 use tokio::sync::Semaphore;
 
 /// The longest wait before skipped conversations are tried again.
@@ -157,9 +157,10 @@ impl Erasure {
     fn log_key(&self, deletion: &Deletion, conversation: &ConversationId) -> [u8; 16] {
         let databases = &self.accounts.runtime.databases;
         let (policy, epoch) = ([deletion.sent as u8], databases.rewind_epoch().to_be_bytes());
-        databases
-            .store()
-            .job_key(&[&conversation.0, deletion.account.as_bytes(), &policy, &epoch])
+        job::key(
+            databases.store(),
+            &[&conversation.0, deletion.account.as_bytes(), &policy, &epoch],
+        )
     }
 
     async fn erase_entries(

@@ -8,6 +8,7 @@ use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
 use tim_store::job::KeyCursor;
+use tim_store::segment;
 
 /// The pause before the first pass, which lets a rolling update end, and between two passes.
 const FIRST: Duration = Duration::from_mins(10);
@@ -42,10 +43,10 @@ impl Job for Indexing {
 async fn scan(run: &mut Run<'_>) -> Result<(), Stopped> {
     loop {
         let after = KeyCursor::decode(&run.position().await?);
-        let page = run.store()?.unindexed_logs(after).await;
+        let page = segment::unindexed_logs(&run.store()?, after).await;
         let (mut logs, next) = page.map_err(|error| error.report())?;
         while let Some(log) = logs.pop() {
-            match run.store()?.index_segment(log).await {
+            match segment::index(&run.store()?, log).await {
                 Ok(true) => logs.push(log),
                 Ok(false) => {}
                 Err(error) => run.skip("a conversation", log.slot(), &error.report()),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Response;
-use crate::error::{DriverError, Fault};
+use crate::sql::error::{DriverError, Fault};
 
 /// The abandoned sessions of one pool.
 #[derive(Debug, Default)]

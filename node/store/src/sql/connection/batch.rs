@@ -10,7 +10,7 @@ use sea_orm::sea_query::ArrayType;
 use sea_orm::{Statement, Value};
 
 use super::{Response, STATEMENT_CACHE};
-use crate::statement::push_hex;
+use crate::sql::statement::push_hex;
 
 /// A statement with larger parameters travels alone and in binary, because literals are twice as long.
 const PARAMETER_BYTES_MAX: usize = 32 << 10;

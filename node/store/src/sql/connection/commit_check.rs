@@ -10,7 +10,7 @@ use tim_core::rewind::continuity::Receipts;
 
 use super::handshake::{Connection, Connector};
 use super::{Isolation, Lineage, within};
-use crate::error::DriverError;
+use crate::sql::error::DriverError;
 use crate::sql::tag_search::TagSearch;
 
 #[derive(Debug, Default)]

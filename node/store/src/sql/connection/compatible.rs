@@ -1,7 +1,7 @@
 //! Recognises servers that speak the protocol of PostgreSQL or MySQL, but cannot hold a partition.
 
 use super::Driver;
-use crate::error::{DriverError, Fault};
+use crate::sql::error::{DriverError, Fault};
 
 /// As (part of the version text, product, reason).
 const UNSUPPORTED: [(&str, &str, &str); 3] = [

@@ -8,8 +8,8 @@ use sqlx::{AssertSqlSafe, ConnectOptions as _, Connection as _, Executor as _};
 
 use super::handshake::Connector;
 use super::{Driver, Limits, Lineage, Purpose, within};
-use crate::dsn::{Server, Target};
-use crate::error::DriverError;
+use crate::sql::dsn::{Server, Target};
+use crate::sql::error::DriverError;
 
 /// Longest time that one statement may take.
 const DURATION_MAX: Duration = Duration::from_secs(24 * 60 * 60);

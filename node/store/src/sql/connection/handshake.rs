@@ -12,8 +12,8 @@ use super::batch::Prepared;
 use super::hosts::{Lineage, Standing};
 use super::pool::close_later;
 use super::{Driver, Isolation, Limits, compatible, galera, routing, within};
-use crate::dsn::{Host, Options, Role, Server};
-use crate::error::{DriverError, Fault};
+use crate::sql::dsn::{Host, Options, Role, Server};
+use crate::sql::error::{DriverError, Fault};
 
 /// Longest time a server waits for a lock.
 const LOCK_LIMIT: Duration = Duration::from_secs(2);

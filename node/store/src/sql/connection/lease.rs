@@ -11,7 +11,7 @@ use super::batch::{self, Batch};
 use super::handshake::Connection;
 use super::pool::close_later;
 use super::{Driver, Isolation, Pool, Purpose, Response, within};
-use crate::error::{DriverError, Fault};
+use crate::sql::error::{DriverError, Fault};
 
 /// A request that is cancelled after waiting this long counts as timed out.
 const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(500);
@@ -385,8 +385,8 @@ mod tests {
     use tim_test_support::database::{Kind, Server};
 
     use super::*;
-    use crate::connection::Limits;
-    use crate::dsn::{Dsn, Target};
+    use crate::sql::connection::Limits;
+    use crate::sql::dsn::{Dsn, Target};
 
     const LIMITS: Limits = Limits {
         connections: 4,

@@ -16,8 +16,8 @@ use super::abandoned::{self, Abandoned};
 use super::handshake::{Connection, Connector};
 use super::lease::Remains;
 use super::{CommitCheck, Isolation, LIFETIME_MAX, Lease, Limits, Lineage, Purpose, within};
-use crate::dsn::Server;
-use crate::error::{DriverError, Fault};
+use crate::sql::dsn::Server;
+use crate::sql::error::{DriverError, Fault};
 use crate::sql::usage::PoolSize;
 
 /// An idle connection is closed after this long, before a firewall or NAT gateway drops it silently.
@@ -510,7 +510,7 @@ async fn sweep(shared: Weak<Shared>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dsn::{Dsn, Target};
+    use crate::sql::dsn::{Dsn, Target};
 
     #[tokio::test(start_paused = true)]
     async fn commits_that_may_wait_for_locks_leave_room_for_the_locks_holder() {

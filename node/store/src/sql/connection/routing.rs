@@ -3,7 +3,7 @@
 //! Such a proxy sends a query of several statements to the primary, so a fence can be current while a lone read is outdated.
 
 use super::Driver;
-use crate::error::{DriverError, Fault};
+use crate::sql::error::{DriverError, Fault};
 
 /// Pgpool-II neither balances nor caches a statement that begins with a comment, unless `allow_sql_comments` is on.
 const PRIMARY_HINT: &str = "/*NO LOAD BALANCE*/ ";

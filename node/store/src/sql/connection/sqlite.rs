@@ -9,7 +9,7 @@ use sqlx::ConnectOptions as _;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteJournalMode, SqlitePoolOptions, SqliteSynchronous};
 
 use super::{LIFETIME_MAX, STATEMENT_CACHE};
-use crate::fence::Access;
+use crate::sql::fence::Access;
 use crate::sql::usage::PoolSize;
 
 /// Reading connections per file, besides the one writer. Each is a thread.

@@ -5,7 +5,7 @@ use sqlx::mysql::{MySqlConnectOptions, MySqlSslMode};
 
 use super::url::{Url, place};
 use super::{Host, NO_DATABASE, Options, Server};
-use crate::connection::STATEMENT_CACHE;
+use crate::sql::connection::STATEMENT_CACHE;
 
 const SUPPORTED: &str = "ssl-mode, ssl-ca, ssl-cert, ssl-key, socket, user, password, connect-timeout, charset, \
     collation, timezone, statement-cache-capacity";

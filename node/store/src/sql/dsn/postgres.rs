@@ -9,7 +9,7 @@ use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
 use super::url::{Parameter, Url, place};
 use super::{Host, NO_DATABASE, Options, Role, Server};
-use crate::connection::STATEMENT_CACHE;
+use crate::sql::connection::STATEMENT_CACHE;
 
 const SUPPORTED: &str = "sslmode, sslrootcert, sslcert, sslkey, host, hostaddr, port, dbname, user, password, \
     target_session_attrs, connect_timeout, application_name, options, keepalives_idle, keepalives_interval, \

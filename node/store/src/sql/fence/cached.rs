@@ -9,9 +9,9 @@ use sea_orm::QueryResult;
 use tim_core::id::{Epoch, Slot};
 
 use super::{Access, Fence};
-use crate::error::StoreError;
-use crate::store::Database;
-use crate::transaction::{Reader, Transaction};
+use crate::sql::error::StoreError;
+use crate::sql::store::Database;
+use crate::sql::transaction::{Reader, Transaction};
 
 impl Database {
     fn cached_fences(&self) -> MutexGuard<'_, Vec<Fence>> {

@@ -7,8 +7,8 @@ use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 
 use super::Fence;
-use crate::error::StoreError;
-use crate::transaction::Transaction;
+use crate::sql::error::StoreError;
+use crate::sql::transaction::Transaction;
 
 impl Transaction {
     /// Returns an `AND` clause on the `slot` column and appends its parameters to `values`. The clause is empty if the

@@ -8,15 +8,16 @@ use tim_core::conversation::FenceRefusal;
 use tim_core::id::{Epoch, Slot};
 
 use super::{ADVISORY_NAMESPACE, Access, COLUMNS, Fence};
-use crate::decode::Skip;
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::queries::Query;
+use crate::sql::decode::Skip;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
 use crate::sql::key_state::FENCE_COLUMNS;
+use crate::sql::queries::Query;
+use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::sql::store::Database;
+use crate::sql::store::Layout;
 use crate::sql::timeline::high_water_mark_column;
-use crate::statement::{KeyColumn, KeyRows, join, key_rows};
-use crate::store::Layout;
-use crate::transaction::{Transaction, summary};
+use crate::sql::transaction::{Transaction, summary};
 
 /// How often the layout is reloaded after concurrent splits, before the caller is refused as stale.
 const MAX_LAYOUT_READS: u32 = 3;
@@ -274,5 +275,13 @@ impl Transaction {
             .map(|fence| (fence.from, fence.to))
             .collect();
         Ok(self.database.set_layout(layout))
+    }
+}
+
+impl Database {
+    /// Returns all fences. The partition map can be rebuilt from them.
+    pub async fn fences(&self) -> Result<Vec<Fence>, StoreError> {
+        self.transact(Access::Read, async |transaction| transaction.all_fences().await)
+            .await
     }
 }

@@ -3,12 +3,12 @@
 use std::convert::Infallible;
 
 use super::TABLE;
-use crate::error::StoreError;
-use crate::keys::RowKey;
-use crate::schema::{Kind, Table};
-use crate::seal::Place;
-use crate::statement::{Cell, Row};
-use crate::transaction::{Transaction, summary};
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::{Kind, Table};
+use crate::sql::seal::Place;
+use crate::sql::statement::{Cell, Row};
+use crate::sql::transaction::{Transaction, summary};
 
 impl Transaction {
     /// Returns the value encrypted with the active key. One that cannot be decrypted is returned unchanged.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::entity::{CONVERSATION, MEMBER, MESSAGE, MOVING, TRIMMED};
+use crate::sql::entity::{CONVERSATION, MEMBER, MESSAGE, MOVING, TRIMMED};
 use proptest::prelude::*;
 
 #[test]

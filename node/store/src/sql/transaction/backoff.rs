@@ -5,9 +5,9 @@ use std::time::Duration;
 use tim_core::backoff;
 use tokio::time::{Instant, sleep};
 
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::store::Database;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::store::Database;
 
 /// Attempts of a transaction that meets contention on a server.
 const MAX_ATTEMPTS: u32 = 6;

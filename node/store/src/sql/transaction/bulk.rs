@@ -1,10 +1,10 @@
 //! Inserts many rows that are expected to be new.
 
 use super::Transaction;
-use crate::error::StoreError;
-use crate::schema::Table;
+use crate::sql::error::StoreError;
 use crate::sql::rows::MAX_PIECE_ROWS;
-use crate::statement::{OnConflict, Row};
+use crate::sql::schema::Table;
+use crate::sql::statement::{OnConflict, Row};
 
 impl Transaction {
     /// Inserts rows as they are, without change records. It saves the search for an existing row that an upsert needs.

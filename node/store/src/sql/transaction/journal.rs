@@ -7,12 +7,12 @@ use std::fmt::Write as _;
 use tim_core::journal::Record;
 
 use super::Transaction;
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::schema::JOURNAL;
-use crate::seal::Place;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
 use crate::sql::receipts::new_tag;
-use crate::statement::push_hex;
+use crate::sql::schema::JOURNAL;
+use crate::sql::seal::Place;
+use crate::sql::statement::push_hex;
 
 const INSERT: &str = "INSERT INTO tim_journal (tag, step, sealed) VALUES";
 

@@ -10,10 +10,10 @@ use sea_orm::{QueryResult, Statement};
 use tokio::sync::oneshot;
 
 use super::{Inner, Transaction};
-use crate::connection::{Lease, Response, fits_batch};
-use crate::error::{DriverError, Fault, StoreError};
-use crate::fence::Fence;
-use crate::queries::Query;
+use crate::sql::connection::{Lease, Response, fits_batch};
+use crate::sql::error::{DriverError, Fault, StoreError};
+use crate::sql::fence::Fence;
+use crate::sql::queries::Query;
 
 /// The most writes that wait for a round trip.
 const QUEUE_MAX: usize = 32;

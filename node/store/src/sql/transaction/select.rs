@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use sea_orm::{DbBackend, EntityTrait, QueryTrait, Select, Value};
 
 use super::{Summary, Transaction};
-use crate::decode::FromColumns;
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::model::Model;
-use crate::queries::Query;
-use crate::schema::Column;
+use crate::sql::decode::FromColumns;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::model::Model;
+use crate::sql::queries::Query;
 use crate::sql::rows::Piece;
-use crate::statement::{Cell, Row};
-use crate::store::Database;
+use crate::sql::schema::Column;
+use crate::sql::statement::{Cell, Row};
+use crate::sql::store::Database;
 
 /// Rows by their primary keys.
 type ByKey<M> = BTreeMap<<M as Model>::Key, M>;

@@ -17,8 +17,8 @@ use sqlx::pool::PoolConnection;
 use sqlx::{AssertSqlSafe, Either, Executor, Sqlite};
 use tokio::sync::Mutex;
 
-use crate::connection::Response;
-use crate::fence::Access;
+use crate::sql::connection::Response;
+use crate::sql::fence::Access;
 
 /// SQLite's error message if there is nothing to roll back.
 const NO_TRANSACTION: &str = "no transaction is active";

@@ -9,11 +9,11 @@ use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 
 use super::{Inner, SendBody, SqliteTransaction, Transaction, Work};
-use crate::connection::{Connections, Lease};
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::fence::Access;
-use crate::store::Database;
+use crate::sql::connection::{Connections, Lease};
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::store::Database;
 
 impl Database {
     /// [`Self::transact`] for a read that begins by taking its fences. `body` may see rows that a repartition has half removed, in

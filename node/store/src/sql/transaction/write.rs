@@ -7,11 +7,11 @@ use sea_orm::{Condition, DeleteMany, EntityTrait, ModelTrait as _, QueryFilter a
 
 use super::Transaction;
 use super::select::{build, equalities};
-use crate::column::Flag;
-use crate::dsn::Engine;
-use crate::error::StoreError;
-use crate::model::{Model, cells};
-use crate::statement::{OnConflict, Row};
+use crate::sql::column::Flag;
+use crate::sql::dsn::Engine;
+use crate::sql::error::StoreError;
+use crate::sql::model::{Model, cells};
+use crate::sql::statement::{OnConflict, Row};
 
 impl Transaction {
     /// Writes rows, keeping existing ones with the same or a higher version.

@@ -1,7 +1,7 @@
 //! The indexes that a restore builds, and the memory that it asks of a server.
 
 use futures::future::try_join_all;
-use tim_store::migration::online::STEPS;
+use tim_store::migration::online::{self, STEPS};
 
 use super::*;
 use crate::database::{Kind, Server};
@@ -16,7 +16,11 @@ async fn restore_ends_with_the_indexes_of_a_migrated_database(engine: Engine) {
     let store = databases.restore_all(&databases.even(), &backup).await;
     for step in STEPS {
         let database = store.database(&database_name("d0")).unwrap();
-        assert!(database.is_migrated(step).await.unwrap(), "{}", step.name);
+        assert!(
+            online::is_migrated(&database, step).await.unwrap(),
+            "{}",
+            step.name
+        );
     }
     let migrated = Fresh::new(engine).await;
     migrate_online(&migrated.node().await).await;

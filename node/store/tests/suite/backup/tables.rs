@@ -8,6 +8,7 @@ use tokio::process::Command;
 use super::*;
 use crate::database::is_mysql;
 use crate::support::until;
+use tim_store::{backup, rotation};
 
 on_every_engine!(table_that_changes_after_its_verification_fails_the_restore);
 
@@ -153,7 +154,7 @@ async fn backup_beside_pt_online_schema_change_holds_every_row() {
         .expect("e2e/install-prerequisites installs percona-toolkit");
     let mut lines = BufReader::new(tool.stdout.take().unwrap()).lines();
     while lines.next_line().await.unwrap().unwrap() != "paused" {}
-    let (snapshot, _) = store.backup_snapshot().await.unwrap();
+    let (snapshot, _) = backup::snapshot(&store).await.unwrap();
     drop(tool.stdin.take());
     let waiting = "SELECT COUNT(*) FROM information_schema.processlist \
                    WHERE db = DATABASE() AND info LIKE 'RENAME%' AND state LIKE '%metadata lock'";
@@ -175,13 +176,13 @@ async fn row_level_security_on_postgres_fails_a_backup_and_a_rotation() {
     owner.run("ALTER TABLE tim_token ENABLE ROW LEVEL SECURITY").await;
     let database = store.database(&database_name("d0")).unwrap();
     let refused = loop {
-        match database.rotate(2).await {
+        match rotation::rotate(&database, 2).await {
             Ok(step) => assert_ne!(step, RotationStep::Done),
             Err(error) => break error,
         }
     };
     assert!(refused.to_string().contains("tim_token"), "{refused}");
-    let refused = store.backup_snapshot().await.err().unwrap();
+    let refused = backup::snapshot(&store).await.err().unwrap();
     assert!(
         refused.cause().code == "TIM-S201" && refused.observed().contains("tim_token"),
         "{refused}"

@@ -9,6 +9,7 @@ use tim_federation::{
     Address, Arrival, ClusterId, Conversation, Ed25519, Ed25519Key, Event, HostRecord, Identity, Network,
     Record as _, Rules, Signed, Signer as _, mark_local,
 };
+use tim_store::{load, replication};
 
 use super::Site;
 use crate::support::{EPOCH, Fresh, next_key};
@@ -99,7 +100,7 @@ impl Cluster {
     }
 
     pub(crate) async fn key_epoch(&self, chat: Conversation) -> u64 {
-        let states = self.site.database.open_conversations(&[(chat.id(), EPOCH)]).await;
+        let states = load::open_conversations(&self.site.database, &[(chat.id(), EPOCH)]).await;
         states.unwrap().remove(0).unwrap().key_epoch.max(1)
     }
 
@@ -138,7 +139,7 @@ impl Cluster {
         let log = self.log(chat).await;
         let verdicts = to.receive(self.id, &log, users).await;
         let wanted = (chat.id(), log.iter().map(Event::id).collect());
-        let present = to.site.database.has_events(&[(wanted, EPOCH)]).await;
+        let present = replication::has_events(&to.site.database, &[(wanted, EPOCH)]).await;
         assert_eq!(present.unwrap(), [Ok(true)], "{verdicts:?}");
     }
 

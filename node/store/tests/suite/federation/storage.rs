@@ -5,8 +5,9 @@ use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DeviceClass, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::{Holders, OWED_FOR_NS, Participant, Payer, StorageQuota, StorageUsage};
-use tim_store::Database;
-use tim_store::replication::{CursorId, RemoteRecord};
+use tim_store::ids::CursorId;
+use tim_store::remote_usage::{self, RemoteRecord};
+use tim_store::{Database, erase, level, owed, retention};
 
 use super::*;
 
@@ -19,13 +20,17 @@ on_every_engine!(
 
 async fn raise_level(cluster: &Cluster) {
     let [before, after] = [FeatureLevel::BASE, FeatureLevel::SUPPORTED].map(StoredLevel::at);
-    assert!(cluster.site.database.replace_level(before, after).await.unwrap());
+    assert!(
+        level::replace(&cluster.site.database, before, after)
+            .await
+            .unwrap()
+    );
 }
 
 pub(crate) async fn usage(database: &Database, payer: Payer) -> u64 {
     let (mut from, mut usage) = (Slot(0), StorageUsage::default());
     while from.0 < SLOT_COUNT {
-        let page = database.remote_usage(EPOCH, from).await.unwrap();
+        let page = remote_usage::page(database, EPOCH, from).await.unwrap();
         page.usage
             .into_iter()
             .for_each(|(payer, bytes)| usage.add(payer, bytes));
@@ -38,8 +43,7 @@ pub(crate) async fn usage(database: &Database, payer: Payer) -> u64 {
 pub(crate) async fn expire(database: &Database, now_ns: i64) -> u64 {
     let mut retention = Retention::default();
     retention.direct.entries_max = Some(1);
-    database
-        .trim_page(&retention, None, now_ns)
+    retention::trim_page(database, &retention, None, now_ns)
         .await
         .unwrap()
         .removed
@@ -79,12 +83,16 @@ async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine:
     raise_level(&alpha).await;
     beta.send(&from_bob, Operation::Message, &large).await;
     beta.ship(&alpha, chat, &both).await;
-    let uncounted = async || database.uncounted_conversations(EPOCH, Slot(0)).await.unwrap().0;
+    let uncounted = async || {
+        remote_usage::uncounted_conversations(database, EPOCH, Slot(0))
+            .await
+            .unwrap()
+            .0
+    };
     assert_eq!(uncounted().await, [chat.id()]);
     for _ in 0..2 {
         assert_eq!(
-            database
-                .count_older_events(EPOCH, &chat.id(), &[], None)
+            remote_usage::count_older_events(database, EPOCH, &chat.id(), &[], None)
                 .await
                 .unwrap(),
             None
@@ -116,11 +124,20 @@ async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine:
         usage(database, own).await,
     );
     for bytes in [100, 100, 30] {
-        database.set_charges(EPOCH, &records, own, bytes).await.unwrap();
-        assert_eq!(database.charges(EPOCH, &records).await.unwrap(), [bytes]);
+        remote_usage::set_charges(database, EPOCH, &records, own, bytes)
+            .await
+            .unwrap();
+        assert_eq!(
+            remote_usage::charges(database, EPOCH, &records).await.unwrap(),
+            [bytes]
+        );
         assert_eq!(usage(database, own).await, before + bytes);
     }
-    while database.remove_conversation(EPOCH, &chat.id()).await.unwrap() != Removal::Done {}
+    while erase::remove_conversation(database, EPOCH, &chat.id())
+        .await
+        .unwrap()
+        != Removal::Done
+    {}
     assert_eq!(
         (usage(database, own).await, usage(database, relayed).await),
         (0, 0)
@@ -144,7 +161,7 @@ async fn expired_events_are_relayed_with_proofs_that_erase_nothing_else(engine: 
     }
     beta.ship(&alpha, chat, &both).await;
     let database = &alpha.site.database;
-    database.drop_owed(OwedPeer::Router).await.unwrap();
+    owed::drop_peer(database, OwedPeer::Router).await.unwrap();
     assert_eq!(expire(database, now_ns()).await, 5);
     beta.ship(&alpha, chat, &both).await;
     assert_eq!(alpha.site.texts(chat.id()).await, ["kept"]);
@@ -250,8 +267,17 @@ async fn older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
             usage(&newer.site.database, payer).await,
         )
     };
-    let count = async |after| database.count_older_events(EPOCH, &id, &[], after).await.unwrap();
-    let uncounted = async || database.uncounted_conversations(EPOCH, Slot(0)).await.unwrap().0;
+    let count = async |after| {
+        remote_usage::count_older_events(database, EPOCH, &id, &[], after)
+            .await
+            .unwrap()
+    };
+    let uncounted = async || {
+        remote_usage::uncounted_conversations(database, EPOCH, Slot(0))
+            .await
+            .unwrap()
+            .0
+    };
 
     // They fill more than one piece.
     let mut large = Vec::new();
@@ -305,10 +331,12 @@ async fn retention_waits_for_exactly_the_hosted_addresses() {
     retention.direct.age_ns = Some(1);
     retention.direct.undelivered_ns = Some(OWED_FOR_NS);
     let trim = async |hosted: &[&User]| {
-        let mut page = database.retention_page(&retention, None, now_ns()).await.unwrap();
+        let mut page = retention::page(database, &retention, None, now_ns())
+            .await
+            .unwrap();
         assert_eq!(page.addresses.len(), 2);
         page.addresses = Vec::from_iter(hosted.iter().map(|user| user.address));
-        database.trim_batch(&mut page).await;
+        retention::trim_batch(database, &mut page).await;
         page.removed
     };
     let cursor = |user: &User| CursorId {
@@ -318,7 +346,7 @@ async fn retention_waits_for_exactly_the_hosted_addresses() {
     };
     alpha.site.confirm(&cursor(&alice), 4).await;
     assert_eq!(trim(&[&alice]).await, 0, "the events are owed");
-    database.drop_owed(OwedPeer::Router).await.unwrap();
+    owed::drop_peer(database, OwedPeer::Router).await.unwrap();
     assert_eq!(trim(&[&alice, &bob]).await, 0, "Bob has no cursor");
     alpha.site.confirm(&cursor(&bob), 3).await;
     assert_eq!(trim(&[&alice, &bob]).await, 3);

@@ -2,7 +2,7 @@
 
 use crate::support::{EPOCH, Pair};
 use tim_core::account_keys::KeysUpdate;
-use tim_store::Database;
+use tim_store::{Database, account};
 
 fn update(token: Option<String>) -> KeysUpdate {
     KeysUpdate {
@@ -15,22 +15,22 @@ fn update(token: Option<String>) -> KeysUpdate {
 
 pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
     for account in pairs.iter().flat_map(|pair| [&pair.one, &pair.other]) {
-        database
-            .put_account_keys(EPOCH, account, &update(None))
+        account::put_keys(database, EPOCH, account, &update(None))
             .await
             .unwrap();
     }
 }
 
 pub(crate) async fn remove_device(database: &Database, pair: &Pair) {
-    let keys = database.account_keys(EPOCH, &pair.one).await.unwrap().unwrap();
+    let keys = account::keys(database, EPOCH, &pair.one).await.unwrap().unwrap();
     let update = update(Some(keys.version.token()));
-    database
-        .put_account_keys(EPOCH, &pair.one, &update)
+    account::put_keys(database, EPOCH, &pair.one, &update)
         .await
         .unwrap();
-    let (account, generation) = database.pending_rekeys().await.unwrap().remove(0);
-    database.finish_rekey(EPOCH, &account, generation).await.unwrap();
+    let (account, generation) = account::pending_rekeys(database).await.unwrap().remove(0);
+    account::finish_rekey(database, EPOCH, &account, generation)
+        .await
+        .unwrap();
     let both = [(pair.one.clone(), EPOCH), (pair.other.clone(), EPOCH)];
-    database.key_records(&both).await.unwrap();
+    account::key_records(database, &both).await.unwrap();
 }

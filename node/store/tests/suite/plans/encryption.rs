@@ -2,7 +2,7 @@
 
 use crate::support::{EPOCH, NOW_NS, Pair, stored, submission};
 use tim_core::conversation::{Grants, Operation, RoomBody};
-use tim_store::Database;
+use tim_store::{Database, append, grant, load};
 
 const SESSIONS: usize = 10;
 
@@ -34,7 +34,7 @@ async fn append(
     operations: impl Fn(&Pair) -> Vec<(Operation, Vec<u8>)>,
 ) {
     let conversations: Vec<_> = pairs.iter().map(|pair| (pair.id, EPOCH)).collect();
-    let states = database.open_conversations(&conversations).await.unwrap();
+    let states = load::open_conversations(database, &conversations).await.unwrap();
     let batches = pairs.iter().zip(states).map(|(pair, state)| {
         let state = state.unwrap();
         let submissions = operations(pair).into_iter().map(|(operation, body)| {
@@ -45,8 +45,7 @@ async fn append(
         });
         pair.batch(state.version.0, submissions.collect())
     });
-    for outcome in database
-        .append(&batches.collect::<Vec<_>>(), NOW_NS)
+    for outcome in append::commit(database, &batches.collect::<Vec<_>>(), NOW_NS)
         .await
         .unwrap()
     {
@@ -60,6 +59,6 @@ pub(crate) async fn start_session(database: &Database, pair: &Pair) {
     })
     .await;
     let sessions = [0, SESSIONS].map(|session| (pair.one.clone(), session.to_string()));
-    let found = database.grants(EPOCH, &pair.id, &pair.other, &sessions).await;
+    let found = grant::list(database, EPOCH, &pair.id, &pair.other, &sessions).await;
     assert_eq!(found.unwrap().len(), 2);
 }

@@ -3,7 +3,7 @@
 use tim_core::conversation::{ConversationOutcome, Operation};
 use tim_core::id::Version;
 use tim_federation::Address;
-use tim_store::Removal;
+use tim_store::{Removal, append, erase};
 
 use crate::federation::cluster::{Cluster, Request, user};
 use crate::replication::site::now_ns;
@@ -28,7 +28,7 @@ pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
     let batches: Vec<_> = (0..super::PAIRS).map(batch).collect();
     // Few at once: they are signed within the server's limit for idle transactions.
     for some in batches.chunks(5) {
-        for outcome in own.site.database.append(some, now_ns()).await.unwrap() {
+        for outcome in append::commit(&own.site.database, some, now_ns()).await.unwrap() {
             assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
         }
     }
@@ -55,10 +55,7 @@ pub(crate) async fn chat(own: &Cluster) {
     other.send(&resent, Operation::Message, b"may have a twin").await;
     own.send(&request, Operation::Revoke(mid), b"").await;
     other.ship(own, chat, &both).await;
-    while own
-        .site
-        .database
-        .remove_conversation(EPOCH, &chat.id())
+    while erase::remove_conversation(&own.site.database, EPOCH, &chat.id())
         .await
         .unwrap()
         != Removal::Done

@@ -5,7 +5,10 @@ use crate::support::{EPOCH, NOW_NS, Pair};
 use tim_core::conversation::SentMessages;
 use tim_core::id::Seq;
 use tim_core::placement;
-use tim_store::{Database, DeletedId, Deletion, Detached, Keep, Removal, Retention};
+use tim_store::{
+    Database, DeletedId, Deletion, Detached, Keep, Removal, Retention, account, attachment, deletion, erase,
+    message, retention, segment,
+};
 
 /// Runs one page of retention that deletes entries, and the query of a device whose cursor is behind them.
 pub(crate) async fn old_messages(database: &Database) {
@@ -19,14 +22,15 @@ pub(crate) async fn old_messages(database: &Database) {
         room: keep,
         system: keep,
     };
-    let first = database.trim_page(&retention, None, NOW_NS + 10).await.unwrap();
+    let first = retention::trim_page(database, &retention, None, NOW_NS + 10)
+        .await
+        .unwrap();
     assert!(first.removed > 0 && first.next.is_some(), "{first:?}");
-    database
-        .trim_page(&retention, first.next, NOW_NS + 10)
+    retention::trim_page(database, &retention, first.next, NOW_NS + 10)
         .await
         .unwrap();
     let pair = Pair::new("one-0", "other-0");
-    database.trimmed_up_to(EPOCH, &pair.id).await.unwrap();
+    message::trimmed_up_to(database, EPOCH, &pair.id).await.unwrap();
 }
 
 /// Runs all steps of a deletion, in a direct conversation and in a room.
@@ -39,46 +43,57 @@ pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
         foreign: false,
         is_lost: false,
     };
-    let begun = database.begin_deletion(EPOCH, &deletion, false).await.unwrap();
+    let begun = account::begin_deletion(database, EPOCH, &deletion, false)
+        .await
+        .unwrap();
     assert_eq!(begun.as_ref(), Some(&deletion));
-    database.deletions().await.unwrap();
-    database.detach_from_chat(EPOCH, &pair.id).await.unwrap();
+    deletion::list(database).await.unwrap();
+    erase::detach_from_chat(database, EPOCH, &pair.id).await.unwrap();
     let founder = crate::support::account("member-0");
-    let done = database
-        .detach_from_room(EPOCH, &room.id, &founder, NOW_NS, true)
+    let done = erase::detach_from_room(database, EPOCH, &room.id, &founder, NOW_NS, true)
         .await
         .unwrap();
     assert_eq!(done, Detached::Done);
-    database
-        .erase_entries(EPOCH, &pair.id, &deletion, Seq(0))
+    erase::entries(database, EPOCH, &pair.id, &deletion, Seq(0))
         .await
         .unwrap();
     crate::jobs::erase(database, room.conversation, "member-1", SentMessages::Erased).await;
-    database.unindexed_logs(None).await.unwrap();
-    database
-        .remove_cursors(&[(pair.id, EPOCH)], account, &[tim_core::id::DeviceClass(1)])
-        .await
-        .unwrap();
+    segment::unindexed_logs(database, None).await.unwrap();
+    erase::remove_cursors(
+        database,
+        &[(pair.id, EPOCH)],
+        account,
+        &[tim_core::id::DeviceClass(1)],
+    )
+    .await
+    .unwrap();
     let carriers = [None, Some(7)].map(|client_id| {
-        let carrier = tim_store::attachment::Carrier {
+        let carrier = attachment::Carrier {
             key: Default::default(),
             client_id,
             content: Default::default(),
         };
         ((pair.id, carrier), EPOCH)
     });
-    database.live_carriers(&carriers).await.unwrap();
+    attachment::live_carriers(database, &carriers).await.unwrap();
     for conversation in [&pair.id, &room.conversation] {
-        let removed = database.remove_traces(EPOCH, conversation, account).await;
+        let removed = erase::remove_traces(database, EPOCH, conversation, account).await;
         assert_eq!(removed.unwrap(), Removal::Done);
     }
-    database.remove_listing(EPOCH, account, &pair.id).await.unwrap();
-    while database.remove_conversation(EPOCH, &pair.id).await.unwrap() == Removal::Some {}
+    erase::remove_listing(database, EPOCH, account, &pair.id)
+        .await
+        .unwrap();
+    while erase::remove_conversation(database, EPOCH, &pair.id)
+        .await
+        .unwrap()
+        == Removal::Some
+    {}
     let system = placement::system_conversation(account);
-    database.remove_conversation(EPOCH, &system).await.unwrap();
+    erase::remove_conversation(database, EPOCH, &system)
+        .await
+        .unwrap();
     assert_eq!(
-        database
-            .finish_deletion(EPOCH, account, DeletedId::Taken)
+        erase::finish_deletion(database, EPOCH, account, DeletedId::Taken)
             .await
             .unwrap(),
         Removal::Done

@@ -2,20 +2,18 @@
 
 use tim_core::id::{AccountId, ConversationId, Mid};
 use tim_core::inbox::Visibility;
-use tim_store::{Database, HistoryQuery, InboxQuery, PositionQuery};
+use tim_store::{Database, HistoryQuery, InboxQuery, PositionQuery, history, inbox, load};
 
 use crate::support::EPOCH;
 
 /// Lists one conversation that has messages, and opens it at its first one.
 pub(crate) async fn list(database: &Database, account: &AccountId, conversation: ConversationId) {
-    let list = database.inbox_list(EPOCH, account, None).await.unwrap();
-    database.inbox_list(EPOCH, account, Some(&list)).await.unwrap();
-    let summaries = database
-        .inbox_summaries(account, &[(database.inbox_key(conversation), EPOCH)])
-        .await;
-    let mixed = [((account.clone(), database.inbox_key(conversation)), EPOCH)];
+    let list = inbox::list(database, EPOCH, account, None).await.unwrap();
+    inbox::list(database, EPOCH, account, Some(&list)).await.unwrap();
+    let summaries = inbox::summaries(database, account, &[(inbox::key(database, conversation), EPOCH)]).await;
+    let mixed = [((account.clone(), inbox::key(database, conversation)), EPOCH)];
     assert_eq!(
-        database.mixed_summaries(&mixed).await.unwrap(),
+        inbox::mixed_summaries(database, &mixed).await.unwrap(),
         *summaries.as_ref().unwrap()
     );
     let query = InboxQuery {
@@ -26,9 +24,7 @@ pub(crate) async fn list(database: &Database, account: &AccountId, conversation:
         has_open_request: true,
         with_markers: true,
     };
-    let details = database
-        .inbox_details(&[(query, EPOCH)], |_| Some(()), |_, _| false)
-        .await;
+    let details = inbox::details(database, &[(query, EPOCH)], |_| Some(()), |_, _| false).await;
     assert!(details.unwrap().remove(0).unwrap().unwrap().preview.is_some());
     let query = HistoryQuery {
         conversation,
@@ -39,12 +35,12 @@ pub(crate) async fn list(database: &Database, account: &AccountId, conversation:
         max_bytes: usize::MAX,
     };
     let everything = Visibility::all();
-    let page = database.visible_history(query, &everything, Some(Mid(0))).await;
+    let page = history::visible_page(database, query, &everything, Some(Mid(0))).await;
     assert!(!page.unwrap().0.is_empty());
     let query = PositionQuery {
         conversation,
         epoch: EPOCH,
         account: account.clone(),
     };
-    database.reading_positions(&[query]).await.unwrap();
+    load::reading_positions(database, &[query]).await.unwrap();
 }

@@ -8,9 +8,10 @@ use tim_core::id::{ContentHash, ConversationId, DeviceClass, Seq, Slot};
 use tim_core::mailbox::{self, Context, Limits, MailboxId, Position};
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::{ClusterId, Conversation, OWED_FOR_NS, Payer};
-use tim_store::attachment::{Attachment, AttachmentState, Carrier, Quota, Replication, ScanCursor};
-use tim_store::replication::RemoteRecord;
-use tim_store::{CursorAdvance, Database, Peer, Removal, Retention};
+use tim_store::attachment::{self, Attachment, AttachmentState, Carrier, Quota, Replication, ScanCursor};
+use tim_store::remote_usage::{self, RemoteRecord};
+use tim_store::replication::digest;
+use tim_store::{CursorAdvance, Database, Peer, Removal, Retention, cursor, erase, level, peer, retention};
 
 use super::federation::{self, address};
 use super::{PAIRS, analyze, check_on_empty_tables, reads_too_much, rooms};
@@ -84,7 +85,7 @@ async fn check(engine: Engine) {
     let own = federation::fill(&fresh).await;
     let database = &own.site.database;
     let [before, after] = [FeatureLevel::BASE, FeatureLevel::SUPPORTED].map(StoredLevel::at);
-    assert!(database.replace_level(before, after).await.unwrap());
+    assert!(level::replace(database, before, after).await.unwrap());
     support::migrate_online(database).await;
     rooms::fill(database).await;
     fill(database).await;
@@ -130,7 +131,7 @@ async fn change(
     let id = MailboxId(address(number).0);
     let changes = Vec::from_iter(operations.into_iter().map(|one| ((id, one), EPOCH)));
     let context = Context { today, ..CONTEXT };
-    let outcomes = database.change_mailboxes(&changes, &context, None).await;
+    let outcomes = tim_store::mailbox::change(database, &changes, &context, None).await;
     outcomes.unwrap().pop().unwrap().unwrap().unwrap()
 }
 
@@ -160,7 +161,7 @@ async fn reserve_copy(database: &Database, number: usize) -> Attachment {
         files: 100,
         pending: 100,
     };
-    let reserved = database.reserve_attachment(EPOCH, &copy, quota).await;
+    let reserved = attachment::reserve(database, EPOCH, &copy, quota).await;
     assert_eq!(reserved.unwrap(), Ok(()));
     copy
 }
@@ -178,9 +179,11 @@ async fn fill(database: &Database) {
         change(database, number, CONTEXT.today, operations.collect()).await;
         let records = [0, 1, 2, 3].map(|one| RemoteRecord::Participant(chat, address(one)));
         let payer = Payer::conversation(peer, chat);
-        database.set_charges(EPOCH, &records, payer, 1).await.unwrap();
+        remote_usage::set_charges(database, EPOCH, &records, payer, 1)
+            .await
+            .unwrap();
         let know = |peer: &mut Peer| peer.is_known = true;
-        database.change_peer(EPOCH, &peer, &know).await.unwrap();
+        peer::change(database, EPOCH, &peer, &know).await.unwrap();
         reserve_copy(database, number).await;
         advances.extend((0..4).map(|class| CursorAdvance {
             conversation: chat,
@@ -191,14 +194,12 @@ async fn fill(database: &Database) {
             to: Seq(2),
         }));
     }
-    database.advance_cursors(&advances).await.unwrap();
+    cursor::advance(database, &advances).await.unwrap();
 }
 
 async fn use_mailboxes(database: &Database) {
     let read = async |position: Position| {
-        let pages = database
-            .read_mailboxes(&[((MailboxId(address(0).0), position), EPOCH)])
-            .await;
+        let pages = tim_store::mailbox::read(database, &[((MailboxId(address(0).0), position), EPOCH)]).await;
         pages.unwrap().remove(0).unwrap().unwrap().entries.len()
     };
     let today = CONTEXT.today;
@@ -212,61 +213,67 @@ async fn use_mailboxes(database: &Database) {
     change(database, 0, today, vec![mailbox::Operation::Delete]).await;
     change(database, 0, today + 100, vec![mailbox::Operation::Expire]).await;
     assert_eq!(
-        database.scan_mailboxes(None).await.unwrap().mailboxes.len(),
+        tim_store::mailbox::scan(database, None)
+            .await
+            .unwrap()
+            .mailboxes
+            .len(),
         PAIRS - 1
     );
 }
 
 async fn measure_usage(database: &Database) {
     let records = [RemoteRecord::Participant(chat(0), address(0))];
-    assert_eq!(database.charges(EPOCH, &records).await.unwrap(), [1]);
+    assert_eq!(
+        remote_usage::charges(database, EPOCH, &records).await.unwrap(),
+        [1]
+    );
     assert!(
-        database
-            .remote_usage(EPOCH, LAST_SLOTS)
+        remote_usage::page(database, EPOCH, LAST_SLOTS)
             .await
             .unwrap()
             .usage
             .len()
             > 1
     );
-    let (uncounted, _) = database.uncounted_conversations(EPOCH, LAST_SLOTS).await.unwrap();
-    database
-        .count_older_events(EPOCH, &uncounted[0], &[], None)
+    let (uncounted, _) = remote_usage::uncounted_conversations(database, EPOCH, LAST_SLOTS)
+        .await
+        .unwrap();
+    remote_usage::count_older_events(database, EPOCH, &uncounted[0], &[], None)
         .await
         .unwrap();
 }
 
 async fn sweep_cursors(database: &Database) {
-    let page = database
-        .digests(EPOCH, Kind::Cursors, (LAST_SLOTS, Slot(SLOT_COUNT)), 20)
-        .await;
+    let page = digest::page(database, EPOCH, Kind::Cursors, (LAST_SLOTS, Slot(SLOT_COUNT)), 20).await;
     let page = page.unwrap();
-    let subjects = database
-        .cursor_subjects(EPOCH, &page.cursors(&page.digests))
-        .await;
+    let subjects = digest::cursor_subjects(database, EPOCH, &page.cursors(&page.digests)).await;
     assert!(!subjects.unwrap().is_empty());
 }
 
 async fn copy_attachments(database: &Database) {
     let Attachment { owner, id, .. } = reserve_copy(database, 0).await;
-    let copy = database
-        .find_attachment(EPOCH, &owner, id)
+    let copy = attachment::find(database, EPOCH, &owner, id)
         .await
         .unwrap()
         .unwrap();
-    assert!(database.replace_attachment(EPOCH, &copy).await.unwrap().is_some());
+    assert!(
+        attachment::replace(database, EPOCH, &copy)
+            .await
+            .unwrap()
+            .is_some()
+    );
     assert_eq!(
-        database
-            .attachments_of(EPOCH, &owner, None)
+        attachment::owned_by(database, EPOCH, &owner, None)
             .await
             .unwrap()
             .0
             .len(),
         2
     );
-    let page = database.list_attachments(EPOCH, ScanCursor::before(LAST_SLOTS));
+    let page = attachment::list(database, EPOCH, ScanCursor::before(LAST_SLOTS));
     assert!(!page.await.unwrap().0.is_empty());
-    database.delete_attachment(EPOCH, &owner, id).await.unwrap();
+    attachment::delete(database, EPOCH, &owner, id).await.unwrap();
 }
 
 /// Receives, expires and removes a conversation.
@@ -285,12 +292,18 @@ async fn expire(own: &Cluster) {
     retention.direct.undelivered_ns = Some(1);
     let mut behind = None;
     loop {
-        let walked = database.trim_page(&retention, behind, later_ns).await.unwrap();
+        let walked = retention::trim_page(database, &retention, behind, later_ns)
+            .await
+            .unwrap();
         behind = walked.next;
         if behind.is_none() {
             break;
         }
     }
     assert_eq!(own.site.texts(chat.id()).await, ["kept"]);
-    while database.remove_conversation(EPOCH, &chat.id()).await.unwrap() != Removal::Done {}
+    while erase::remove_conversation(database, EPOCH, &chat.id())
+        .await
+        .unwrap()
+        != Removal::Done
+    {}
 }

@@ -3,20 +3,19 @@
 use crate::support::{EPOCH, NOW_NS, Pair, stored, submission};
 use tim_core::conversation::{MemberStateChange, Operation};
 use tim_core::id::{Mid, Seq};
-use tim_store::{Database, MemberStateId};
+use tim_store::{Database, MemberStateId, annotation, append, load, member_state};
 
 /// These entries of each conversation are annotated.
 const ANNOTATED: std::ops::RangeInclusive<u64> = 21..=25;
 
 pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
     let conversations: Vec<_> = pairs.iter().map(|pair| (pair.id, EPOCH)).collect();
-    let states = database.open_conversations(&conversations).await.unwrap();
+    let states = load::open_conversations(database, &conversations).await.unwrap();
     let batches = pairs.iter().zip(states).map(|(pair, state)| {
         let edit = |mid| submission(pair, &pair.one, &pair.other, Operation::Edit(Mid(mid)), b"edited");
         pair.batch(state.unwrap().version.0, ANNOTATED.map(edit).collect())
     });
-    for outcome in database
-        .append(&batches.collect::<Vec<_>>(), NOW_NS)
+    for outcome in append::commit(database, &batches.collect::<Vec<_>>(), NOW_NS)
         .await
         .unwrap()
     {
@@ -35,7 +34,7 @@ async fn mark_read(database: &Database, pairs: &[Pair], mid: Mid) {
         .flat_map(ids)
         .map(|id| ((id, change), EPOCH))
         .collect();
-    database.change_member_states(&changes, 1).await.unwrap();
+    member_state::change(database, &changes, 1).await.unwrap();
 }
 
 fn ids(pair: &Pair) -> [MemberStateId; 2] {
@@ -47,17 +46,18 @@ fn ids(pair: &Pair) -> [MemberStateId; 2] {
 
 pub(crate) async fn read(database: &Database, pair: &Pair) {
     let messages: Vec<_> = ANNOTATED.map(|seq| ((pair.id, Seq(seq)), EPOCH)).collect();
-    let found = database.annotations(&messages, usize::MAX).await.unwrap();
+    let found = annotation::read(database, &messages, usize::MAX).await.unwrap();
     assert!(
         found
             .into_iter()
             .all(|found| found.unwrap().unwrap().edit.is_some())
     );
     mark_read(database, std::slice::from_ref(pair), Mid(4)).await;
-    database
-        .member_states(&ids(pair).map(|id| (id, EPOCH)))
+    member_state::find_many(database, &ids(pair).map(|id| (id, EPOCH)))
         .await
         .unwrap();
-    let page = database.receipts(EPOCH, &pair.id, None, 10).await.unwrap();
+    let page = member_state::receipts(database, EPOCH, &pair.id, None, 10)
+        .await
+        .unwrap();
     assert_eq!(page.receipts.len(), 2);
 }

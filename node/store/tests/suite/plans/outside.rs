@@ -2,7 +2,7 @@
 
 use crate::support::{EPOCH, Fresh, NOW_NS, Pair, Raw};
 use tim_core::placement::SLOT_COUNT;
-use tim_store::{Block, BlockQuery, Database, Recipient};
+use tim_store::{Block, BlockQuery, Database, Recipient, account, block, expiry, outbox};
 
 const RECIPIENTS: [Recipient; 2] = [Recipient::Webhook, Recipient::LoginStates];
 
@@ -11,7 +11,7 @@ pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
     for some in pairs.chunks(super::CHUNK) {
         let accounts = some.iter().flat_map(|pair| [&pair.one, &pair.other]);
         let accounts: Vec<_> = accounts.map(|account| (account.clone(), EPOCH)).collect();
-        let put = database.put_presence_events(&accounts, true, &RECIPIENTS, NOW_NS);
+        let put = outbox::put_presence_events(database, &accounts, true, &RECIPIENTS, NOW_NS);
         put.await.unwrap();
     }
     for pair in pairs {
@@ -19,35 +19,37 @@ pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
             account: pair.other.clone(),
             until_ms: i64::MAX,
         };
-        database.block_account(EPOCH, &block, 1).await.unwrap();
+        account::block(database, EPOCH, &block, 1).await.unwrap();
     }
 }
 
 /// Reports an account as offline, delivers some events, and lists the online markers.
 pub(crate) async fn hand_over(database: &Database, pair: &Pair) {
     let accounts = [(pair.one.clone(), EPOCH)];
-    let put = database.put_presence_events(&accounts, false, &RECIPIENTS, NOW_NS + 1);
+    let put = outbox::put_presence_events(database, &accounts, false, &RECIPIENTS, NOW_NS + 1);
     put.await.unwrap();
-    let events = database.waiting_events(RECIPIENTS[0], 20).await.unwrap();
-    database.remove_events(&events).await.unwrap();
+    let events = outbox::waiting_events(database, RECIPIENTS[0], 20).await.unwrap();
+    outbox::remove_events(database, &events).await.unwrap();
     assert_eq!(
-        database.count_waiting_events(RECIPIENTS[0], 10).await.unwrap(),
+        outbox::count_waiting_events(database, RECIPIENTS[0], 10)
+            .await
+            .unwrap(),
         11
     );
-    let held = database.reported_online(None, 20).await.unwrap();
-    let more = database.reported_online(held.last(), 20).await.unwrap();
+    let held = outbox::reported_online(database, None, 20).await.unwrap();
+    let more = outbox::reported_online(database, held.last(), 20).await.unwrap();
     assert_eq!((held.len(), more.len()), (20, 20));
 }
 
 /// Sweeps expired rows and lists the blocks.
 pub(crate) async fn look_through(database: &Database) {
-    database.sweep_expired(1).await.unwrap();
+    expiry::sweep_expired(database, 1).await.unwrap();
     let query = BlockQuery {
         now_ms: 1,
         set_after_ms: 0,
         after: None,
     };
-    assert!(!database.list_blocks(query).await.unwrap().0.is_empty());
+    assert!(!block::list(database, query).await.unwrap().0.is_empty());
 }
 
 /// Reads the outbox while the database serves only half of the slots. Call it last, because it shrinks the fence.
@@ -55,7 +57,9 @@ pub(crate) async fn hand_over_a_half(fresh: &Fresh, database: &Database) {
     let half = SLOT_COUNT / 2;
     let mut raw = Raw::open(fresh).await;
     raw.run(&format!("UPDATE tim_fence SET to_slot = {half}")).await;
-    let events = database.waiting_events(RECIPIENTS[0], 20).await.unwrap();
-    let held = database.reported_online(events.last(), 20).await.unwrap();
+    let events = outbox::waiting_events(database, RECIPIENTS[0], 20).await.unwrap();
+    let held = outbox::reported_online(database, events.last(), 20)
+        .await
+        .unwrap();
     assert_eq!((events.len(), held.len()), (20, 20));
 }

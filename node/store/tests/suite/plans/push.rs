@@ -3,8 +3,8 @@
 use crate::support::{EPOCH, NOW_NS, Pair};
 use tim_core::id::{ConversationId, DeviceClass, Seq};
 use tim_core::push::{Change, MessageRef, Missed, Provider, Registration};
-use tim_store::Database;
-use tim_store::push::DeviceId;
+use tim_store::push::{self, DeviceId};
+use tim_store::{Database, block, live, room};
 
 const NOW_MS: i64 = NOW_NS / 1_000_000;
 
@@ -19,8 +19,7 @@ pub(crate) async fn register(database: &Database, pairs: &[Pair]) {
     let registration = Registration::new(Provider::Apns, "00ff".to_owned(), NOW_MS);
     for pair in pairs {
         assert!(
-            database
-                .register_push(EPOCH, &device(pair), &registration)
+            push::register(database, EPOCH, &device(pair), &registration)
                 .await
                 .unwrap()
         );
@@ -29,20 +28,19 @@ pub(crate) async fn register(database: &Database, pairs: &[Pair]) {
 
 pub(crate) async fn wake(database: &Database, pair: &Pair, room: ConversationId) {
     register(database, std::slice::from_ref(pair)).await;
-    database
-        .push_notices(NOW_MS, NOW_MS, 20, &Default::default())
+    push::notices(database, NOW_MS, NOW_MS, 20, &Default::default())
         .await
         .unwrap();
-    database.are_live(&[((pair.id, Seq(3)), EPOCH)]).await.unwrap();
-    database.live_entries(&[((room, Seq(3)), EPOCH)]).await.unwrap();
-    database.is_cancelled_room(EPOCH, &room).await.unwrap();
-    database
-        .are_blocked(&[(pair.other.clone(), EPOCH)], NOW_MS)
+    live::are_live(database, &[((pair.id, Seq(3)), EPOCH)])
         .await
         .unwrap();
-    database.members_of_rooms(&[(room, EPOCH)]).await.unwrap();
-    database
-        .push_registrations(&[(pair.other.clone(), EPOCH)], NOW_MS)
+    live::entries(database, &[((room, Seq(3)), EPOCH)]).await.unwrap();
+    live::is_cancelled_room(database, EPOCH, &room).await.unwrap();
+    block::are_blocked(database, &[(pair.other.clone(), EPOCH)], NOW_MS)
+        .await
+        .unwrap();
+    room::members_of_each(database, &[(room, EPOCH)]).await.unwrap();
+    push::registrations(database, &[(pair.other.clone(), EPOCH)], NOW_MS)
         .await
         .unwrap();
     let missed = Missed {
@@ -55,13 +53,11 @@ pub(crate) async fn wake(database: &Database, pair: &Pair, room: ConversationId)
         interval_ms: 1,
     };
     for (change, due) in [(Change::Missed(missed), 1), (Change::Remove, 0)] {
-        database
-            .change_push(&[((device(pair), change), EPOCH)], NOW_MS)
+        push::change(database, &[((device(pair), change), EPOCH)], NOW_MS)
             .await
             .unwrap();
         assert_eq!(
-            database
-                .due_wakes(Provider::Apns, NOW_MS, 20, &Default::default())
+            push::due_wakes(database, Provider::Apns, NOW_MS, 20, &Default::default())
                 .await
                 .unwrap()
                 .len(),

@@ -2,8 +2,10 @@
 
 use tim_core::conversation::{Operation, SentMessages, Submission, Windows};
 use tim_core::id::{DataCenterNumber, DeviceClass, Seq};
-use tim_store::replication::{CursorId, ForeignCursor, OwedKind, OwedOrder, OwedQuery, Resend, Subject};
-use tim_store::{Deletion, Keep, Removal, Retention};
+use tim_store::ids::CursorId;
+use tim_store::owed::{self, OwedKind, OwedOrder, OwedQuery, Resend, Subject};
+use tim_store::replication::{self, ForeignCursor};
+use tim_store::{Deletion, Keep, Removal, Retention, append, erase, history, retention};
 
 use crate::replication::site::{Site, now_ns};
 use crate::support::{EPOCH, Engine, Fresh, Pair, submission};
@@ -36,7 +38,7 @@ pub(crate) async fn fill(fresh: &Fresh) -> Site {
     let batches: Vec<_> = (0..PAIRS).map(batch).collect();
     // On a busy machine, encrypting all at once would outlast the server's limit for idle transactions.
     for some in batches.chunks(20) {
-        site.database.append(some, now_ns()).await.unwrap();
+        append::commit(&site.database, some, now_ns()).await.unwrap();
     }
     site
 }
@@ -65,7 +67,9 @@ pub(crate) async fn replicate(site: &Site) {
     .await;
     assert_eq!(site.history(site.newest(pair.id)).await.len(), 100);
     read_hidden_history(site, &pair).await;
-    database.entry_by_mid(EPOCH, &pair.id, lower.mid()).await.unwrap();
+    history::entry_by_mid(database, EPOCH, &pair.id, lower.mid())
+        .await
+        .unwrap();
 
     let owed = site.owed(2, OwedKind::Conversation).await;
     for order in [
@@ -73,40 +77,38 @@ pub(crate) async fn replicate(site: &Site) {
         OwedOrder::Oldest(Some(owed[PAIRS / 2].position())),
     ] {
         let (kind, limit) = (OwedKind::Conversation, 20);
-        database
-            .owed(OwedQuery {
+        owed::list(
+            database,
+            OwedQuery {
                 peer,
                 kind,
                 order,
                 limit,
-            })
-            .await
-            .unwrap();
-    }
-    database.backlog(peer).await.unwrap();
-    let first = site.log(pair.id, 1).await[0].event().unwrap().0;
-    database
-        .has_events(&[((pair.id, vec![first]), EPOCH)])
+            },
+        )
         .await
         .unwrap();
-    let position = database
-        .cursor_positions(&[(cursor(&pair), EPOCH)])
+    }
+    owed::backlog(database, peer).await.unwrap();
+    let first = site.log(pair.id, 1).await[0].event().unwrap().0;
+    replication::has_events(database, &[((pair.id, vec![first]), EPOCH)])
+        .await
+        .unwrap();
+    let position = replication::cursor_positions(database, &[(cursor(&pair), EPOCH)])
         .await
         .unwrap()
         .remove(0);
     let (id, position) = (cursor(&pair), position.unwrap().unwrap());
-    database
-        .merge_cursors(peer, &[(ForeignCursor { id, position }, EPOCH)])
+    replication::merge_cursors(database, peer, &[(ForeignCursor { id, position }, EPOCH)])
         .await
         .unwrap();
-    database
-        .mark_owed(peer, &[Subject::Conversation(pair.id)], Resend::Heads)
+    owed::mark(database, peer, &[Subject::Conversation(pair.id)], Resend::Heads)
         .await
         .unwrap();
     for peer in 2..=8 {
         site.settle(peer, pair.id, 1, 10).await;
     }
-    database.purge_owed(peer).await.unwrap();
+    owed::purge(database, peer).await.unwrap();
     site.settle(2, pair.id, 11, 1_000).await;
     remove(site, &pair).await;
 }
@@ -114,7 +116,7 @@ pub(crate) async fn replicate(site: &Site) {
 async fn read_hidden_history(site: &Site, pair: &Pair) {
     let mut windows = Windows::default();
     windows.open(Seq(50));
-    let visible = site.database.history_within(site.newest(pair.id), Some(&windows));
+    let visible = history::page_within(&site.database, site.newest(pair.id), Some(&windows));
     assert!(!visible.await.unwrap().is_empty());
 }
 
@@ -128,16 +130,16 @@ async fn remove(site: &Site, pair: &Pair) {
         direct,
         ..Retention::default()
     };
-    let mut walked = database.trim_page(&retention, None, now_ns()).await.unwrap();
+    let mut walked = retention::trim_page(database, &retention, None, now_ns())
+        .await
+        .unwrap();
     while walked.next.is_some() {
-        walked = database
-            .trim_page(&retention, walked.next, now_ns())
+        walked = retention::trim_page(database, &retention, walked.next, now_ns())
             .await
             .unwrap();
     }
     assert!(
-        !database
-            .baseline(EPOCH, &pair.id, None)
+        !replication::baseline(database, EPOCH, &pair.id, None)
             .await
             .unwrap()
             .parts
@@ -150,9 +152,12 @@ async fn remove(site: &Site, pair: &Pair) {
         foreign: false,
         is_lost: false,
     };
-    database
-        .erase_entries(EPOCH, &pair.id, &deletion, Seq(0))
+    erase::entries(database, EPOCH, &pair.id, &deletion, Seq(0))
         .await
         .unwrap();
-    while database.remove_conversation(EPOCH, &pair.id).await.unwrap() == Removal::Some {}
+    while erase::remove_conversation(database, EPOCH, &pair.id)
+        .await
+        .unwrap()
+        == Removal::Some
+    {}
 }

@@ -4,7 +4,7 @@ use crate::report::{about, file, list, query, resolution};
 use crate::support::{EPOCH, Pair};
 use tim_core::id::Slot;
 use tim_store::Database;
-use tim_store::report::Query;
+use tim_store::report::{self, Query};
 
 pub(crate) async fn fill(database: &Database, pairs: &[Pair]) {
     for (later_ms, pair) in (0..).zip(pairs) {
@@ -24,20 +24,17 @@ pub(crate) async fn work_through(database: &Database, pair: &Pair) {
             domain,
             ..query(false)
         };
-        database
-            .count_open_reports_in_range(EPOCH, Slot(0), &open)
+        report::count_open_in_range(database, EPOCH, Slot(0), &open)
             .await
             .unwrap();
         let filed = list(database, (EPOCH, Slot(0)), &open).await.remove(0);
         open.account.clone_from(&filed.report.account);
         list(database, (EPOCH, Slot(0)), &open).await;
-        database
-            .resolve_report(EPOCH, filed.id, &resolution())
+        report::resolve(database, EPOCH, filed.id, &resolution())
             .await
             .unwrap();
         let accused = filed.report.account.unwrap();
-        database
-            .remove_reports_in_range(EPOCH, Slot(0), &accused)
+        report::remove_in_range(database, EPOCH, Slot(0), &accused)
             .await
             .unwrap();
     }

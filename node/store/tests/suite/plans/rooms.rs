@@ -9,7 +9,9 @@ use tim_core::conversation::{
 };
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, RoomId, Seq, Version};
 use tim_core::placement;
-use tim_store::{CursorAdvance, Database, HistoryQuery, PositionQuery, StandingQuery};
+use tim_store::{
+    CursorAdvance, Database, HistoryQuery, PositionQuery, StandingQuery, cursor, history, load, room,
+};
 
 const ROOMS: usize = 30;
 const MEMBERS: usize = 60;
@@ -113,14 +115,18 @@ pub(crate) async fn talk(database: &Database, room: &mut Room) {
     room.run(database, vec![kick]).await;
     let join = room.submission(3, 3, RoomOperation::Join);
     room.run(database, vec![join]).await;
-    let found = database.room_accounts(&room.conversation, EPOCH, &[Standing::MEMBER]);
+    let found = room::accounts(database, &room.conversation, EPOCH, &[Standing::MEMBER]);
     assert_eq!(found.await.unwrap().len(), MEMBERS);
     let positions = [1, 2].map(|number| PositionQuery {
         conversation: room.conversation,
         epoch: EPOCH,
         account: member(number),
     });
-    let position = database.positions(&positions).await.unwrap().remove(0).unwrap();
+    let position = load::positions(database, &positions)
+        .await
+        .unwrap()
+        .remove(0)
+        .unwrap();
     let from = position.cursor(&member(1), DeviceClass(1));
     let advance = CursorAdvance {
         conversation: room.conversation,
@@ -130,13 +136,13 @@ pub(crate) async fn talk(database: &Database, room: &mut Room) {
         from,
         to: from.next(),
     };
-    database.advance_cursors(&[advance]).await.unwrap();
+    cursor::advance(database, &[advance]).await.unwrap();
     let standings = [1, 2].map(|number| StandingQuery {
         conversation: room.conversation,
         epoch: EPOCH,
         account: member(number),
     });
-    database.standings(&standings).await.unwrap();
+    room::standings(database, &standings).await.unwrap();
     let query = HistoryQuery {
         conversation: room.conversation,
         epoch: EPOCH,
@@ -145,5 +151,5 @@ pub(crate) async fn talk(database: &Database, room: &mut Room) {
         limit: 10,
         max_bytes: 1 << 20,
     };
-    assert_eq!(database.history(query).await.unwrap().len(), 10);
+    assert_eq!(history::page(database, query).await.unwrap().len(), 10);
 }

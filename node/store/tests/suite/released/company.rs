@@ -6,11 +6,11 @@ use tim_core::device::sign_on::{Identity, Origin};
 use tim_core::id::Seq;
 use tim_core::name_search::{Bearer, terms};
 use tim_core::tenant::Tenant;
-use tim_store::account_index::names::Source;
+use tim_store::account_index::names::{self, Source};
 use tim_store::keys::StorageKey;
 use tim_store::report::Details;
-use tim_store::rotation::RotationStep;
-use tim_store::{AccountPosition, Deletion};
+use tim_store::rotation::{self, RotationStep};
+use tim_store::{AccountPosition, Deletion, account, attachment, erase, segment};
 use tim_test_support::fixture;
 
 use super::tenants::FIXTURE_DAY;
@@ -75,7 +75,7 @@ impl Released {
             keys.extend((name != "cat").then(|| identity("sub", name).key()));
             for key in keys {
                 let (database, epoch) = self.place(&key);
-                let found = database.identity_accounts(epoch, &key).await.unwrap();
+                let found = account::identity_accounts(&database, epoch, &key).await.unwrap();
                 assert_eq!(found.has_deleted, name == "gus");
                 assert_eq!(
                     found.accounts,
@@ -94,7 +94,10 @@ impl Released {
         ] {
             let (id, key) = (self.id(name), identity("oid", &format!("oid-{name}")).key());
             let (database, epoch) = self.place(id.as_bytes());
-            let access = database.device_access(epoch, &id).await.unwrap().unwrap();
+            let access = account::device_access(&database, epoch, &id)
+                .await
+                .unwrap()
+                .unwrap();
             let sign_ons = &access.devices.sign_ons;
             assert_eq!(sign_ons.link_of(&key).unwrap().origin, origin);
             if name == "fay" {
@@ -118,11 +121,15 @@ impl Released {
     async fn read_names(&mut self) {
         for (name, bearer, shown) in SHOWN_NAMES {
             for text in terms(bearer, shown) {
-                let term = Source::Term(self.stores[0].name_term(bearer, &Tenant::new("firm"), &text));
+                let term = Source::Term(names::term(&self.stores[0], bearer, &Tenant::new("firm"), &text));
                 let mut found = Vec::new();
                 for (database, epoch, slot) in self.ranges() {
                     let start = AccountPosition { slot, key: [0; 16] };
-                    for row in database.named_in_range(epoch, term, start, 100).await.unwrap().0 {
+                    for row in names::list_in_range(database, epoch, term, start, 100)
+                        .await
+                        .unwrap()
+                        .0
+                    {
                         found.extend(row.account.map(|account| account.id.as_str().to_owned()));
                         found.extend(row.room.map(|room| room.id.as_str().to_owned()));
                     }
@@ -132,7 +139,7 @@ impl Released {
             }
         }
         let [(database, epoch, _), _] = self.ranges();
-        let scan = database.name_scan(epoch).await.unwrap().unwrap();
+        let scan = names::scan(database, epoch).await.unwrap().unwrap();
         assert!(scan.is_complete && FIXTURE_DAY.contains(&scan.began_ms));
         self.count("tim_name_scan", 1);
     }
@@ -165,7 +172,7 @@ impl Released {
         assert!(with_file.is_account_deleted && !edited.is_account_deleted);
         let mut copies = Vec::new();
         for database in &self.databases {
-            let (files, _) = database.scan_attachments(None).await.unwrap();
+            let (files, _) = attachment::scan(database, None).await.unwrap();
             copies.extend(files.into_iter().filter_map(|file| file.evidence_of));
         }
         assert_eq!(copies, [with_file.id]);
@@ -176,8 +183,8 @@ impl Released {
         let mut ring = key_ring(&self.facts["storage_key"]);
         ring.push(StorageKey::new([2; 32]));
         for ((side, store), database) in self.sides.iter().zip(&self.stores).zip(&self.databases) {
-            let new = store.extend_keys(&ring).unwrap();
-            while database.rotate(new.generation()).await.unwrap() != RotationStep::Done {}
+            let new = rotation::extend_keys(store, &ring).unwrap();
+            while rotation::rotate(database, new.generation()).await.unwrap() != RotationStep::Done {}
             let id = match side.engine {
                 Engine::Postgres => format!(r"'\x{:08x}'", new.0 as u32),
                 Engine::Sqlite | Engine::MariaDb => format!("X'{:08x}'", new.0 as u32),
@@ -193,7 +200,7 @@ impl Released {
     async fn check_segments(&self) {
         let conversation = self.conversation("plans_room");
         let (database, epoch) = self.place(&conversation.0);
-        assert_eq!(database.unindexed_logs(None).await.unwrap().0, []);
+        assert_eq!(segment::unindexed_logs(&database, None).await.unwrap().0, []);
         let has_message = async || {
             self.entries("plans_room").await[..256]
                 .iter()
@@ -209,8 +216,7 @@ impl Released {
         };
         let mut behind = Some(Seq(0));
         while let Some(seq) = behind {
-            behind = database
-                .erase_entries(epoch, &conversation, &deletion, seq)
+            behind = erase::entries(&database, epoch, &conversation, &deletion, seq)
                 .await
                 .unwrap();
         }

@@ -7,7 +7,7 @@ use tim_core::device::credential::Purpose;
 use tim_core::id::{AccountId, Epoch, Mid, Seq};
 use tim_core::mailbox::{Mailbox, MailboxId, Position};
 use tim_store::attachment::AttachmentState;
-use tim_store::{Database, StandingQuery};
+use tim_store::{Database, StandingQuery, account, annotation, mailbox, room, token};
 
 use super::{Released, contains, with_text};
 
@@ -34,18 +34,21 @@ impl Released {
     async fn read_bound_account(&mut self, name: &str) {
         let id = self.id(name);
         let (database, epoch) = self.place(id.as_bytes());
-        let found = database.find_account(epoch, &id).await.unwrap().unwrap();
+        let found = account::find(&database, epoch, &id).await.unwrap().unwrap();
         let login_name = [&(name.len() as u64).to_be_bytes(), name.as_bytes()].concat();
         assert_eq!(found.name.unwrap().digest, digest(&SHA256, &login_name).as_ref());
         self.count("tim_account", 1);
         self.read_list(name).await;
 
-        let access = database.device_access(epoch, &id).await.unwrap().unwrap();
+        let access = account::device_access(&database, epoch, &id)
+            .await
+            .unwrap()
+            .unwrap();
         check_credentials(name, &access.devices);
         let has_devices = !["kim", "leo"].contains(&name);
         self.count("tim_account_conversation", usize::from(has_devices));
 
-        if let Some(keys) = database.account_keys(epoch, &id).await.unwrap() {
+        if let Some(keys) = account::keys(&database, epoch, &id).await.unwrap() {
             assert!(contains(&keys.record, id.as_str()), "{name}");
             self.count("tim_account_keys", 1);
             self.read_mailbox_quota(&id).await;
@@ -56,7 +59,7 @@ impl Released {
     async fn read_mailbox_quota(&mut self, id: &AccountId) {
         let key = [b"mailbox tokens\0", &FIXTURE_DAY.to_be_bytes()[..], id.as_bytes()].concat();
         let (database, epoch) = self.place(&key);
-        let counter = database.find_token(epoch, &key, 0).await.unwrap().unwrap();
+        let counter = token::find(&database, epoch, &key, 0).await.unwrap().unwrap();
         assert!((1..=64).contains(&u32::from_be_bytes(counter.try_into().unwrap())));
         self.count("tim_token", 1);
     }
@@ -103,7 +106,7 @@ impl Released {
     async fn read_reactions(&mut self, message: Seq, entries: &[Entry]) {
         let conversation = self.conversation(ROOM);
         let (database, epoch) = self.place(&conversation.0);
-        let found = database.annotations(&[((conversation, message), epoch)], 0).await;
+        let found = annotation::read(&database, &[((conversation, message), epoch)], 0).await;
         let reactions = found.unwrap().remove(0).unwrap().unwrap().annotations.reactions;
         assert_eq!(
             reactions[&self.id("judy")].seq,
@@ -123,7 +126,11 @@ impl Released {
             epoch,
             account: AccountId::system(),
         };
-        let row = database.standings(&[query]).await.unwrap().remove(0).unwrap();
+        let row = room::standings(&database, &[query])
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap();
         self.count("tim_room_member", 1);
         row.unwrap().pins.messages().collect()
     }
@@ -165,7 +172,7 @@ impl Released {
     async fn read_mailboxes(&mut self) {
         let mut found = Vec::new();
         for database in self.databases.clone() {
-            found.extend(database.scan_mailboxes(None).await.unwrap().mailboxes);
+            found.extend(mailbox::scan(&database, None).await.unwrap().mailboxes);
         }
         // Nina and Oscar have one each. The others are the open and the withdrawn invitation.
         let mut states = Vec::from_iter(found.iter().map(|(_, it)| (it.is_deleted(), it.entries > 0)));
@@ -190,9 +197,7 @@ pub(super) async fn read_mailbox(
     id: MailboxId,
     mailbox: &Mailbox,
 ) -> usize {
-    let pages = database
-        .read_mailboxes(&[((id, Position::default()), epoch)])
-        .await;
+    let pages = mailbox::read(database, &[((id, Position::default()), epoch)]).await;
     let entries = pages.unwrap().remove(0).unwrap().unwrap().entries;
     let bytes: usize = entries.iter().map(|entry| entry.data.len()).sum();
     assert_eq!(

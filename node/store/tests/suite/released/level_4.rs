@@ -2,7 +2,7 @@
 
 use tim_core::tenant::Tenant;
 use tim_store::AccountPosition;
-use tim_store::account_index::{Filter, Indexed, Kind};
+use tim_store::account_index::{self, Filter, Indexed, Kind};
 
 use super::Released;
 
@@ -12,8 +12,7 @@ impl Released {
         for (database, epoch, slot) in self.ranges() {
             let start = AccountPosition { slot, key: [0; 16] };
             found.extend(
-                database
-                    .indexed_in_range(epoch, filter, start, 100)
+                account_index::list_in_range(database, epoch, filter, start, 100)
                     .await
                     .unwrap()
                     .0,

@@ -2,6 +2,7 @@
 
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::push::Provider;
+use tim_store::{account, device, grant, push};
 
 use super::{Released, contains, with_text};
 use crate::annotations::annotations_of;
@@ -66,18 +67,22 @@ impl Released {
     async fn read_messenger_account(&mut self, name: &str) {
         let id = self.id(name);
         let (database, epoch) = self.place(id.as_bytes());
-        let found = database.find_account(epoch, &id).await.unwrap().unwrap();
+        let found = account::find(&database, epoch, &id).await.unwrap().unwrap();
         assert_eq!(contains(&found.profile, "Frank the Explorer"), name == "frank");
         self.count("tim_account", 1);
         let conversations = self.read_list(name).await;
         assert_eq!(conversations.len(), if name == "frank" { 4 } else { 2 }, "{name}");
 
         let accounts = [(id.clone(), epoch)];
-        let devices = database.device_lists(&accounts).await.unwrap().remove(0).unwrap();
+        let devices = device::lists(&database, &accounts)
+            .await
+            .unwrap()
+            .remove(0)
+            .unwrap();
         let tablet = devices.class_of(&format!("{name}-tablet")).unwrap();
         self.count("tim_account_conversation", 1);
 
-        let keys = database.account_keys(epoch, &id).await.unwrap();
+        let keys = account::keys(&database, epoch, &id).await.unwrap();
         assert_eq!(keys.is_some(), name != "heidi");
         if let Some(keys) = keys {
             assert!(
@@ -87,7 +92,7 @@ impl Released {
             self.count("tim_account_keys", 1);
         }
 
-        let mut registrations = database.push_registrations(&accounts, 0).await.unwrap();
+        let mut registrations = push::registrations(&database, &accounts, 0).await.unwrap();
         for (device, registration) in registrations.remove(0).unwrap() {
             assert_eq!((device.class, registration.provider), (tablet, Provider::Web));
             assert!(registration.address.ends_with(name), "{name}");
@@ -126,8 +131,7 @@ impl Released {
             .collect();
         for member in ["frank", "grace"] {
             let id = self.id(member);
-            let grants = database
-                .grants(epoch, &conversation, &id, &sessions)
+            let grants = grant::list(&database, epoch, &conversation, &id, &sessions)
                 .await
                 .unwrap();
             assert_eq!(grants.len(), sessions.len(), "{name}");
@@ -135,7 +139,7 @@ impl Released {
         }
         // A header and two boxes.
         self.count("tim_grant", 3 * sessions.len());
-        if let Some(members) = database.member_list(epoch, &conversation).await.unwrap() {
+        if let Some(members) = grant::member_list(&database, epoch, &conversation).await.unwrap() {
             assert!(contains(&members.list, &self.facts["grace"]));
             self.count("tim_grant", 1);
         }

@@ -8,8 +8,8 @@ use tim_core::id::DataCenterNumber;
 use tim_federation::{Ed25519Key, Identity};
 use tim_store::keys::StorageKey;
 use tim_store::replication::Topology;
-use tim_store::rotation::RotationStep;
-use tim_store::{Database, Store};
+use tim_store::rotation::{self, RotationStep};
+use tim_store::{Database, Store, host, hosting_task, migration, owed};
 use tim_test_support::fixture;
 
 use super::{copy_sqlite, key_ring, replicated_level_3};
@@ -52,16 +52,16 @@ async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh,
     copy_sqlite(directory, cluster, "sqlite", &fresh);
     let mut ring = key_ring(key);
     let (store, database) = node_with(&format!("default.{cluster}"), *ring[0], "sqlite", &fresh.dsn);
-    let old = store.extend_keys(&ring).unwrap().0 as u32;
-    database.prepare().await.unwrap();
+    let old = rotation::extend_keys(&store, &ring).unwrap().0 as u32;
+    migration::prepare(&database).await.unwrap();
     assert!(
         tables_with_key(&fresh, old).await.contains("tim_event"),
         "{cluster}"
     );
 
     ring.push(StorageKey::new([2; 32]));
-    let new = store.extend_keys(&ring).unwrap().generation();
-    while database.rotate(new).await.unwrap() != RotationStep::Done {}
+    let new = rotation::extend_keys(&store, &ring).unwrap().generation();
+    while rotation::rotate(&database, new).await.unwrap() != RotationStep::Done {}
     let mut left = tables_with_key(&fresh, old).await;
     // The journal is trimmed instead of re-encrypted. `tenants` decrypts a released one.
     left.remove("tim_journal");
@@ -94,7 +94,10 @@ async fn released_replicated_data_decrypts_and_keeps_its_backlog() {
                 is_active: true,
             });
             check_filled(&fresh, &DATA_CENTER_TABLES).await;
-            assert!(database.total_backlog().await.unwrap().rows > 0, "{cluster}");
+            assert!(
+                owed::total_backlog(&database).await.unwrap().rows > 0,
+                "{cluster}"
+            );
             if has_level_3 {
                 replicated_level_3::check_data_center(cluster, &database, &facts).await;
             }
@@ -110,20 +113,20 @@ async fn released_replicated_data_decrypts_and_keeps_its_backlog() {
                 network: "fixture".to_owned(),
                 key: Arc::new(Ed25519Key::from_seed(&[1; 32])),
             });
-            let hosted = database.hosted_addresses(None).await.unwrap();
+            let hosted = host::hosted_addresses(&database, None).await.unwrap();
             let hosted: Vec<_> = hosted
                 .iter()
                 .map(|host| host.record.address.to_string())
                 .collect();
             assert_eq!(hosted, [facts[user].as_str()]);
-            let tasks = database.next_hosting_tasks(100).await.unwrap();
+            let tasks = hosting_task::next(&database, 100).await.unwrap();
             assert!(tasks.iter().all(|queued| queued.task.is_some()), "{cluster}");
             if has_level_3 {
                 replicated_level_3::check_federated_cluster(cluster, &database, &facts).await;
             }
             if cluster == "alpha" {
                 check_filled(&fresh, &FEDERATION_TABLES).await;
-                assert!(database.total_backlog().await.unwrap().rows > 0);
+                assert!(owed::total_backlog(&database).await.unwrap().rows > 0);
             }
         }
     }

@@ -9,10 +9,13 @@ use tim_core::conversation::{
 use tim_core::id::{ConversationId, DataCenterNumber, Mid, RoomId, Seq, Slot};
 use tim_core::placement;
 use tim_federation::{Body, ClusterId, Payer, Source, Transfer};
-use tim_store::attachment::Obstacle;
-use tim_store::hosting_task::Work;
-use tim_store::replication::{OwedKind, OwedOrder, OwedQuery, Subject};
-use tim_store::{Database, MemberStateId, MemberStateOutcome};
+use tim_store::attachment::{self, Obstacle};
+use tim_store::hosting_task::{self, Work};
+use tim_store::owed::{self, OwedKind, OwedOrder, OwedQuery, Subject};
+use tim_store::{
+    Database, MemberStateId, MemberStateOutcome, account, load, mailbox, member_state, peer, remote_usage,
+    replication,
+};
 
 use super::level_3::{check_credentials, check_room, read_mailbox};
 use crate::support::{EPOCH, account};
@@ -24,14 +27,13 @@ fn room(facts: &Facts, name: &str) -> ConversationId {
 }
 
 async fn events(database: &Database, conversation: ConversationId) -> Vec<Submission> {
-    let states = database.open_conversations(&[(conversation, EPOCH)]).await;
+    let states = load::open_conversations(database, &[(conversation, EPOCH)]).await;
     let range = LogRange {
         conversation,
         from: Seq(1),
         to: states.unwrap().remove(0).unwrap().head,
     };
-    match database
-        .read_logs(&[(range, EPOCH)], 1 << 20)
+    match replication::read_logs(database, &[(range, EPOCH)], 1 << 20)
         .await
         .unwrap()
         .remove(0)
@@ -46,10 +48,10 @@ pub(super) async fn check_data_center(cluster: &str, database: &Database, facts:
     check_replicated_room(database, facts).await;
     check_room_events(database, facts).await;
     for name in ["ivan", "judy"] {
-        let access = database.device_access(EPOCH, &account(&facts[name])).await;
+        let access = account::device_access(database, EPOCH, &account(&facts[name])).await;
         check_credentials(name, &access.unwrap().unwrap().devices);
     }
-    let (attachments, _) = database.scan_attachments(None).await.unwrap();
+    let (attachments, _) = attachment::scan(database, None).await.unwrap();
     let notes = attachments.iter().find(|it| it.name == "notes.txt").unwrap();
     assert!(notes.content_key().is_some(), "{cluster}");
     assert_eq!(notes.replication.copy_of.is_some(), cluster == "west");
@@ -60,7 +62,7 @@ pub(super) async fn check_data_center(cluster: &str, database: &Database, facts:
 
 async fn check_replicated_room(database: &Database, facts: &Facts) {
     let conversation = room(facts, "announcement_room");
-    let states = database.open_conversations(&[(conversation, EPOCH)]).await;
+    let states = load::open_conversations(database, &[(conversation, EPOCH)]).await;
     let state = states.unwrap().remove(0).unwrap();
     let [ivan, judy, kim] = ["ivan", "judy", "kim"].map(|name| account(&facts[name]));
     check_room(&state.room.unwrap(), &ivan, &judy);
@@ -72,7 +74,7 @@ async fn check_replicated_room(database: &Database, facts: &Facts) {
         conversation,
         account,
     };
-    let states = database.member_states(&[(id(kim), EPOCH)]).await;
+    let states = member_state::find_many(database, &[(id(kim), EPOCH)]).await;
     let state = states.unwrap().remove(0).unwrap().unwrap();
     assert!(state.has_read(draft) && state.hidden.contains(draft));
     assert!(state.cleared.contains(agenda) && !state.cleared.contains(draft));
@@ -82,9 +84,7 @@ async fn check_replicated_room(database: &Database, facts: &Facts) {
         read: Some(draft),
         ..MemberStateChange::default()
     };
-    let outcomes = database
-        .change_member_states(&[((id(judy), read), EPOCH)], 0)
-        .await;
+    let outcomes = member_state::change(database, &[((id(judy), read), EPOCH)], 0).await;
     let MemberStateOutcome::Applied { after, .. } = outcomes.unwrap().remove(0).unwrap() else {
         panic!("the read position was refused")
     };
@@ -96,7 +96,11 @@ async fn check_replicated_room(database: &Database, facts: &Facts) {
 /// Each register has the stamp of its own event, which is before or after the room's two messages.
 async fn check_registers(database: &Database, room: ConversationId, [agenda, draft]: [Mid; 2]) {
     let mut stamps = HashMap::new();
-    for part in database.registers(EPOCH, &room, None).await.unwrap().parts {
+    for part in replication::registers(database, EPOCH, &room, None)
+        .await
+        .unwrap()
+        .parts
+    {
         let Replicated::Baseline(baseline) = part.replicated.as_deref().unwrap() else {
             panic!("{part:?} is not a baseline")
         };
@@ -164,8 +168,8 @@ async fn check_owed_mailboxes(database: &Database) {
         order: OwedOrder::Newest,
         limit: 100,
     };
-    let owed = database.owed(query).await.unwrap();
-    let mailboxes = database.scan_mailboxes(None).await.unwrap().mailboxes;
+    let owed = owed::list(database, query).await.unwrap();
+    let mailboxes = mailbox::scan(database, None).await.unwrap().mailboxes;
     assert_eq!((mailboxes.len(), owed.len()), (4, 4));
     for (id, mailbox) in mailboxes {
         assert!(owed.iter().any(|row| row.subject == Subject::Mailbox(id)));
@@ -176,14 +180,14 @@ async fn check_owed_mailboxes(database: &Database) {
 /// Alpha has rotated its key. Alice has sent two files there, and her standby host gamma accepts only one.
 pub(super) async fn check_federated_cluster(cluster: &str, database: &Database, facts: &Facts) {
     let alpha: ClusterId = facts["alpha"].parse().unwrap();
-    let (attachments, _) = database.scan_attachments(None).await.unwrap();
+    let (attachments, _) = attachment::scan(database, None).await.unwrap();
     match cluster {
         "alpha" => {
             assert!(attachments.iter().any(|it| it.replication.sha256.is_some()));
             check_files_pass(database, facts).await;
         }
         "beta" => {
-            let pinned = database.peer(EPOCH, &alpha).await.unwrap().key.unwrap();
+            let pinned = peer::find(database, EPOCH, &alpha).await.unwrap().key.unwrap();
             assert_eq!(pinned.root().to_string(), facts["alpha_root_key"]);
             check_usage(database, alpha, facts).await;
             check_expired_events(database, facts).await;
@@ -199,7 +203,7 @@ pub(super) async fn check_federated_cluster(cluster: &str, database: &Database, 
 }
 
 async fn check_files_pass(database: &Database, facts: &Facts) {
-    let tasks = database.next_hosting_tasks(100).await.unwrap();
+    let tasks = hosting_task::next(database, 100).await.unwrap();
     let pass = tasks.into_iter().find_map(|queued| match queued.task?.work {
         Work::Files(pass) => Some(pass),
         _ => None,
@@ -217,7 +221,7 @@ async fn check_files_pass(database: &Database, facts: &Facts) {
 
 /// Beta charges alpha for Alice's events and key record, and for her place in each conversation.
 async fn check_usage(database: &Database, alpha: ClusterId, facts: &Facts) {
-    let usage = database.remote_usage(EPOCH, Slot(0)).await.unwrap().usage;
+    let usage = remote_usage::page(database, EPOCH, Slot(0)).await.unwrap().usage;
     let charged = |source: Source| -> u64 {
         let payer = Some(Payer { peer: alpha, source });
         usage.iter().filter(|row| row.0 == payer).map(|row| row.1).sum()

@@ -9,10 +9,13 @@ use tim_core::placement;
 use tim_core::rewind::State;
 use tim_core::tenant::Tenant;
 use tim_core::time::Moment;
-use tim_store::account_index::{Filter, Kind};
-use tim_store::report::{Filed, Query};
-use tim_store::token::{BOT_WEBHOOKS_ID, BotWebhook};
-use tim_store::{EventBody, InboxQuery, Recipient, StoreError};
+use tim_store::account_index::{self, Filter, Kind};
+use tim_store::report::{self, Filed, Query};
+use tim_store::token::{self, BOT_WEBHOOKS_ID, BotWebhook};
+use tim_store::{
+    EventBody, InboxQuery, Recipient, StoreError, account, erase, expiry, inbox, journal, load, migration,
+    outbox,
+};
 use tim_test_support::fixture;
 
 use super::Released;
@@ -57,7 +60,12 @@ impl Released {
         };
         let mut found = Vec::new();
         for (database, epoch, from) in self.ranges() {
-            found.extend(database.reports_in_range(epoch, from, &query).await.unwrap().0);
+            found.extend(
+                report::list_in_range(database, epoch, from, &query)
+                    .await
+                    .unwrap()
+                    .0,
+            );
         }
         found.into_iter().map(|(_, filed)| filed.unwrap()).collect()
     }
@@ -97,7 +105,7 @@ impl Released {
         ] {
             let mut reasons = Vec::new();
             for database in &self.databases {
-                for event in database.waiting_events(recipient, 100).await.unwrap() {
+                for event in outbox::waiting_events(database, recipient, 100).await.unwrap() {
                     if let EventBody::Reported { reason, .. } = event.happened.unwrap() {
                         reasons.push(reason);
                     }
@@ -113,15 +121,16 @@ impl Released {
     async fn read_value(&mut self, key: &[u8]) -> Vec<u8> {
         let (database, epoch) = self.place(key);
         self.count("tim_token", 1);
-        database.find_token(epoch, key, 0).await.unwrap().unwrap()
+        token::find(&database, epoch, key, 0).await.unwrap().unwrap()
     }
 
     async fn read_bot_webhooks(&mut self) {
         let mut stored = self.read_value(b"bot webhooks").await;
         if self.level >= 5 {
             let (database, epoch) = self.place(BOT_WEBHOOKS_ID);
-            let rows: Vec<(AccountId, BotWebhook)> =
-                database.list_items(epoch, BOT_WEBHOOKS_ID).await.unwrap();
+            let rows: Vec<(AccountId, BotWebhook)> = token::list_items(&database, epoch, BOT_WEBHOOKS_ID)
+                .await
+                .unwrap();
             self.count("tim_bot_webhook", rows.len());
             stored = postcard::to_stdvec(&rows).unwrap();
         }
@@ -142,7 +151,7 @@ impl Released {
             let mut codes = Codes::decode(&self.read_value(key.as_bytes()).await).unwrap();
             if self.level >= 5 {
                 let (database, epoch) = self.place(key.as_bytes());
-                codes = Codes(database.list_items(epoch, key.as_bytes()).await.unwrap());
+                codes = Codes(token::list_items(&database, epoch, key.as_bytes()).await.unwrap());
                 self.count("tim_invitation_code", codes.0.len());
             }
             let verdict = codes.check(&CodeHash::of(&self.facts[name]), FIXTURE_DAY.end);
@@ -160,10 +169,10 @@ impl Released {
             for _ in 0..2 {
                 let (database, epoch) = self.place(id);
                 let found = if id == BOT_WEBHOOKS_ID {
-                    let webhooks = database.list_items::<(AccountId, BotWebhook)>(epoch, id).await;
+                    let webhooks = token::list_items::<(AccountId, BotWebhook)>(&database, epoch, id).await;
                     postcard::to_stdvec(&webhooks.unwrap()).unwrap()
                 } else {
-                    Codes(database.list_items(epoch, id).await.unwrap()).encode()
+                    Codes(token::list_items(&database, epoch, id).await.unwrap()).encode()
                 };
                 assert_eq!(found, packed);
                 assert_eq!(self.read_value(id).await, Codes::default().encode());
@@ -194,7 +203,7 @@ impl Released {
                 ]
             );
         }
-        let lost = BTreeSet::from_iter(self.databases[1].lost_accounts(100).await.unwrap());
+        let lost = BTreeSet::from_iter(erase::lost_accounts(&self.databases[1], 100).await.unwrap());
         assert_eq!(lost, self.facts["lost"].split(' ').map(account).collect());
         self.count("tim_account_deletion", lost.len());
     }
@@ -207,7 +216,7 @@ impl Released {
                 (0..u16::MAX).map(|number| [b"witness\0", &number.to_be_bytes()[..], id.as_bytes()].concat());
             let key = keys.find(|key| placement::slot(key) < HALF).unwrap();
             let (database, epoch) = self.place(id.as_bytes());
-            let found = database.find_account(epoch, id).await.unwrap().unwrap();
+            let found = account::find(&database, epoch, id).await.unwrap().unwrap();
             assert_eq!(self.read_value(&key).await, found.created_ns.to_be_bytes());
         }
     }
@@ -215,13 +224,15 @@ impl Released {
     async fn read_settings(&mut self) {
         let mut times = Vec::new();
         for (store, database) in self.stores.iter().zip(&self.databases) {
-            store.protect(Box::new(|recorded| Err(format!("{recorded:?}"))));
-            let Err(StoreError::ProtectionOmitted { omitted, .. }) = database.keep_protections().await else {
+            migration::protect(store, Box::new(|recorded| Err(format!("{recorded:?}"))));
+            let Err(StoreError::ProtectionOmitted { omitted, .. }) =
+                migration::keep_protections(database).await
+            else {
                 panic!("the record was not read");
             };
             // `tenants.enabled`, `accounts.self_deletion` and the registration of the tenant "shop".
             assert_eq!(omitted, "{2, 13, 16393}");
-            times.extend(database.recorded_time().await.unwrap());
+            times.extend(expiry::recorded_time(database).await.unwrap());
         }
         assert!(
             !times.is_empty() && times.iter().all(|time| FIXTURE_DAY.contains(&time.now_ms)),
@@ -233,7 +244,8 @@ impl Released {
 
     async fn check_tenant_lists(&self) {
         let [(database, epoch, _), _] = self.ranges();
-        let scanned = database.indexed_until(epoch, self.facts["rewind_epoch"].parse().unwrap());
+        let scanned =
+            account_index::indexed_until(database, epoch, self.facts["rewind_epoch"].parse().unwrap());
         assert_eq!(scanned.await.unwrap().0, placement::SLOT_COUNT);
         for (domain, expected) in [("shop", [4, 2, 2]), ("erased", [0; 3])] {
             for (kind, count) in [Kind::People, Kind::Bots, Kind::Rooms].into_iter().zip(expected) {
@@ -251,14 +263,16 @@ impl Released {
         for (name, keeps_messages) in [("eve", false), ("fay", false), ("departed", true)] {
             let id = self.id(name);
             let (database, epoch) = self.place(id.as_bytes());
-            assert!(database.is_deleted(epoch, &id).await.unwrap(), "{name}");
-            let mut kept = database.kept_senders(&[(id, epoch)]).await.unwrap();
+            assert!(
+                account::is_deleted(&database, epoch, &id).await.unwrap(),
+                "{name}"
+            );
+            let mut kept = account::kept_senders(&database, &[(id, epoch)]).await.unwrap();
             assert_eq!(kept.remove(0).unwrap(), keeps_messages, "{name}");
         }
         let conversation = self.conversation("erased_room");
         let (database, epoch) = self.place(&conversation.0);
-        let mut states = database
-            .open_conversations(&[(conversation, epoch)])
+        let mut states = load::open_conversations(&database, &[(conversation, epoch)])
             .await
             .unwrap();
         let room = states.remove(0).unwrap().room.unwrap();
@@ -268,8 +282,8 @@ impl Released {
     async fn erasure_marker(&self, name: &str) -> u64 {
         let (conversation, account) = (self.conversation(name), self.id("ann"));
         let (database, epoch) = self.place(&conversation.0);
-        let keys = [(database.inbox_key(conversation), epoch)];
-        let mut summaries = database.inbox_summaries(&account, &keys).await.unwrap();
+        let keys = [(inbox::key(&database, conversation), epoch)];
+        let mut summaries = inbox::summaries(&database, &account, &keys).await.unwrap();
         let query = InboxQuery {
             account,
             conversation,
@@ -278,9 +292,7 @@ impl Released {
             has_open_request: false,
             with_markers: true,
         };
-        let details = database
-            .inbox_details(&[(query, epoch)], |_| Some(()), |_, _| false)
-            .await;
+        let details = inbox::details(&database, &[(query, epoch)], |_| Some(()), |_, _| false).await;
         details
             .unwrap()
             .remove(0)
@@ -314,7 +326,7 @@ impl Released {
                 store.rewind_epoch(),
                 vec![first],
             );
-            let Update::Changed(record) = database.read_journal(&mut reader).await.unwrap() else {
+            let Update::Changed(record) = journal::read(database, &mut reader).await.unwrap() else {
                 panic!("the journal of {} is unreadable", database.name());
             };
             assert!(!record.invalidations.is_empty());

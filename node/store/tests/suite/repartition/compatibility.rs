@@ -6,7 +6,8 @@ use tim_core::feature::FeatureLevel;
 use tim_core::id::Term;
 use tim_core::repartition::{Done, Step, StepError};
 use tim_store::migration::online::{self, Change, Event};
-use tim_store::{FenceState, Store, step_result};
+use tim_store::migration::{self};
+use tim_store::{FenceState, Store, repartition, step_result};
 
 use super::fixture::{HALF, Split, check_filled, fences, fill, pairs};
 use crate::online_migration::PACE;
@@ -44,7 +45,7 @@ const ADDITIONS: [(&str, &str, &str); 4] = [
 const UNKNOWN_CHANGE: &str = "INSERT INTO tim_change SELECT 600000, 999, key_check, 1 FROM tim_binding";
 
 async fn assert_refused(split: &Split, store: &Store, step: &Step, code: &str, named: &str) {
-    match step_result(store.run_step(&split.plan, Term(1), step).await) {
+    match step_result(repartition::run_step(store, &split.plan, Term(1), step).await) {
         Err(StepError::Never(reason)) if reason.starts_with(code) && reason.contains(named) => {}
         other => panic!("{step:?} with {named}: {other:?}"),
     }
@@ -141,7 +142,9 @@ async fn backfill_pauses_during_a_move_and_resumes_on_both_sides(engine: Engine)
     };
     let backfill = async |name| {
         let database = store.database(&database_name(name)).unwrap();
-        database.migrate_online(&BACKFILL, PACE, &observe).await.unwrap();
+        online::migrate(&database, &BACKFILL, PACE, &observe)
+            .await
+            .unwrap();
     };
     let finish_split = async {
         for side in [&split.source, &split.target] {
@@ -173,9 +176,9 @@ async fn move_waits_for_a_backfill_that_only_the_target_has_completed() {
     let split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
     let store = split.node().await;
     let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
-    target.prepare().await.unwrap();
-    target.migrate_online(&BACKFILL, PACE, &|_| ()).await.unwrap();
+    migration::prepare(&target).await.unwrap();
+    online::migrate(&target, &BACKFILL, PACE, &|_| ()).await.unwrap();
     assert_refused(&split, &store, &Step::MarkSource, "TIM-R113", "clear_timestamps").await;
-    source.migrate_online(&BACKFILL, PACE, &|_| ()).await.unwrap();
-    store.check_move(&split.plan).await.unwrap();
+    online::migrate(&source, &BACKFILL, PACE, &|_| ()).await.unwrap();
+    repartition::check_move(&store, &split.plan).await.unwrap();
 }

@@ -11,7 +11,7 @@ use tim_core::repartition::{
     StepError,
 };
 use tim_core::time::Moment;
-use tim_store::{Store, step_result};
+use tim_store::{Store, repartition, step_result};
 
 use crate::support::{Engine, Pair, database_name, whole};
 
@@ -161,7 +161,8 @@ impl Coordination {
                     Effect::Stop => return true,
                     Effect::Run { term, plan, step } => {
                         before(&step);
-                        let result = step_result(self.store.run_step(&plan, term, &step).await);
+                        let result =
+                            step_result(repartition::run_step(&self.store, &plan, term, &step).await);
                         assert!(
                             !matches!(result, Err(StepError::Never(_))),
                             "{step:?}: {result:?}"

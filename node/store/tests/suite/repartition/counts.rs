@@ -1,6 +1,7 @@
 //! Estimates and row counts of a repartition, and the size of its verification steps.
 
 use tim_core::repartition::Step;
+use tim_store::repartition;
 
 use super::fixture::*;
 use crate::support::{Engine, append_one, database_name, on_every_engine, state_of};
@@ -13,7 +14,7 @@ on_every_engine!(
 async fn counts_match_the_rows_of_the_range(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
-    assert_eq!(store.estimate_rows(&split.plan).await.unwrap(), 0);
+    assert_eq!(repartition::estimate_rows(&store, &split.plan).await.unwrap(), 0);
     fill(&store, &pairs(4)).await;
     let mut rows = 0;
     for table in MOVED_TABLES {
@@ -22,8 +23,7 @@ async fn counts_match_the_rows_of_the_range(engine: Engine) {
     }
     assert!(rows > 0);
     let plan = &split.plan;
-    let estimate = store
-        .estimate_range(&plan.source, plan.from, plan.until)
+    let estimate = repartition::estimate_range(&store, &plan.source, plan.from, plan.until)
         .await
         .unwrap();
     assert_eq!(estimate.rows, rows);
@@ -36,7 +36,7 @@ async fn counts_match_the_rows_of_the_range(engine: Engine) {
         .unwrap();
     assert!((encrypted..rows * 300).contains(&estimate.bytes), "{estimate:?}");
     split.copied(&store).await;
-    assert_eq!(store.copied_rows(&split.plan).await.unwrap(), rows);
+    assert_eq!(repartition::copied_rows(&store, &split.plan).await.unwrap(), rows);
     let pieces = verify(&store, plan).await.unwrap().unwrap();
     assert_eq!(pieces.iter().sum::<u64>(), rows);
 }

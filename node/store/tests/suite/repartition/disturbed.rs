@@ -7,7 +7,7 @@ use tim_core::conversation::{ConversationOutcome, FenceRefusal};
 use tim_core::id::Term;
 use tim_core::placement::{self};
 use tim_core::repartition::{Done, OperationId, Plan, Step};
-use tim_store::{FenceState, StoreError};
+use tim_store::{FenceState, StoreError, append, load, migration, repartition, token};
 use tokio::time::timeout;
 
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Raw, database_name, until, whole};
@@ -110,7 +110,12 @@ async fn copier_writes_nothing_after_a_takeover_within_its_step(engine: Engine) 
     let mut successor = lock_fences(&split.target, engine).await;
     successor.run("UPDATE tim_fence SET term = 2").await;
 
-    let mut drain = Box::pin(store.run_step(&split.plan, Term(1), &Step::DrainChanges));
+    let mut drain = Box::pin(repartition::run_step(
+        &store,
+        &split.plan,
+        Term(1),
+        &Step::DrainChanges,
+    ));
     // On a busy machine the commit may precede the first check, with the same result.
     let result = match timeout(Duration::from_millis(300), drain.as_mut()).await {
         Ok(result) => result,
@@ -135,7 +140,7 @@ async fn change_record_is_removed_only_for_the_copied_version(engine: Engine) {
     let mut raw = lock_fences(&split.source, engine).await;
     let drain = {
         let (store, plan) = (store.clone(), split.plan.clone());
-        tokio::spawn(async move { store.run_step(&plan, Term(1), &Step::DrainChanges).await })
+        tokio::spawn(async move { repartition::run_step(&store, &plan, Term(1), &Step::DrainChanges).await })
     };
     until("the rows are copied", || async {
         split.target.sql("SELECT COUNT(*) FROM tim_message").await == "2"
@@ -171,9 +176,12 @@ async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     let append = {
         let (database, pair) = (database.clone(), pair.clone());
         tokio::spawn(async move {
-            database
-                .append(&[pair.batch(2, vec![pair.message(b"under way")])], NOW_NS)
-                .await
+            append::commit(
+                &database,
+                &[pair.batch(2, vec![pair.message(b"under way")])],
+                NOW_NS,
+            )
+            .await
         })
     };
     let waiting = match engine {
@@ -188,7 +196,7 @@ async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     until("the append waits", || waiters(&split.source, waiting, "1")).await;
     let mark = {
         let (store, plan) = (store.clone(), split.plan.clone());
-        tokio::spawn(async move { store.run_step(&plan, Term(1), &Step::MarkSource).await })
+        tokio::spawn(async move { repartition::run_step(&store, &plan, Term(1), &Step::MarkSource).await })
     };
     until("the raise waits, too", || async {
         mark.is_finished() || waiters(&split.source, waiting, "2").await
@@ -263,24 +271,29 @@ async fn any_node_aborts_the_cutover_of_a_dead_coordinator(engine: Engine) {
     split.copied(&store).await;
     split.step(&store, Step::Close { attempt: 1 }).await;
     let batches = [&moving, &staying].map(|pair| pair.batch(2, vec![pair.message(b"text")]));
-    let outcomes = database.append(&batches, NOW_NS).await.unwrap();
+    let outcomes = append::commit(&database, &batches, NOW_NS).await.unwrap();
     assert_eq!(outcomes[0], ConversationOutcome::Fenced(FenceRefusal::Closing));
     assert!(matches!(outcomes[1], ConversationOutcome::Done { .. }));
     // Reads still work.
-    assert!(database.open_conversations(&[(moving.id, EPOCH)]).await.unwrap()[0].is_ok());
+    assert!(
+        load::open_conversations(&database, &[(moving.id, EPOCH)])
+            .await
+            .unwrap()[0]
+            .is_ok()
+    );
     let used = (0..)
         .map(|number| format!("used-token-{number}"))
         .find(|token| placement::slot(token.as_bytes()) >= HALF)
         .unwrap();
-    let found = database.find_token(EPOCH, used.as_bytes(), 0).await;
+    let found = token::find(&database, EPOCH, used.as_bytes(), 0).await;
     assert_eq!(found.unwrap(), None, "looking for a token is reading");
     let slot = placement::slot(&moving.id.0);
-    assert_eq!(database.closing(slot).await.unwrap(), Some(1));
-    assert!(!database.reopen_closing(slot, 2).await.unwrap());
-    assert!(database.reopen_closing(slot, 1).await.unwrap());
-    assert!(!database.reopen_closing(slot, 1).await.unwrap());
-    assert_eq!(database.closing(slot).await.unwrap(), None);
-    let outcomes = database.append(&batches[..1], NOW_NS).await.unwrap();
+    assert_eq!(repartition::closing(&database, slot).await.unwrap(), Some(1));
+    assert!(!repartition::reopen_closing(&database, slot, 2).await.unwrap());
+    assert!(repartition::reopen_closing(&database, slot, 1).await.unwrap());
+    assert!(!repartition::reopen_closing(&database, slot, 1).await.unwrap());
+    assert_eq!(repartition::closing(&database, slot).await.unwrap(), None);
+    let outcomes = append::commit(&database, &batches[..1], NOW_NS).await.unwrap();
     assert!(matches!(outcomes[0], ConversationOutcome::Done { .. }));
     // The coordinator resumes. Its move is refused, and the writes since then still have change records.
     assert_eq!(
@@ -298,9 +311,9 @@ async fn non_empty_target_is_refused(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
     let target = store.database(&database_name("d1")).unwrap();
-    target.prepare().await.unwrap();
-    target.create_fences(&whole("d1")).await.unwrap();
-    let refused = store.run_step(&split.plan, Term(1), &Step::PrepareTarget).await;
+    migration::prepare(&target).await.unwrap();
+    migration::create_fences(&target, &whole("d1")).await.unwrap();
+    let refused = repartition::run_step(&store, &split.plan, Term(1), &Step::PrepareTarget).await;
     assert!(
         matches!(refused, Err(StoreError::TargetNotEmpty { .. })),
         "{refused:?}"
@@ -318,7 +331,7 @@ async fn non_empty_target_is_refused(engine: Engine) {
         ))
         .await;
     assert_eq!(split.step(&store, Step::PrepareTarget).await, Done::Ok);
-    let written = store.run_step(&split.plan, Term(1), &Step::OpenTarget).await;
+    let written = repartition::run_step(&store, &split.plan, Term(1), &Step::OpenTarget).await;
     assert!(
         matches!(written, Err(StoreError::StepRefused { .. })),
         "{written:?}"
@@ -334,9 +347,9 @@ async fn delayed_preparation_does_not_block_a_later_move(engine: Engine) {
         operation: OperationId("a-later-move".to_owned()),
         ..split.plan.clone()
     };
-    let prepared = store.run_step(&later, Term(2), &Step::PrepareTarget).await;
+    let prepared = repartition::run_step(&store, &later, Term(2), &Step::PrepareTarget).await;
     assert_eq!(prepared.unwrap(), Done::Ok);
-    let copied = store.run_step(&split.plan, Term(1), &Step::CopyChunk).await;
+    let copied = repartition::run_step(&store, &split.plan, Term(1), &Step::CopyChunk).await;
     assert!(copied.is_err(), "{copied:?}");
 }
 
@@ -353,14 +366,10 @@ async fn new_coordinator_resumes_the_copy(engine: Engine) {
         // A different node coordinates each piece.
         term += 1;
         let store = split.node().await;
-        store
-            .database(&database_name("d1"))
-            .unwrap()
-            .prepare()
+        migration::prepare(&store.database(&database_name("d1")).unwrap())
             .await
             .unwrap();
-        let done = store
-            .run_step(&split.plan, Term(term), &Step::CopyChunk)
+        let done = repartition::run_step(&store, &split.plan, Term(term), &Step::CopyChunk)
             .await
             .unwrap();
         let Done::Copied { rows, finished } = done else {
@@ -382,12 +391,14 @@ async fn new_coordinator_resumes_the_copy(engine: Engine) {
             .unwrap();
     }
     assert_eq!(total, there, "nothing was copied twice");
-    let stale = store.run_step(&split.plan, Term(1), &Step::CopyChunk).await;
+    let stale = repartition::run_step(&store, &split.plan, Term(1), &Step::CopyChunk).await;
     assert!(matches!(stale, Err(StoreError::StaleTerm { .. })), "{stale:?}");
     // A new coordinator may begin with any step.
     let first = Step::Verify { after: Vec::new() };
     term += 1;
-    let verified = store.run_step(&split.plan, Term(term), &first).await.unwrap();
+    let verified = repartition::run_step(&store, &split.plan, Term(term), &first)
+        .await
+        .unwrap();
     assert!(matches!(verified, Done::Verified { equal: true, .. }));
     for (step, expected) in [
         (Step::DrainChanges, Done::Drained { left: 0 }),
@@ -403,7 +414,7 @@ async fn new_coordinator_resumes_the_copy(engine: Engine) {
         (first, verified),
     ] {
         term += 1;
-        let done = store.run_step(&split.plan, Term(term), &step).await;
+        let done = repartition::run_step(&store, &split.plan, Term(term), &step).await;
         assert_eq!(done.unwrap(), expected, "{step:?}");
     }
 }
@@ -416,10 +427,13 @@ async fn large_rows_are_copied_in_small_pieces(engine: Engine) {
     pair.befriend(&database).await;
     let large = vec![b'x'; 1 << 20];
     for version in 2..12 {
-        database
-            .append(&[pair.batch(version, vec![pair.message(&large)])], NOW_NS)
-            .await
-            .unwrap();
+        append::commit(
+            &database,
+            &[pair.batch(version, vec![pair.message(&large)])],
+            NOW_NS,
+        )
+        .await
+        .unwrap();
     }
     split.step(&store, Step::PrepareTarget).await;
     split.step(&store, Step::MarkSource).await;
@@ -429,7 +443,7 @@ async fn large_rows_are_copied_in_small_pieces(engine: Engine) {
     assert!(pieces.iter().all(|rows| *rows <= 6), "{pieces:?}");
     for version in 12..18 {
         let batch = pair.batch(version, vec![pair.message(&large)]);
-        database.append(&[batch], NOW_NS).await.unwrap();
+        append::commit(&database, &[batch], NOW_NS).await.unwrap();
     }
     let drained = split.step(&store, Step::DrainChanges).await;
     assert!(matches!(drained, Done::Drained { left: 3..=6 }), "{drained:?}");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tim_core::id::Term;
 use tim_core::repartition::{Done, OperationId, Plan, Step, StepError};
-use tim_store::{Limits, Store, step_result};
+use tim_store::{Limits, Store, append, migration, repartition, step_result};
 use tim_test_support::Proxy;
 
 use super::fixture::*;
@@ -31,7 +31,7 @@ const FINISHED: Done = Done::Cleaned { finished: true };
 /// Repeats a step until it fails.
 async fn first_error(store: &Store, plan: &Plan, step: Step) -> StepError {
     for _ in 0..100 {
-        if let Err(error) = step_result(store.run_step(plan, Term(1), &step).await) {
+        if let Err(error) = step_result(repartition::run_step(store, plan, Term(1), &step).await) {
             return error;
         }
     }
@@ -72,8 +72,8 @@ async fn foreign_data_in_the_target_is_refused_and_kept(engine: Engine) {
     undo(&split, &store).await;
 
     let target = store.database(&database_name("d1")).unwrap();
-    target.prepare().await.unwrap();
-    target.create_fences(&whole("d1")).await.unwrap();
+    migration::prepare(&target).await.unwrap();
+    migration::create_fences(&target, &whole("d1")).await.unwrap();
     moving_pair().befriend(&target).await;
     split.target.sql("UPDATE tim_fence SET term = 99").await;
     for (found, next) in [
@@ -90,7 +90,11 @@ async fn foreign_data_in_the_target_is_refused_and_kept(engine: Engine) {
             &expected,
         );
         assert_eq!(
-            store.check_move(&split.plan).await.unwrap_err().cause().code,
+            repartition::check_move(&store, &split.plan)
+                .await
+                .unwrap_err()
+                .cause()
+                .code,
             "TIM-R127"
         );
         undo(&split, &store).await;
@@ -118,7 +122,7 @@ async fn abandoned_copy_is_replaced_but_a_running_one_is_not(engine: Engine) {
 
     split.step(&store, Step::UnmarkSource).await;
     split.plan = other;
-    store.check_move(&split.plan).await.unwrap();
+    repartition::check_move(&store, &split.plan).await.unwrap();
     assert_eq!(split.step(&store, Step::PrepareTarget).await, Done::Ok);
     assert_eq!(upper_rows(&split.target).await, 0);
     split.copied(&store).await;
@@ -305,7 +309,9 @@ async fn small_volume_process() {
     let (source, pair) = (store.database(&database_name("d0")).unwrap(), moving_pair());
     pair.befriend(&source).await;
     let messages = (0..20).map(|_| pair.message(&[b'x'; 100_000])).collect();
-    source.append(&[pair.batch(2, messages)], NOW_NS).await.unwrap();
+    append::commit(&source, &[pair.batch(2, messages)], NOW_NS)
+        .await
+        .unwrap();
     prepare_and_mark(&split, &store).await;
 
     let ballast = format!("{volume}/ballast");

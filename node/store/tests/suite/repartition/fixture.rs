@@ -8,10 +8,11 @@ use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_core::push::{Provider, Registration};
 use tim_core::repartition::{Direction, Done, Kind, OperationId, Plan, Step};
-use tim_store::push::DeviceId;
+use tim_store::push::{self, DeviceId};
 use tim_store::{
     Account, Block, CursorAdvance, Database, EntriesAfter, Fence, FenceState, ListEntry, Listed,
-    ListedConversation, Recipient, Store, StoreError,
+    ListedConversation, Recipient, Store, StoreError, account, append, block, cursor, load, migration,
+    outbox, repartition, room, roster, token,
 };
 
 use crate::room::Room;
@@ -89,13 +90,15 @@ impl Split {
         store
             .configure([(database_name("d1"), &self.target.dsn)])
             .unwrap();
-        source.prepare().await.unwrap();
-        source.create_fences(&whole("d0")).await.unwrap();
+        migration::prepare(&source).await.unwrap();
+        migration::create_fences(&source, &whole("d0")).await.unwrap();
         store
     }
 
     pub(crate) async fn step(&self, store: &Store, step: Step) -> Done {
-        store.run_step(&self.plan, Term(1), &step).await.unwrap()
+        repartition::run_step(store, &self.plan, Term(1), &step)
+            .await
+            .unwrap()
     }
 
     /// Copies the range, and returns the number of rows in each piece.
@@ -166,7 +169,7 @@ pub(super) async fn fences(store: &Store, database: &str) -> Vec<Fence> {
 pub(super) async fn verify(store: &Store, plan: &Plan) -> Result<Option<Vec<u64>>, StoreError> {
     let (mut cursor, mut pieces) = (Some(Vec::new()), Vec::new());
     while let Some(after) = cursor {
-        let done = store.run_step(plan, Term(1), &Step::Verify { after }).await?;
+        let done = repartition::run_step(store, plan, Term(1), &Step::Verify { after }).await?;
         let Done::Verified { equal, rows, next } = done else {
             panic!("{done:?}")
         };
@@ -215,7 +218,7 @@ pub(super) async fn map_of_fences(store: &Store) -> PartitionMap {
             .iter()
             .filter(|(_, fence)| matches!(fence.state, FenceState::Moved(_)));
         if let Some((source, fence)) = moved.max_by_key(|(_, fence)| fence.epoch) {
-            store.finish_move(source, fence.from).await.unwrap();
+            repartition::finish_move(store, source, fence.from).await.unwrap();
         }
     }
 }
@@ -245,7 +248,9 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
     for (number, pair) in pairs.iter().enumerate() {
         pair.befriend(&database).await;
         let messages = (0..number % 5).map(|_| pair.message(b"before")).collect();
-        database.append(&[pair.batch(2, messages)], NOW_NS).await.unwrap();
+        append::commit(&database, &[pair.batch(2, messages)], NOW_NS)
+            .await
+            .unwrap();
         let made = Account {
             id: pair.one.clone(),
             password_hash: "hash".to_owned(),
@@ -255,34 +260,38 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
             name: None,
             domain: None,
         };
-        database.create_account(EPOCH, &made).await.unwrap();
+        account::create(&database, EPOCH, &made).await.unwrap();
         let device = DeviceId {
             account: made.id.clone(),
             class: tim_core::id::DeviceClass(1),
         };
         let registration = Registration::new(Provider::Apns, "00ff".to_owned(), NOW_NS);
-        database
-            .register_push(EPOCH, &device, &registration)
+        push::register(&database, EPOCH, &device, &registration)
             .await
             .unwrap();
-        database
-            .put_token(
-                EPOCH,
-                format!("token-{number}").as_bytes(),
-                pair.one.as_bytes(),
-                i64::MAX,
-            )
-            .await
-            .unwrap();
+        token::put(
+            &database,
+            EPOCH,
+            format!("token-{number}").as_bytes(),
+            pair.one.as_bytes(),
+            i64::MAX,
+        )
+        .await
+        .unwrap();
         let block = Block {
             account: pair.one.clone(),
             until_ms: 77,
         };
-        database.block_account(EPOCH, &block, 1).await.unwrap();
-        database
-            .put_presence_events(&[(pair.one.clone(), EPOCH)], true, &[Recipient::Webhook], NOW_NS)
-            .await
-            .unwrap();
+        account::block(&database, EPOCH, &block, 1).await.unwrap();
+        outbox::put_presence_events(
+            &database,
+            &[(pair.one.clone(), EPOCH)],
+            true,
+            &[Recipient::Webhook],
+            NOW_NS,
+        )
+        .await
+        .unwrap();
         let listed = ListedConversation {
             conversation: pair.id,
             what: Listed::Direct(pair.other.clone()),
@@ -292,7 +301,7 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
             epoch: EPOCH,
             listed,
         };
-        database.list_conversations(&[entry]).await.unwrap();
+        roster::list_conversations(&database, &[entry]).await.unwrap();
         let advance = CursorAdvance {
             conversation: pair.id,
             epoch: EPOCH,
@@ -301,7 +310,7 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
             from: Seq(0),
             to: Seq(1),
         };
-        database.advance_cursors(&[advance]).await.unwrap();
+        cursor::advance(&database, &[advance]).await.unwrap();
         let mut room = Room::named(&format!("room-{number}"));
         let (one, other) = (pair.one.as_str(), pair.other.as_str());
         room.ask(&database, one, one, RoomOperation::Create)
@@ -329,36 +338,34 @@ pub(super) async fn check_filled_in(store: &Store, map: &PartitionMap, pairs: &[
             max_bytes: usize::MAX,
         };
         assert_eq!(
-            database.entries_after(query).await.unwrap().len(),
+            load::entries_after(&database, query).await.unwrap().len(),
             2 + number % 5,
             "pair {number}"
         );
         let room = Room::named(&format!("room-{number}"));
         let (database, epoch) = place(store, map, &room.conversation.0);
         let asked = [(room.conversation, epoch)];
-        let states = database.open_conversations(&asked).await.unwrap();
+        let states = load::open_conversations(&database, &asked).await.unwrap();
         let state = states.into_iter().next().unwrap().unwrap();
         assert_eq!(state.room.unwrap().id, room.id);
-        let members = database
-            .room_accounts(&room.conversation, epoch, &[Standing::MEMBER])
+        let members = room::accounts(&database, &room.conversation, epoch, &[Standing::MEMBER])
             .await
             .unwrap();
         assert_eq!(members.len(), 2, "room {number}");
         let (database, epoch) = place(store, map, pair.one.as_bytes());
-        let found = database.find_account(epoch, &pair.one).await.unwrap().unwrap();
+        let found = account::find(&database, epoch, &pair.one).await.unwrap().unwrap();
         assert_eq!(found.profile, [7]);
-        let blocked = database.blocked_until(epoch, &pair.one, 0).await.unwrap();
+        let blocked = block::active_until(&database, epoch, &pair.one, 0).await.unwrap();
         assert_eq!(blocked, Some(77));
-        let lists = database
-            .conversations_of(&[(pair.one.clone(), epoch)])
+        let lists = roster::conversations_of(&database, &[(pair.one.clone(), epoch)])
             .await
             .unwrap();
         assert_eq!(lists[0].as_ref().unwrap().len(), 1);
         let token = format!("token-{number}");
         let (database, epoch) = place(store, map, token.as_bytes());
-        let found = database.find_token(epoch, token.as_bytes(), 0).await.unwrap();
+        let found = token::find(&database, epoch, token.as_bytes(), 0).await.unwrap();
         assert_eq!(found.as_deref(), Some(pair.one.as_bytes()));
-        assert!(database.take_token(epoch, token.as_bytes(), 0).await.unwrap());
+        assert!(token::take(&database, epoch, token.as_bytes(), 0).await.unwrap());
     }
 }
 
@@ -378,14 +385,17 @@ pub(super) fn moving_pair() -> Pair {
 
 /// Sends one message at `epoch`, or returns the fence's refusal.
 pub(super) async fn send_at(database: &Database, epoch: Epoch, pair: &Pair) -> Result<(), FenceRefusal> {
-    let state = database
-        .open_conversations(&[(pair.id, epoch)])
+    let state = load::open_conversations(database, &[(pair.id, epoch)])
         .await
         .unwrap()
         .remove(0)?;
     let mut batch = pair.batch(state.version.0, vec![pair.message(b"text")]);
     batch.epoch = epoch;
-    match database.append(&[batch], NOW_NS).await.unwrap().remove(0) {
+    match append::commit(database, &[batch], NOW_NS)
+        .await
+        .unwrap()
+        .remove(0)
+    {
         ConversationOutcome::Fenced(refusal) => Err(refusal),
         outcome => {
             assert_eq!(stored(&outcome).len(), 1);

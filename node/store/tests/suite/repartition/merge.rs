@@ -4,7 +4,7 @@ use tim_core::conversation::FenceRefusal;
 use tim_core::id::{Epoch, Slot, Term};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_core::repartition::{Done, Kind, Phase, Plan, Step};
-use tim_store::{Store, StoreError};
+use tim_store::{Store, StoreError, migration, repartition};
 
 use super::coordinated::Coordination;
 use super::fixture::*;
@@ -47,7 +47,7 @@ async fn run_sequence(engines: [Engine; 3]) {
         let store = split.node().await;
         store.configure([(database_name("d2"), &third.dsn)]).unwrap();
         for name in store.databases() {
-            store.database(&name).unwrap().prepare().await.unwrap();
+            migration::prepare(&store.database(&name).unwrap()).await.unwrap();
         }
         store
     };
@@ -130,15 +130,17 @@ async fn join_refuses_old_epochs_and_busy_ranges(engine: Engine) {
     upper.befriend(&other).await;
 
     split.copied(&store).await;
-    let busy = store.run_step(&plan, Term(1), &Step::Join).await;
+    let busy = repartition::run_step(&store, &plan, Term(1), &Step::Join).await;
     assert!(matches!(busy, Err(StoreError::StepRefused { .. })), "{busy:?}");
     split.step(&store, Step::UnmarkSource).await;
-    let stale = store.run_step(&plan, Term(0), &Step::Join).await;
+    let stale = repartition::run_step(&store, &plan, Term(0), &Step::Join).await;
     assert!(matches!(stale, Err(StoreError::StaleTerm { .. })), "{stale:?}");
 
     for _ in 0..2 {
         assert_eq!(
-            store.run_step(&plan, Term(1), &Step::Join).await.unwrap(),
+            repartition::run_step(&store, &plan, Term(1), &Step::Join)
+                .await
+                .unwrap(),
             Done::Ok
         );
     }
@@ -178,7 +180,7 @@ async fn join_waits_for_transactions_on_either_fence(engine: Engine) {
     }
     let joining = tokio::spawn(async move {
         // A lock wait has a time limit, after which the coordinator repeats the step.
-        while let Err(error) = store.run_step(&plan, Term(1), &Step::Join).await {
+        while let Err(error) = repartition::run_step(&store, &plan, Term(1), &Step::Join).await {
             assert_eq!(error.cause().code, "TIM-R122");
         }
     });

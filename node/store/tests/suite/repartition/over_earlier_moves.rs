@@ -3,7 +3,7 @@
 use tim_core::id::{Epoch, Slot, Term};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::repartition::{Done, OperationId, Plan, Step};
-use tim_store::FenceState;
+use tim_store::{FenceState, repartition};
 
 use super::fixture::*;
 use crate::support::{EPOCH, Engine, database_name, on_every_engine};
@@ -76,7 +76,7 @@ async fn delayed_preparation_does_not_block_an_overlapping_range(engine: Engine)
             until: Slot(until),
             ..split.plan.clone()
         };
-        let prepared = store.run_step(&later, Term(2), &Step::PrepareTarget).await;
+        let prepared = repartition::run_step(&store, &later, Term(2), &Step::PrepareTarget).await;
         assert_eq!(prepared.unwrap(), Done::Ok);
     }
     let fences = fences(&store, "d1").await;

@@ -3,7 +3,7 @@
 use tim_core::control::{ControlState, StartOptions};
 use tim_core::id::Term;
 use tim_core::repartition::{Ending, Kind, OperationId, Phase, Plan, Progress, Step};
-use tim_store::{Store, StoreError};
+use tim_store::{Store, StoreError, repartition};
 
 use super::coordinated::Coordination;
 use super::fixture::*;
@@ -57,12 +57,10 @@ async fn old_coordinator_is_fenced_off(engine: Engine) {
     split.copied(&store).await;
     split.step(&store, Step::Close { attempt: 1 }).await;
     let map = whole("d0");
-    assert_eq!(store.highest_term(&map).await.unwrap(), Term(1));
-    store.raise_terms(&map, NEW_TERM).await.unwrap();
-    assert_eq!(store.highest_term(&map).await.unwrap(), NEW_TERM);
-    let late = store
-        .run_step(&split.plan, Term(2), &Step::Move { attempt: 1 })
-        .await;
+    assert_eq!(repartition::highest_term(&store, &map).await.unwrap(), Term(1));
+    repartition::raise_terms(&store, &map, NEW_TERM).await.unwrap();
+    assert_eq!(repartition::highest_term(&store, &map).await.unwrap(), NEW_TERM);
+    let late = repartition::run_step(&store, &split.plan, Term(2), &Step::Move { attempt: 1 }).await;
     assert!(matches!(late, Err(StoreError::StaleTerm { .. })), "{late:?}");
 }
 
@@ -85,9 +83,8 @@ async fn split_completes_from_a_stale_or_missing_record() {
                 .split(HALF, plan.target.clone(), plan.homes, plan.target_epoch)
                 .unwrap();
         }
-        store.raise_terms(&map, NEW_TERM).await.unwrap();
-        let state = store
-            .reconcile(surviving_state(plan, known), map.clone())
+        repartition::raise_terms(&store, &map, NEW_TERM).await.unwrap();
+        let state = repartition::reconcile(&store, surviving_state(plan, known), map.clone())
             .await
             .unwrap();
         assert_eq!(state.map, Some(map));
@@ -111,13 +108,15 @@ async fn split_that_was_being_undone_is_cleaned_up() {
     split.copied(&store).await;
     split.step(&store, Step::UnmarkSource).await;
     let stale = surviving_state(&split.plan, Some(Phase::CuttingOver));
-    let state = store.reconcile(stale.clone(), whole("d0")).await.unwrap();
+    let state = repartition::reconcile(&store, stale.clone(), whole("d0"))
+        .await
+        .unwrap();
     assert!(matches!(
         resume(&store, &state).await,
         Phase::Ended(Ending::Failed(_))
     ));
     assert_eq!(fences(&store, "d1").await, []);
-    let state = store.reconcile(stale, whole("d0")).await.unwrap();
+    let state = repartition::reconcile(&store, stale, whole("d0")).await.unwrap();
     assert_eq!(state.running(), None, "nothing is left to undo");
 }
 
@@ -131,7 +130,7 @@ async fn later_split_replaces_a_stale_one_and_the_map_never_goes_back() {
         ..plan.clone()
     };
     let stale = surviving_state(&earlier, Some(Phase::Marking));
-    let state = store.reconcile(stale, whole("d0")).await.unwrap();
+    let state = repartition::reconcile(&store, stale, whole("d0")).await.unwrap();
     assert_eq!(state.running().unwrap().progress.plan.operation, plan.operation);
     assert!(state.repartitions[&earlier.operation].progress.phase.is_final());
 
@@ -142,16 +141,26 @@ async fn later_split_replaces_a_stale_one_and_the_map_never_goes_back() {
         map: newer.clone(),
         ..ControlState::default()
     };
-    assert_eq!(store.reconcile(ahead, whole("d0")).await.unwrap().map, newer);
+    assert_eq!(
+        repartition::reconcile(&store, ahead, whole("d0"))
+            .await
+            .unwrap()
+            .map,
+        newer
+    );
 }
 
 /// Replaces the control state with one that is rebuilt from the fences alone.
 async fn lose_state(coordination: &mut Coordination) {
     let store = &coordination.store;
     let map = map_of_fences(store).await;
-    coordination.term = store.highest_term(&map).await.unwrap().0 + 1;
-    store.raise_terms(&map, Term(coordination.term)).await.unwrap();
-    coordination.state = store.reconcile(ControlState::default(), map).await.unwrap();
+    coordination.term = repartition::highest_term(store, &map).await.unwrap().0 + 1;
+    repartition::raise_terms(store, &map, Term(coordination.term))
+        .await
+        .unwrap();
+    coordination.state = repartition::reconcile(store, ControlState::default(), map)
+        .await
+        .unwrap();
 }
 
 /// Loses the state after one step, then after two, and so on. The administrator repeats the request in the window.
@@ -242,7 +251,7 @@ async fn stale_record_ends_as_the_fences_show() {
         coordination.run().await;
         for stale in [before_copy, in_window] {
             let map = map_of_fences(&store).await;
-            coordination.state = store.reconcile(stale, map.clone()).await.unwrap();
+            coordination.state = repartition::reconcile(&store, stale, map.clone()).await.unwrap();
             if coordination.progress().can_roll_back() {
                 // It comes too late, and must not revive the cleaned source.
                 coordination.end_window(true);

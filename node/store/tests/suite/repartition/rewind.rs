@@ -4,8 +4,8 @@ use tim_core::id::{Epoch, Slot, Term};
 use tim_core::map::HomePlacement;
 use tim_core::placement::SLOT_COUNT;
 use tim_core::repartition::{Done, Step};
-use tim_store::repartition::FenceRepair;
-use tim_store::{Database, FenceState, Store, StoreError};
+use tim_store::repartition::{self, FenceRepair};
+use tim_store::{Database, FenceState, Store, StoreError, rewind};
 
 use super::fixture::*;
 use crate::rewind::{assert_server_changed, rewind};
@@ -50,31 +50,42 @@ impl Copied {
     }
 
     async fn source_fences(&self) -> Vec<(Slot, Slot, Epoch, FenceState)> {
-        let fences = self.source.current_fences().await.unwrap().into_iter();
+        let fences = repartition::current_fences(&self.source)
+            .await
+            .unwrap()
+            .into_iter();
         Vec::from_iter(fences.map(|fence| (fence.from, fence.to, fence.epoch, fence.state)))
     }
 }
 
 /// Deletes the rows under the only fence that has leftovers, which must wait for the confirmation.
 async fn clean(database: &Database) {
-    let leftovers = database.leftovers().await.unwrap();
+    let leftovers = repartition::leftovers(database).await.unwrap();
     assert_eq!(leftovers.len(), 1, "{leftovers:?}");
     let epoch = database.high_water_mark().epoch();
-    database.record_repair(epoch, None).await.unwrap();
-    let refused = database.clean_leftover(&leftovers[0]).await.unwrap_err();
+    rewind::record_repair(database, epoch, None).await.unwrap();
+    let refused = repartition::clean_leftover(database, &leftovers[0])
+        .await
+        .unwrap_err();
     assert_eq!(refused.cause().code, "TIM-S175");
-    database.confirm_rewinds(epoch).await.unwrap();
-    while !database.clean_leftover(&leftovers[0]).await.unwrap() {}
-    assert_eq!(database.leftovers().await.unwrap(), []);
+    rewind::confirm(database, epoch).await.unwrap();
+    while !repartition::clean_leftover(database, &leftovers[0])
+        .await
+        .unwrap()
+    {}
+    assert_eq!(repartition::leftovers(database).await.unwrap(), []);
 }
 
 async fn rewind_aborts_a_copy_which_can_then_be_repeated(engine: Engine) {
     let copied = Box::pin(Copied::new(engine)).await;
     let (split, store) = (&copied.split, &copied.store);
     split.step(store, Step::Close { attempt: 1 }).await;
-    assert_eq!(copied.target.leftovers().await.unwrap(), []);
+    assert_eq!(repartition::leftovers(&copied.target).await.unwrap(), []);
     rewind(&split.source, &copied.source).await;
-    assert_eq!(copied.target.settle_timeline(false).await.unwrap(), None);
+    assert_eq!(
+        rewind::settle_timeline(&copied.target, false).await.unwrap(),
+        None
+    );
     assert_eq!(
         copied.source_fences().await,
         [(Slot(0), END, EPOCH, FenceState::Open)]
@@ -82,7 +93,7 @@ async fn rewind_aborts_a_copy_which_can_then_be_repeated(engine: Engine) {
 
     // The old coordinator can neither copy nor cut over.
     for step in [Step::CopyChunk, Step::Close { attempt: 2 }, Step::OpenTarget] {
-        let result = store.run_step(&split.plan, Term(1), &step).await;
+        let result = repartition::run_step(store, &split.plan, Term(1), &step).await;
         assert!(
             matches!(result, Err(StoreError::StepRefused { .. })),
             "{step:?}: {result:?}"
@@ -114,20 +125,22 @@ async fn source_takes_the_range_back_unless_it_has_been_cleaned(engine: Engine) 
         rewind(&split.target, &copied.target).await;
         let (moved, renew) = (fences(store, "d0").await.remove(1), FenceRepair::Renew(Epoch(3)));
         // Its conversations would keep their key epochs.
-        assert_server_changed(source.repair_fence(&moved, &renew).await);
+        assert_server_changed(repartition::repair_fence(source, &moved, &renew).await);
 
-        assert_eq!(source.settle_timeline(true).await.unwrap(), None);
-        assert_eq!(source.repair_fence(&moved, &renew).await.unwrap(), !is_cleaned);
+        assert_eq!(rewind::settle_timeline(source, true).await.unwrap(), None);
+        assert_eq!(
+            repartition::repair_fence(source, &moved, &renew).await.unwrap(),
+            !is_cleaned
+        );
         if is_cleaned {
             assert_eq!(fences(store, "d0").await[1], moved);
             continue;
         }
         // Requests that saw the old fence change nothing.
         let again = FenceRepair::Renew(Epoch(4));
-        assert!(!source.repair_fence(&moved, &again).await.unwrap());
-        assert!(source.clean_leftover(&moved).await.unwrap());
-        store
-            .run_step(&split.plan, Term(1), &Step::CleanSource)
+        assert!(!repartition::repair_fence(source, &moved, &again).await.unwrap());
+        assert!(repartition::clean_leftover(source, &moved).await.unwrap());
+        repartition::run_step(store, &split.plan, Term(1), &Step::CleanSource)
             .await
             .unwrap_err();
         let map = whole("d0").split(
@@ -158,7 +171,12 @@ async fn source_that_missed_the_cutover_gives_the_range_up(engine: Engine) {
         newer: fences(store, "d1").await.remove(0),
     };
     for is_applied in [true, false] {
-        assert_eq!(source.repair_fence(&stale, &supersede).await.unwrap(), is_applied);
+        assert_eq!(
+            repartition::repair_fence(source, &stale, &supersede)
+                .await
+                .unwrap(),
+            is_applied
+        );
     }
     assert_eq!(
         copied.source_fences().await,
@@ -170,7 +188,7 @@ async fn source_that_missed_the_cutover_gives_the_range_up(engine: Engine) {
 
     // Its rows are older than the cutover, so it never serves them again.
     let (moved, renew) = (fences(store, "d0").await.remove(1), FenceRepair::Renew(Epoch(3)));
-    assert!(!source.repair_fence(&moved, &renew).await.unwrap());
+    assert!(!repartition::repair_fence(source, &moved, &renew).await.unwrap());
     clean(source).await;
     assert_eq!(upper_rows(&split.source).await, 0);
     check_filled(store, &copied.pairs).await;

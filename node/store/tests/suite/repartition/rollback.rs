@@ -5,7 +5,10 @@ use tim_core::id::{AccountId, DataCenterNumber, Epoch, Term};
 use tim_core::map::HomePlacement;
 use tim_core::placement;
 use tim_core::repartition::{Direction, Done, Step};
-use tim_store::{Database, DeletedId, Deletion, FenceState, Recipient, Removal, Store, StoreError};
+use tim_store::{
+    Database, DeletedId, Deletion, FenceState, Recipient, Removal, Store, StoreError, account, deletion,
+    erase, expiry, figures, outbox, owed, repartition, token,
+};
 
 use super::fixture::*;
 use crate::replication::site::Site;
@@ -53,12 +56,16 @@ impl Window {
         self.split.copied(&self.store).await;
         self.split.decide(&self.store).await;
         self.assert_refused_forward(Step::CleanSource).await;
-        assert!(self.store.finish_move(self.source.name(), HALF).await.unwrap());
+        assert!(
+            repartition::finish_move(&self.store, self.source.name(), HALF)
+                .await
+                .unwrap()
+        );
     }
 
     async fn try_reverse(&self, term: u64, step: Step) -> Result<Done, StoreError> {
         let plan = self.split.plan.reversed();
-        self.store.run_step(&plan, Term(term), &step).await
+        repartition::run_step(&self.store, &plan, Term(term), &step).await
     }
 
     async fn reverse(&self, step: Step) -> Done {
@@ -66,7 +73,7 @@ impl Window {
     }
 
     async fn assert_refused_forward(&self, step: Step) {
-        let result = self.store.run_step(&self.split.plan, Term(1), &step).await;
+        let result = repartition::run_step(&self.store, &self.split.plan, Term(1), &step).await;
         assert!(
             matches!(result, Err(StoreError::StepRefused { .. })),
             "{step:?}: {result:?}"
@@ -97,8 +104,7 @@ impl Window {
 }
 
 async fn waiting_events(database: &Database) -> u64 {
-    database
-        .count_waiting_events(Recipient::Webhook, 100)
+    outbox::count_waiting_events(database, Recipient::Webhook, 100)
         .await
         .unwrap()
 }
@@ -111,26 +117,27 @@ async fn rollback_returns_every_write_and_deletion(engine: Engine) {
     let unsent = waiting_events(source).await;
 
     send_at(target, SWITCHED, pair).await.unwrap();
-    let events = target.waiting_events(Recipient::Webhook, 100).await.unwrap();
+    let events = outbox::waiting_events(target, Recipient::Webhook, 100)
+        .await
+        .unwrap();
     assert!(!events.is_empty());
-    target.remove_events(&events).await.unwrap();
+    outbox::remove_events(target, &events).await.unwrap();
     let mut tokens = (0..8).map(|number| format!("token-{number}").into_bytes());
     let token = tokens.find(|token| placement::slot(token) >= HALF).unwrap();
-    assert!(target.take_token(SWITCHED, &token, 0).await.unwrap());
-    target
-        .begin_deletion(SWITCHED, &deletion, false)
+    assert!(token::take(target, SWITCHED, &token, 0).await.unwrap());
+    account::begin_deletion(target, SWITCHED, &deletion, false)
         .await
         .unwrap()
         .unwrap();
-    let removal = target.finish_deletion(SWITCHED, &deletion.account, DeletedId::Taken);
+    let removal = erase::finish_deletion(target, SWITCHED, &deletion.account, DeletedId::Taken);
     assert_eq!(removal.await.unwrap(), Removal::Copying);
-    assert_eq!(target.sweep_expired(NOW_NS).await.unwrap(), 0);
+    assert_eq!(expiry::sweep_expired(target, NOW_NS).await.unwrap(), 0);
     window.assert_refused_forward(Step::CleanSource).await;
 
     // Any node ends a stalled rollback, and the coordinator's late steps change nothing.
     window.reverse(Step::Close { attempt: 2 }).await;
     assert_eq!(send_at(target, SWITCHED, pair).await, Err(FenceRefusal::Closing));
-    assert!(target.reopen_closing(HALF, 2).await.unwrap());
+    assert!(repartition::reopen_closing(target, HALF, 2).await.unwrap());
     send_at(target, SWITCHED, pair).await.unwrap();
     assert_eq!(
         window.reverse(Step::DrainChanges).await,
@@ -161,8 +168,16 @@ async fn rollback_returns_every_write_and_deletion(engine: Engine) {
     // Both fences now say `moved`, and only the newer one opens anything.
     assert_eq!(window.reverse(Step::UnmarkSource).await, Done::Moved(true));
     window.assert_refused_forward(Step::CleanSource).await;
-    assert!(!store.finish_move(source.name(), HALF).await.unwrap());
-    assert!(store.finish_move(target.name(), HALF).await.unwrap());
+    assert!(
+        !repartition::finish_move(store, source.name(), HALF)
+            .await
+            .unwrap()
+    );
+    assert!(
+        repartition::finish_move(store, target.name(), HALF)
+            .await
+            .unwrap()
+    );
     for step in [
         Step::CleanSource,
         Step::OpenTarget,
@@ -180,11 +195,11 @@ async fn rollback_returns_every_write_and_deletion(engine: Engine) {
     assert_eq!(send_at(source, EPOCH, pair).await, Err(FenceRefusal::Stale));
     send_at(source, RETURNED, pair).await.unwrap();
     assert_eq!(waiting_events(source).await, unsent, "sent events stay sent");
-    assert!(!source.take_token(RETURNED, &token, 0).await.unwrap());
-    let removal = source.finish_deletion(RETURNED, &deletion.account, DeletedId::Taken);
+    assert!(!token::take(source, RETURNED, &token, 0).await.unwrap());
+    let removal = erase::finish_deletion(source, RETURNED, &deletion.account, DeletedId::Taken);
     assert_eq!(removal.await.unwrap(), Removal::Done);
     assert_eq!(
-        source.find_account(RETURNED, &deletion.account).await.unwrap(),
+        account::find(source, RETURNED, &deletion.account).await.unwrap(),
         None
     );
 }
@@ -208,11 +223,13 @@ async fn closed_window_refuses_a_rollback_and_allows_cleanup(engine: Engine) {
         &window.split.target.dsn,
     );
     let reversed = window.split.plan.reversed();
-    let closed = without_source
-        .run_step(&reversed, Term(2), &Step::UnmarkSource)
-        .await;
+    let closed = repartition::run_step(&without_source, &reversed, Term(2), &Step::UnmarkSource).await;
     assert_eq!(closed.unwrap(), Done::Ok);
-    assert!(store.finish_move(window.source.name(), HALF).await.unwrap());
+    assert!(
+        repartition::finish_move(store, window.source.name(), HALF)
+            .await
+            .unwrap()
+    );
     send_at(&window.target, SWITCHED, pair).await.unwrap();
     assert_eq!(
         window.split.target.sql("SELECT COUNT(*) FROM tim_change").await,
@@ -240,13 +257,12 @@ async fn closed_window_refuses_a_rollback_and_allows_cleanup(engine: Engine) {
 async fn retained_rows_are_not_processed(engine: Engine) {
     let window = Window::filled(engine).await;
     let (source, target, deletion) = (&window.source, &window.target, window.deletion());
-    source
-        .begin_deletion(EPOCH, &deletion, false)
+    account::begin_deletion(source, EPOCH, &deletion, false)
         .await
         .unwrap()
         .unwrap();
     let messages = async |database: &Database| {
-        let count = database.message_count(std::time::Duration::from_secs(60)).await;
+        let count = figures::message_count(database, std::time::Duration::from_secs(60)).await;
         count.unwrap().unwrap_or(0)
     };
     let before = (waiting_events(source).await, messages(source).await);
@@ -254,10 +270,10 @@ async fn retained_rows_are_not_processed(engine: Engine) {
 
     let events = waiting_events(source).await + waiting_events(target).await;
     assert_eq!((events, messages(source).await + messages(target).await), before);
-    assert_eq!(source.deletions().await.unwrap(), []);
-    assert_eq!(target.deletions().await.unwrap(), [deletion]);
+    assert_eq!(deletion::list(source).await.unwrap(), []);
+    assert_eq!(deletion::list(target).await.unwrap(), [deletion]);
     let retained = upper_rows(&window.split.source).await;
-    assert!(source.sweep_expired(i64::MAX).await.unwrap() > 0);
+    assert!(expiry::sweep_expired(source, i64::MAX).await.unwrap() > 0);
     assert_eq!(upper_rows(&window.split.source).await, retained);
 }
 
@@ -275,7 +291,7 @@ async fn replicated_and_owed_rows_move_and_return(engine: Engine) {
     // One row is cleared and the other widened after both were copied.
     source.send(pair.message(b"copying")).await;
     source.settle(2, pair.id, first, first + 1).await;
-    source.database.purge_owed(DataCenterNumber(2)).await.unwrap();
+    owed::purge(&source.database, DataCenterNumber(2)).await.unwrap();
     assert_eq!(split.source.sql("SELECT COUNT(*) FROM tim_owed").await, "2");
     assert_eq!(
         target.owed_entries(3).await,
@@ -283,7 +299,11 @@ async fn replicated_and_owed_rows_move_and_return(engine: Engine) {
         "the target does not serve the range yet"
     );
     split.decide(store).await;
-    assert!(store.finish_move(window.source.name(), HALF).await.unwrap());
+    assert!(
+        repartition::finish_move(store, window.source.name(), HALF)
+            .await
+            .unwrap()
+    );
     assert_eq!(source.owed_entries(3).await, []);
     assert_eq!(target.owed_entries(2).await, []);
     assert_eq!(target.owed_entries(3).await, [(first, first + 1)]);
@@ -295,7 +315,11 @@ async fn replicated_and_owed_rows_move_and_return(engine: Engine) {
     window.reverse(Step::DrainChanges).await;
     assert!(verify(store, &split.plan.reversed()).await.unwrap().is_some());
     assert_eq!(window.reverse(Step::Move { attempt: 2 }).await, Done::Moved(true));
-    assert!(store.finish_move(window.target.name(), HALF).await.unwrap());
+    assert!(
+        repartition::finish_move(store, window.target.name(), HALF)
+            .await
+            .unwrap()
+    );
     window.reverse(Step::CleanSource).await;
     assert_eq!(upper_rows(&split.target).await, 0);
 
@@ -305,7 +329,9 @@ async fn replicated_and_owed_rows_move_and_return(engine: Engine) {
         "a closing range is not settled"
     );
     assert_eq!(returned.owed_entries(3).await, []);
-    returned.database.purge_owed(DataCenterNumber(3)).await.unwrap();
+    owed::purge(&returned.database, DataCenterNumber(3))
+        .await
+        .unwrap();
     assert_eq!(split.source.sql("SELECT COUNT(*) FROM tim_owed").await, "1");
     returned.send(pair.message(b"returned")).await;
     assert_eq!(

@@ -1,7 +1,8 @@
 //! The samples from which a balanced layout is planned.
 
 use tim_core::conversation::RoomOperation;
-use tim_store::sample::{Bucket, Periods};
+use tim_store::repartition;
+use tim_store::sample::{self, Bucket, Periods};
 
 use super::fixture::*;
 use crate::room::Room;
@@ -31,13 +32,13 @@ async fn small_tables_are_counted_once_and_the_largest_room_is_named(engine: Eng
     for _ in 0..40 {
         room.ask(&source, "f", "f", RoomOperation::Message).await.unwrap();
     }
-    let before = store.sample(&whole("d0"), PERIODS).await.unwrap();
-    let rows = store.estimate_rows(&split.plan).await.unwrap();
+    let before = sample::take(&store, &whole("d0"), PERIODS).await.unwrap();
+    let rows = repartition::estimate_rows(&store, &split.plan).await.unwrap();
     assert_eq!(sum(&before.buckets[2_048..], |bucket| bucket.rows), rows as f64);
     assert_eq!(before.largest_room.as_ref().unwrap().as_str(), "lobby");
     // Both databases now have the upper half.
     split.copied(&store).await;
-    assert!(store.sample(&split_map(), PERIODS).await.unwrap() == before);
+    assert!(sample::take(&store, &split_map(), PERIODS).await.unwrap() == before);
 }
 
 async fn large_skewed_tables_are_estimated(engine: Engine) {
@@ -70,7 +71,7 @@ async fn large_skewed_tables_are_estimated(engine: Engine) {
     ] {
         split.source.sql(&statement).await;
     }
-    let buckets = store.sample(&whole("d0"), PERIODS).await.unwrap().buckets;
+    let buckets = sample::take(&store, &whole("d0"), PERIODS).await.unwrap().buckets;
     // A message has 1,000 encrypted bytes, and 253 in its other columns, header and index entries.
     let message_bytes = 40_000.0 * 1_253.0;
     for (what, estimate, truth) in [

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{NodeName, Term};
 use tim_core::repartition::{Done, Step};
-use tim_store::rotation::RotationStep;
-use tim_store::{Store, Throttle};
+use tim_store::rotation::{self, RotationStep};
+use tim_store::{Store, Throttle, append, repartition, rewind};
 
 use super::fixture::*;
 use crate::support::{Engine, Fresh, NOW_NS, Raw, database_name, on_every_engine, on_every_server, until};
@@ -99,7 +99,7 @@ async fn checkpoint_of_a_release_that_copied_in_key_order_is_continued(engine: E
     }
     let missing = rows - upper_rows(&split.target).await;
     assert_eq!(split.copied_pieces(&store).await.iter().sum::<u64>(), missing);
-    assert_eq!(store.copied_rows(&split.plan).await.unwrap(), rows);
+    assert_eq!(repartition::copied_rows(&store, &split.plan).await.unwrap(), rows);
     assert!(split.is_equal(&store).await);
 }
 
@@ -121,9 +121,9 @@ async fn copy_does_not_throttle_itself(engine: Engine) {
     let (split, store) = marked(engine, 500).await;
     let target = store.database(&database_name("d1")).unwrap();
     store.features().raise(FeatureLevel::SUPPORTED);
-    store.write_as(&NodeName::new("n0").unwrap());
+    rewind::write_as(&store, &NodeName::new("n0").unwrap());
     for database in [&store.database(&database_name("d0")).unwrap(), &target] {
-        database.register_writer(&[]).await.unwrap();
+        rewind::register_writer(database, &[]).await.unwrap();
     }
     let throttle = tokio::sync::Mutex::new(Throttle::default());
     let receipts = async || split.target.sql("SELECT COUNT(*) FROM tim_journal").await;
@@ -151,7 +151,7 @@ mod pages_of_postgres {
             HALF.0
         );
         split.source.sql(&text).await;
-        let estimate = store.estimate_rows(&split.plan).await.unwrap();
+        let estimate = repartition::estimate_rows(&store, &split.plan).await.unwrap();
         assert_eq!(estimate, upper_rows(&split.source).await);
     }
 
@@ -173,7 +173,7 @@ mod pages_of_postgres {
         rewrite(&split.source, "DESC").await;
         split.copy_all(&store).await;
         assert_eq!(upper_rows(&split.target).await, rows);
-        assert_eq!(store.copied_rows(&split.plan).await.unwrap(), rows);
+        assert_eq!(repartition::copied_rows(&store, &split.plan).await.unwrap(), rows);
 
         let mut done = split.step(&store, Step::Verify { after: Vec::new() }).await;
         split
@@ -224,22 +224,21 @@ mod pages_of_postgres {
             pair.befriend(&source).await;
             for version in 2..14 {
                 let messages = (0..500).map(|_| pair.message(&[b'x'; 300])).collect();
-                source
-                    .append(&[pair.batch(version, messages)], NOW_NS)
+                append::commit(&source, &[pair.batch(version, messages)], NOW_NS)
                     .await
                     .unwrap();
             }
             split.copied(&store).await;
             split.decide(&store).await;
-            store.extend_keys(&crate::rotation::ring()).unwrap();
+            rotation::extend_keys(&store, &crate::rotation::ring()).unwrap();
             for _ in 0..steps_before {
-                source.rotate(2).await.unwrap();
+                rotation::rotate(&source, 2).await.unwrap();
             }
             assert_eq!(
                 split.step(&store, Step::CleanSource).await,
                 Done::Cleaned { finished: false }
             );
-            while source.rotate(2).await.unwrap() != RotationStep::Done {}
+            while rotation::rotate(&source, 2).await.unwrap() != RotationStep::Done {}
             split.clean_source(&store).await;
             assert_eq!(upper_rows(&split.source).await, 0);
         }
@@ -360,10 +359,11 @@ mod pages_of_postgres {
         let pair = moving_pair();
         pair.befriend(&source).await;
         let messages = (0..50).map(|_| pair.message(&[b'x'; 200_000])).collect();
-        source.append(&[pair.batch(2, messages)], NOW_NS).await.unwrap();
+        append::commit(&source, &[pair.batch(2, messages)], NOW_NS)
+            .await
+            .unwrap();
         let copy = async || {
-            store
-                .run_step_in_streams(&split.plan, Term(1), &Step::CopyChunk, 4)
+            repartition::run_step_in_streams(&store, &split.plan, Term(1), &Step::CopyChunk, 4)
                 .await
                 .unwrap()
         };

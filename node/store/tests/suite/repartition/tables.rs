@@ -2,7 +2,7 @@
 
 use tim_core::id::{Epoch, Term};
 use tim_core::repartition::{Done, Kind, Phase, Step, StepError};
-use tim_store::{Store, step_result};
+use tim_store::{Store, repartition, step_result};
 
 use super::coordinated::Coordination;
 use super::fixture::*;
@@ -40,7 +40,7 @@ async fn cuts_over(split: &Split, store: &Store, attempt: u32) -> bool {
 }
 
 async fn assert_waits(split: &Split, store: &Store, step: Step, code: &str, table: &str) {
-    let result = step_result(store.run_step(&split.plan, Term(1), &step).await);
+    let result = step_result(repartition::run_step(store, &split.plan, Term(1), &step).await);
     assert!(
         matches!(&result, Err(StepError::Retry(reason)) if reason.starts_with(code) && reason.contains(table)),
         "{step:?}: {result:?}"
@@ -127,8 +127,7 @@ async fn cleanup_keeps_the_rows_that_the_target_lost_in_the_window(engine: Engin
     )
     .await
     .unwrap();
-    store
-        .run_step(&split.plan.reversed(), Term(1), &Step::UnmarkSource)
+    repartition::run_step(&store, &split.plan.reversed(), Term(1), &Step::UnmarkSource)
         .await
         .unwrap();
     assert_waits(&split, &store, Step::CleanSource, "TIM-R142", "tim_message").await;

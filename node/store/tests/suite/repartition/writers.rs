@@ -7,7 +7,7 @@ use tim_core::conversation::{ConversationOutcome, Entry, FenceRefusal, Verdict};
 use tim_core::id::Seq;
 use tim_core::map::PartitionMap;
 use tim_core::placement;
-use tim_store::{EntriesAfter, Store};
+use tim_store::{EntriesAfter, Store, append, load};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -105,13 +105,18 @@ impl Writer {
         let submission = pair.message(&self.count().to_be_bytes());
         loop {
             let (database, epoch) = place(store, map, &pair.id.0);
-            let states = database.open_conversations(&[(pair.id, epoch)]).await.unwrap();
+            let states = load::open_conversations(&database, &[(pair.id, epoch)])
+                .await
+                .unwrap();
             let outcome = match &states[0] {
                 Err(refusal) => ConversationOutcome::Fenced(refusal.clone()),
                 Ok(state) => {
                     let mut batch = pair.batch(state.version.0, vec![submission.clone()]);
                     batch.epoch = epoch;
-                    database.append(&[batch], NOW_NS).await.unwrap().remove(0)
+                    append::commit(&database, &[batch], NOW_NS)
+                        .await
+                        .unwrap()
+                        .remove(0)
                 }
             };
             match outcome {
@@ -146,7 +151,7 @@ impl Writer {
                 limit: 500,
                 max_bytes: usize::MAX,
             };
-            let more = database.entries_after(query).await.unwrap();
+            let more = load::entries_after(&database, query).await.unwrap();
             if more.is_empty() {
                 break;
             }

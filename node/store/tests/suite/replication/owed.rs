@@ -3,7 +3,8 @@
 use std::cell::Cell;
 
 use tim_core::id::DataCenterNumber;
-use tim_store::replication::{OwedOrder, OwedQuery, Resend, Subject};
+use tim_store::append;
+use tim_store::owed::{self, OwedOrder, OwedQuery, Resend, Subject};
 
 use super::*;
 
@@ -33,8 +34,7 @@ async fn events_are_owed_to_every_peer_but_their_origin(engine: Engine) {
     );
     let mark = async |resend| {
         let subjects = [Subject::Conversation(pair.id)];
-        east.database
-            .mark_owed(west.number, &subjects, resend)
+        owed::mark(&east.database, west.number, &subjects, resend)
             .await
             .unwrap();
     };
@@ -71,8 +71,7 @@ async fn owed_rows_are_paged_counted_and_dropped_with_constant_statements(engine
             )
         };
         let before = database.statements_sent();
-        database
-            .append(&pairs.map(request).collect::<Vec<_>>(), now_ns())
+        append::commit(database, &pairs.map(request).collect::<Vec<_>>(), now_ns())
             .await
             .unwrap();
         statements.push(database.statements_sent() - before);
@@ -81,15 +80,17 @@ async fn owed_rows_are_paged_counted_and_dropped_with_constant_statements(engine
 
     let list = async |order| {
         let (kind, limit) = (OwedKind::Conversation, 25);
-        database
-            .owed(OwedQuery {
+        owed::list(
+            database,
+            OwedQuery {
                 peer,
                 kind,
                 order,
                 limit,
-            })
-            .await
-            .unwrap()
+            },
+        )
+        .await
+        .unwrap()
     };
     let mut paged = list(OwedOrder::Oldest(None)).await;
     for expected in [25, 16, 0] {
@@ -98,15 +99,15 @@ async fn owed_rows_are_paged_counted_and_dropped_with_constant_statements(engine
         paged.extend(page);
     }
     assert_eq!(paged, site.owed(2, OwedKind::Conversation).await);
-    let backlog = database.backlog(peer).await.unwrap();
+    let backlog = owed::backlog(database, peer).await.unwrap();
     assert_eq!((backlog.rows, backlog.oldest_ns), (66, Some(paged[0].since_ns)));
     paged.reverse();
     assert_eq!(list(OwedOrder::Newest).await, paged[..25]);
 
-    database.purge_owed(peer).await.unwrap();
-    assert_eq!(database.backlog(peer).await.unwrap(), backlog);
-    database.drop_owed(peer).await.unwrap();
-    assert_eq!(database.backlog(peer).await.unwrap(), Default::default());
+    owed::purge(database, peer).await.unwrap();
+    assert_eq!(owed::backlog(database, peer).await.unwrap(), backlog);
+    owed::drop_peer(database, peer).await.unwrap();
+    assert_eq!(owed::backlog(database, peer).await.unwrap(), Default::default());
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_owed").await, "66");
 }
 

@@ -2,7 +2,7 @@
 
 use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, ConversationId};
-use tim_store::{Deletion, Detached, Keep, Removal, Retention};
+use tim_store::{Deletion, Detached, Keep, Removal, Retention, erase, load, outbox, replication, retention};
 
 use super::*;
 use crate::secrets::contains;
@@ -24,8 +24,7 @@ async fn keep_newest(site: &Site, entries: u64) -> u64 {
         room: keep,
         system: keep,
     };
-    site.database
-        .trim_page(&retention, None, now_ns())
+    retention::trim_page(&site.database, &retention, None, now_ns())
         .await
         .unwrap()
         .removed
@@ -35,9 +34,7 @@ async fn keep_newest(site: &Site, entries: u64) -> u64 {
 async fn send_baseline(from: &Site, to: &Site, conversation: &ConversationId) -> Vec<usize> {
     let (mut after, mut pages) = (None, Vec::new());
     loop {
-        let page = from
-            .database
-            .baseline(EPOCH, conversation, after.as_ref())
+        let page = replication::baseline(&from.database, EPOCH, conversation, after.as_ref())
             .await
             .unwrap();
         pages.push(page.parts.len());
@@ -80,7 +77,10 @@ async fn retention_waits_for_peers_and_a_baseline_replaces_trimmed_events(engine
     assert_eq!(keep_newest(east, 2).await, 1);
     assert_eq!(two.databases[0].sql("SELECT COUNT(*) FROM tim_event").await, "2");
     let wanted = [((pair.id, vec![first]), EPOCH)];
-    assert_eq!(east.database.has_events(&wanted).await.unwrap(), [Ok(true)]);
+    assert_eq!(
+        replication::has_events(&east.database, &wanted).await.unwrap(),
+        [Ok(true)]
+    );
 
     assert!(!west.receive(east.log(pair.id, 0).await).await);
     send_baseline(east, west, &pair.id).await;
@@ -95,7 +95,10 @@ async fn retention_waits_for_peers_and_a_baseline_replaces_trimmed_events(engine
     two.exchange().await;
     assert_eq!(east.texts(pair.id).await, ["6", "5", "4"]);
     // The floor survives appends, although retention changed the replica without the conversation.
-    assert_eq!(east.database.has_events(&wanted).await.unwrap(), [Ok(true)]);
+    assert_eq!(
+        replication::has_events(&east.database, &wanted).await.unwrap(),
+        [Ok(true)]
+    );
     let newest = east.log(pair.id, 6).await[0].event().unwrap().0;
     assert_eq!(east.page(pair.id, 7, 7).await, Page::End(vec![newest]));
 }
@@ -161,20 +164,18 @@ async fn deleted_account_leaves_events_and_replicas(engine: Engine) {
     east.send(in_room(&room, "mallory", "bob", RoomOperation::Pull))
         .await;
     let webhooks = async || {
-        database
-            .count_waiting_events(Recipient::Webhook, 100)
+        outbox::count_waiting_events(database, Recipient::Webhook, 100)
             .await
             .unwrap()
     };
     let before = webhooks().await;
 
     let detach = async || {
-        database
-            .detach_from_room(EPOCH, &room.id, &pair.one, now_ns(), false)
+        erase::detach_from_room(database, EPOCH, &room.id, &pair.one, now_ns(), false)
             .await
             .unwrap()
     };
-    database.detach_from_chat(EPOCH, &pair.id).await.unwrap();
+    erase::detach_from_chat(database, EPOCH, &pair.id).await.unwrap();
     assert_eq!([detach().await, detach().await], [Detached::Restate; 2]);
     assert_eq!(webhooks().await, before);
     let system = AccountId::system();
@@ -189,8 +190,7 @@ async fn deleted_account_leaves_events_and_replicas(engine: Engine) {
         is_lost: false,
     };
     for conversation in [pair.id, room.conversation] {
-        database
-            .erase_entries(EPOCH, &conversation, &deletion, Seq(0))
+        erase::entries(database, EPOCH, &conversation, &deletion, Seq(0))
             .await
             .unwrap();
         for event in east.log(conversation, 1).await {
@@ -204,15 +204,16 @@ async fn deleted_account_leaves_events_and_replicas(engine: Engine) {
     for site in [east, west] {
         assert_eq!(site.texts(pair.id).await, ["kept"]);
         assert!(!state_of(&site.database, &pair).await.relations.are_friends());
-        let mut states = site
-            .database
-            .open_conversations(&[(room.conversation, EPOCH)])
+        let mut states = load::open_conversations(&site.database, &[(room.conversation, EPOCH)])
             .await
             .unwrap();
         assert_eq!(states.remove(0).unwrap().room.unwrap().founder, pair.other);
     }
     keep_newest(east, 1).await;
-    let baseline = database.baseline(EPOCH, &pair.id, None).await.unwrap().parts;
+    let baseline = replication::baseline(database, EPOCH, &pair.id, None)
+        .await
+        .unwrap()
+        .parts;
     assert!(!baseline.is_empty());
     assert!(
         !baseline
@@ -229,7 +230,11 @@ async fn deleted_account_leaves_events_and_replicas(engine: Engine) {
     ))
     .await;
     for conversation in [pair.id, room.conversation] {
-        while database.remove_conversation(EPOCH, &conversation).await.unwrap() == Removal::Some {}
+        while erase::remove_conversation(database, EPOCH, &conversation)
+            .await
+            .unwrap()
+            == Removal::Some
+        {}
     }
     for table in ["tim_event", "tim_replica", "tim_owed"] {
         assert_eq!(

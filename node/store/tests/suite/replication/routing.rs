@@ -1,7 +1,7 @@
 //! From the router's owed rows to the rows of clusters.
 
 use tim_federation::ClusterId;
-use tim_store::replication::{Owed, OwedOrder, OwedPeer, OwedQuery, Resend, Routed, Subject};
+use tim_store::owed::{self, Owed, OwedOrder, OwedPeer, OwedQuery, Resend, Routed, Subject};
 
 use super::*;
 
@@ -14,7 +14,7 @@ async fn list(site: &Site, peer: OwedPeer) -> Vec<Owed> {
         order: OwedOrder::Oldest(None),
         limit: 10,
     };
-    site.database.owed(query).await.unwrap()
+    owed::list(&site.database, query).await.unwrap()
 }
 
 async fn entries(site: &Site, peer: OwedPeer) -> Vec<(u64, u64)> {
@@ -29,7 +29,7 @@ async fn routing_replaces_only_what_was_listed(engine: Engine) {
     let site = site.replicating(&[]);
     let (database, [one, other]) = (&site.database, [1, 2].map(|byte| ClusterId([byte; 32])));
     let mark = async |subject, resend| {
-        let marked = database.mark_owed(OwedPeer::Router, &[subject], resend).await;
+        let marked = owed::mark(database, OwedPeer::Router, &[subject], resend).await;
         marked.unwrap();
     };
     let route = async |rows: Vec<Owed>, to: &[ClusterId]| {
@@ -37,7 +37,7 @@ async fn routing_replaces_only_what_was_listed(engine: Engine) {
             to: to.iter().map(|cluster| (*cluster, row.first, row.last)).collect(),
             row,
         });
-        database.route_owed(&routed.collect::<Vec<_>>()).await.unwrap();
+        owed::route(database, &routed.collect::<Vec<_>>()).await.unwrap();
     };
 
     site.send(pair.message(b"3")).await;
@@ -48,7 +48,7 @@ async fn routing_replaces_only_what_was_listed(engine: Engine) {
     route(listed, &[one, other]).await;
     assert_eq!(entries(&site, OwedPeer::Router).await, [(4, 4)]);
     assert_eq!(entries(&site, OwedPeer::Cluster(other)).await, [(3, 3)]);
-    assert_eq!(database.total_backlog().await.unwrap().rows, 3);
+    assert_eq!(owed::total_backlog(database).await.unwrap().rows, 3);
 
     // An offer and new events of one conversation end in the same row.
     mark(Subject::Offer(pair.id, Some(one)), Resend::Everything).await;
@@ -56,15 +56,15 @@ async fn routing_replaces_only_what_was_listed(engine: Engine) {
     assert_eq!(entries(&site, OwedPeer::Router).await, []);
     assert_eq!(entries(&site, OwedPeer::Cluster(one)).await, [(0, 4)]);
 
-    let mut clusters = database.owed_clusters().await.unwrap();
+    let mut clusters = owed::clusters(database).await.unwrap();
     clusters.sort();
     assert_eq!(clusters, [one, other]);
-    database.drop_owed(OwedPeer::Cluster(one)).await.unwrap();
-    let peers = database.owed_peers(&pair.id, EPOCH).await.unwrap();
+    owed::drop_peer(database, OwedPeer::Cluster(one)).await.unwrap();
+    let peers = owed::peers(database, &pair.id, EPOCH).await.unwrap();
     assert_eq!(peers, [OwedPeer::Cluster(other)]);
     for (after, expected) in [(None, vec![pair.id]), (Some(pair.id), Vec::new())] {
         assert_eq!(
-            database.replicated_conversations(after, 10).await.unwrap(),
+            owed::replicated_conversations(database, after, 10).await.unwrap(),
             expected
         );
     }

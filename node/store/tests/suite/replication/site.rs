@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use tim_core::border::shipping::{LogEvent, LogRange, Page, Settled};
 use tim_core::conversation::{ConversationBatch, ConversationOutcome, Entry, Refusal, Submission, Verdict};
 use tim_core::id::{ConversationId, DataCenterNumber, Epoch, Mid, Seq, Version};
-use tim_store::replication::{
-    CursorId, ForeignCursor, Owed, OwedKind, OwedOrder, OwedQuery, Subject, Topology,
-};
+use tim_store::ids::CursorId;
+use tim_store::owed::{self, Owed, OwedKind, OwedOrder, OwedQuery, Subject};
+use tim_store::replication::{self, ForeignCursor, Topology};
 use tim_store::{
-    Announce, CursorAdvance, Database, HistoryQuery, PositionQuery, StorageKeys, Store, StoreConfig,
+    Announce, CursorAdvance, Database, HistoryQuery, PositionQuery, StorageKeys, Store, StoreConfig, append,
+    cursor, history, load, migration,
 };
 
 use crate::support::{CLUSTER, EPOCH, Fresh, KEY, database_name, whole};
@@ -44,8 +45,10 @@ impl Site {
         let store = Store::announcing(config, announce);
         store.configure([(database_name("d0"), &fresh.dsn)]).unwrap();
         let site = Self::of(&store, "d0", EPOCH, number);
-        site.database.prepare().await.unwrap();
-        site.database.create_fences(&whole("d0")).await.unwrap();
+        migration::prepare(&site.database).await.unwrap();
+        migration::create_fences(&site.database, &whole("d0"))
+            .await
+            .unwrap();
         site
     }
 
@@ -70,10 +73,7 @@ impl Site {
     /// Returns a batch at the conversation's current version.
     pub(crate) async fn batch(&self, submissions: Vec<Submission>) -> ConversationBatch {
         let conversation = submissions[0].conversation;
-        let states = self
-            .database
-            .open_conversations(&[(conversation, self.epoch)])
-            .await;
+        let states = load::open_conversations(&self.database, &[(conversation, self.epoch)]).await;
         self.batch_at(states.unwrap().remove(0).unwrap().version, submissions)
     }
 
@@ -95,22 +95,23 @@ impl Site {
     /// Claims a conversation, and checks that only its version changes.
     pub(crate) async fn claim(&self, conversation: ConversationId) {
         let state = async || {
-            let states = self
-                .database
-                .open_conversations(&[(conversation, self.epoch)])
-                .await;
+            let states = load::open_conversations(&self.database, &[(conversation, self.epoch)]).await;
             states.unwrap().remove(0).unwrap()
         };
         let mut expected = state().await;
         expected.version = expected.version.next();
         let claim = ConversationBatch::claim(conversation, self.epoch);
-        self.database.append(&[claim], now_ns()).await.unwrap();
+        append::commit(&self.database, &[claim], now_ns()).await.unwrap();
         assert_eq!(state().await, expected);
     }
 
     pub(crate) async fn submit(&self, submissions: Vec<Submission>) -> Vec<Verdict> {
         let batch = self.batch(submissions).await;
-        match self.database.append(&[batch], now_ns()).await.unwrap().remove(0) {
+        match append::commit(&self.database, &[batch], now_ns())
+            .await
+            .unwrap()
+            .remove(0)
+        {
             ConversationOutcome::Done { verdicts, .. } => verdicts,
             other => panic!("{other:?}"),
         }
@@ -142,7 +143,7 @@ impl Site {
             order: OwedOrder::Oldest(None),
             limit: 1_000,
         };
-        self.database.owed(query).await.unwrap()
+        owed::list(&self.database, query).await.unwrap()
     }
 
     /// Returns the first and last owed entry of each conversation.
@@ -157,7 +158,7 @@ impl Site {
             from: Seq(from),
             to: Seq(to),
         };
-        let pages = self.database.read_logs(&[(range, self.epoch)], usize::MAX).await;
+        let pages = replication::read_logs(&self.database, &[(range, self.epoch)], usize::MAX).await;
         pages.unwrap().remove(0)
     }
 
@@ -179,8 +180,7 @@ impl Site {
             through: Seq(through),
             timestamp_ns: 0,
         };
-        self.database
-            .settle_owed(DataCenterNumber(peer), &[settled])
+        owed::settle(&self.database, DataCenterNumber(peer), &[settled])
             .await
             .unwrap();
     }
@@ -203,11 +203,15 @@ impl Site {
             let Subject::Cursor(id) = owed.subject.clone() else {
                 panic!("{owed:?}")
             };
-            let positions = self.database.cursor_positions(&[(id.clone(), self.epoch)]).await;
+            let positions = replication::cursor_positions(&self.database, &[(id.clone(), self.epoch)]).await;
             let position = positions.unwrap().remove(0).unwrap().unwrap();
             let cursors = [(ForeignCursor { id, position }, peer.epoch)];
-            if peer.database.merge_cursors(self.number, &cursors).await.unwrap() == [Ok(true)] {
-                self.database.clear_owed(&[owed]).await.unwrap();
+            if replication::merge_cursors(&peer.database, self.number, &cursors)
+                .await
+                .unwrap()
+                == [Ok(true)]
+            {
+                owed::clear(&self.database, &[owed]).await.unwrap();
             }
         }
         self.owed(peer.number.0, OwedKind::Cursor).await.len()
@@ -219,9 +223,7 @@ impl Site {
             epoch: self.epoch,
             account: id.account.clone(),
         };
-        let position = self
-            .database
-            .positions(&[query])
+        let position = load::positions(&self.database, &[query])
             .await
             .unwrap()
             .remove(0)
@@ -240,8 +242,7 @@ impl Site {
             from: Seq(self.cursor(id).await.unwrap_or(to)),
             to: Seq(to),
         };
-        self.database
-            .advance_cursors(&[advance])
+        cursor::advance(&self.database, &[advance])
             .await
             .unwrap()
             .remove(0)
@@ -261,7 +262,7 @@ impl Site {
 
     /// Returns the `mid`s and texts of a page of history.
     pub(crate) async fn history(&self, query: HistoryQuery) -> Vec<(Mid, String)> {
-        let entries = self.database.history(query).await.unwrap();
+        let entries = history::page(&self.database, query).await.unwrap();
         let shown = |entry: &Entry| (entry.mid(), String::from_utf8_lossy(&entry.body).into_owned());
         entries.iter().map(shown).collect()
     }

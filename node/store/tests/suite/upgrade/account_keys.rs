@@ -1,6 +1,7 @@
 //! Pins the stored form of an account's encryption keys.
 
 use tim_core::account_keys::KeysUpdate;
+use tim_store::account;
 
 use super::*;
 use crate::replication::site::Site;
@@ -25,20 +26,19 @@ pub(super) async fn fill(fresh: &Fresh) {
         name: None,
         domain: None,
     };
-    database.create_account(EPOCH, &owner).await.unwrap();
-    database
-        .put_account_keys(EPOCH, &owner.id, &update())
+    account::create(&database, EPOCH, &owner).await.unwrap();
+    account::put_keys(&database, EPOCH, &owner.id, &update())
         .await
         .unwrap();
 }
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
     let (database, owner) = (Site::open(fresh, 1).await.database, account("key owner"));
-    let keys = database.account_keys(EPOCH, &owner).await.unwrap().unwrap();
+    let keys = account::keys(&database, EPOCH, &owner).await.unwrap().unwrap();
     assert_eq!(Ok(keys.version), update().apply(None));
     assert_eq!((keys.record, keys.vault), (update().record, update().vault));
     assert_eq!(
-        database.pending_rekeys().await.unwrap(),
+        account::pending_rekeys(&database).await.unwrap(),
         [(owner, keys.version.generation())]
     );
 }

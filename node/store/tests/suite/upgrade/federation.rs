@@ -2,7 +2,7 @@
 
 use tim_core::conversation::Operation;
 use tim_federation::{Body, ClusterRecord, Conversation, Record as _, Signed};
-use tim_store::{Host, Hosting, HostingState, Peer};
+use tim_store::{Host, Hosting, HostingState, Peer, host, hosting_task, peer};
 
 use super::*;
 use crate::federation::cluster::{Cluster, NETWORK, Request, User, cluster_id, key, user};
@@ -54,11 +54,10 @@ pub(super) async fn fill(fresh: &Fresh) {
     own.send(&request, Operation::Revoke(mid), b"").await;
     let database = &own.site.database;
     let hosted = |row: &mut Option<Host>| *row = Some(host());
-    database
-        .change_host(EPOCH, &alice.address, &hosted)
+    host::change(database, EPOCH, &alice.address, &hosted)
         .await
         .unwrap();
-    database.merge_peer(EPOCH, &other.id, &peer()).await.unwrap();
+    peer::merge(database, EPOCH, &other.id, &peer()).await.unwrap();
 }
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
@@ -77,8 +76,8 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     own.ship(&other, chat, &[&alice, &bob]).await;
     assert_eq!(other.site.texts(chat.id()).await, ["new", "kept"]);
     let database = &own.site.database;
-    assert_eq!(database.hosted_addresses(None).await.unwrap(), [host()]);
-    assert_eq!(database.peer(EPOCH, &other.id).await.unwrap(), peer());
-    let tasks = database.next_hosting_tasks(10).await.unwrap();
+    assert_eq!(host::hosted_addresses(database, None).await.unwrap(), [host()]);
+    assert_eq!(peer::find(database, EPOCH, &other.id).await.unwrap(), peer());
+    let tasks = hosting_task::next(database, 10).await.unwrap();
     assert!(!tasks.is_empty() && tasks.iter().all(|queued| queued.task.is_some()));
 }

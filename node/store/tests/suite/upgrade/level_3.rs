@@ -9,10 +9,12 @@ use tim_core::device::credential::{AccessVersion, Credential, Purpose};
 use tim_core::device::{Constraints, DeviceList, Identity};
 use tim_core::id::{AccountId, ContentHash, MessageKey, Mid, Slot};
 use tim_federation::{Body, Conversation, KeyCertificate, OWED_FOR_NS, Payer};
-use tim_store::StandingQuery;
-use tim_store::attachment::{Attachment, AttachmentState, Carrier, Obstacle, Parts, Quota, Replication};
-use tim_store::hosting_task::{FileTally, FilesPass, Task, Work};
-use tim_store::replication::RemoteRecord;
+use tim_store::attachment::{
+    self, Attachment, AttachmentState, Carrier, Obstacle, Parts, Quota, Replication,
+};
+use tim_store::hosting_task::{self, FileTally, FilesPass, Task, Work};
+use tim_store::remote_usage::{self, RemoteRecord};
+use tim_store::{StandingQuery, account, device, peer, room};
 
 use super::*;
 use crate::annotations::{annotations_of, moderation, reaction};
@@ -131,7 +133,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         site.send(room.submission(&pair.one, target, operation, body))
             .await;
     }
-    database.create_account(EPOCH, &person("ivan")).await.unwrap();
+    account::create(database, EPOCH, &person("ivan")).await.unwrap();
     let issue = |list: &mut DeviceList, used: &BTreeSet<DeviceClass>| {
         let (reserved, online) = (used, used);
         let identity = Identity::explicit("phone", DeviceClass(1), None).unwrap();
@@ -147,7 +149,9 @@ pub(super) async fn fill(fresh: &Fresh) {
         list.issue(&credential())
     };
     assert_eq!(
-        database.change_devices(EPOCH, &pair.one, &issue).await.unwrap(),
+        account::change_devices(database, EPOCH, &pair.one, &issue)
+            .await
+            .unwrap(),
         Some(true)
     );
     let quota = Quota {
@@ -155,7 +159,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         files: 1,
         pending: 1,
     };
-    let reserved = database.reserve_attachment(EPOCH, &attachment(), quota).await;
+    let reserved = attachment::reserve(database, EPOCH, &attachment(), quota).await;
     reserved.unwrap().unwrap();
 }
 
@@ -173,18 +177,19 @@ async fn fill_federated(fresh: &Fresh) {
     other.send(&request, Operation::Message, b"kept").await;
     other.ship(&own, chat, &[&alice, &bob]).await;
     assert_eq!(expire(database, now_ns() + 2 * OWED_FOR_NS).await, 4);
-    database
-        .count_older_events(EPOCH, &chat.id(), &[], None)
+    remote_usage::count_older_events(database, EPOCH, &chat.id(), &[], None)
         .await
         .unwrap();
     let (records, payer) = (
         [RemoteRecord::Participant(chat.id(), bob.address)],
         Payer::conversation(other.id, chat.id()),
     );
-    database.set_charges(EPOCH, &records, payer, 9).await.unwrap();
+    remote_usage::set_charges(database, EPOCH, &records, payer, 9)
+        .await
+        .unwrap();
     let certify = |peer: &mut tim_store::Peer| peer.key = Some(certificate());
-    database.change_peer(EPOCH, &other.id, &certify).await.unwrap();
-    database.queue_hosting_task(EPOCH, &task()).await.unwrap();
+    peer::change(database, EPOCH, &other.id, &certify).await.unwrap();
+    hosting_task::queue(database, EPOCH, &task()).await.unwrap();
 }
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
@@ -205,20 +210,20 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
         epoch: EPOCH,
         account,
     });
-    let rows = database.standings(&queries).await.unwrap();
+    let rows = room::standings(database, &queries).await.unwrap();
     let rows = Vec::from_iter(rows.into_iter().map(|row| row.unwrap().unwrap()));
     assert_eq!(
         (rows[0].standing, rows[0].invited_at),
         (Standing::INVITED, Seq(2))
     );
     assert_eq!(Vec::from_iter(rows[1].pins.messages()), [Mid(9)]);
-    let lists = database.device_lists(&[(pair.one.clone(), EPOCH)]).await;
+    let lists = device::lists(database, &[(pair.one.clone(), EPOCH)]).await;
     let list = lists.unwrap().remove(0).unwrap();
     assert_eq!(
         list.credential_of(list.class_of("phone").unwrap()),
         Some(&credential())
     );
-    let found = database.find_attachment(EPOCH, &pair.one, attachment().id).await;
+    let found = attachment::find(database, EPOCH, &pair.one, attachment().id).await;
     let found = found.unwrap().unwrap();
     assert_eq!(Attachment { version: 0, ..found }, attachment());
 }
@@ -235,22 +240,23 @@ async fn is_federated_as_filled(fresh: &Fresh) {
         bodies[..],
         [Body::Expired(None), Body::Expired(Some(_)), Body::Present(_)]
     ));
-    let (uncounted, _) = database.uncounted_conversations(EPOCH, Slot(0)).await.unwrap();
+    let (uncounted, _) = remote_usage::uncounted_conversations(database, EPOCH, Slot(0))
+        .await
+        .unwrap();
     assert!(!uncounted.contains(&chat.id()));
     // An event whose payer were lost would be charged again.
-    database
-        .count_older_events(EPOCH, &chat.id(), &[], None)
+    remote_usage::count_older_events(database, EPOCH, &chat.id(), &[], None)
         .await
         .unwrap();
     let bytes: u64 = log[1..].iter().map(|event| event.transfer().stored_bytes()).sum();
     assert_eq!(usage(database, Payer::account(other, bob.address)).await, bytes);
     assert_eq!(usage(database, Payer::conversation(other, chat.id())).await, 9);
     assert_eq!(
-        database.peer(EPOCH, &other).await.unwrap().key,
+        peer::find(database, EPOCH, &other).await.unwrap().key,
         Some(certificate())
     );
     assert_eq!(
-        database.find_hosting_tasks(EPOCH, &[task()]).await.unwrap(),
+        hosting_task::find_many(database, EPOCH, &[task()]).await.unwrap(),
         [task()]
     );
 }

@@ -2,6 +2,7 @@
 
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
+use tim_store::{level, outbox};
 
 use super::*;
 
@@ -34,7 +35,7 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
             }
         }
         let database = fresh.node().await;
-        assert_eq!(database.stored_level(), Some(StoredLevel::at(level)));
+        assert_eq!(level::stored(&database), Some(StoredLevel::at(level)));
         is_as_filled(&database, schema).await;
         if level >= FeatureLevel(3) {
             level_3::is_as_filled(&fresh).await;
@@ -48,7 +49,9 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
             vote::is_as_filled(&database).await;
             crate::names::is_as_filled(&fresh).await;
         }
-        let events = database.waiting_events(Recipient::Webhook, 100).await.unwrap();
+        let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
+            .await
+            .unwrap();
         assert!(events.iter().all(|event| event.happened.is_some()));
     }
 }
@@ -60,7 +63,11 @@ async fn fill_a_database_of_each_new_level() {
     for (level, path) in fixtures().filter(|(_, path)| !path.exists()) {
         let fresh = Fresh::new(Engine::Sqlite).await;
         let database = announcing(&fresh, true).await;
-        let raised = database.replace_level(StoredLevel::at(FeatureLevel::BASE), StoredLevel::at(level));
+        let raised = level::replace(
+            &database,
+            StoredLevel::at(FeatureLevel::BASE),
+            StoredLevel::at(level),
+        );
         assert!(raised.await.unwrap());
         level_3::fill(&fresh).await;
         mailbox::fill(&database).await;

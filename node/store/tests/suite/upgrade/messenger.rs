@@ -2,7 +2,7 @@
 
 use tim_core::conversation::RoomSettings;
 use tim_core::id::DataCenterNumber;
-use tim_store::replication::{OwedKind, Subject};
+use tim_store::owed::{self, OwedKind, Subject};
 
 use super::*;
 use crate::annotations::{annotations_of, configuration, edit, moderation, mute, reaction};
@@ -46,7 +46,10 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     site.ship(&peer).await;
     crate::member_state::ship_states(&site, &peer).await;
     assert_eq!(
-        site.database.backlog(DataCenterNumber(PEER)).await.unwrap().rows,
+        owed::backlog(&site.database, DataCenterNumber(PEER))
+            .await
+            .unwrap()
+            .rows,
         0
     );
     let settings = RoomSettings {

@@ -2,6 +2,7 @@
 
 use tim_core::feature::FeatureLevel;
 use tim_core::push::{Audience, Provider};
+use tim_store::push;
 
 use super::*;
 use crate::push::{NOW_MS, change, missed, register, with_push};
@@ -22,15 +23,13 @@ pub(super) async fn fill(fresh: &Fresh) {
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
     let (database, pair) = (fresh.node().await, pair());
-    let mut notices = database
-        .push_notices(NOW_MS, NOW_MS, 10, &Default::default())
+    let mut notices = push::notices(&database, NOW_MS, NOW_MS, 10, &Default::default())
         .await
         .unwrap();
     let notice = notices.remove(0).notice.unwrap();
     assert_eq!((notice.sender, notice.stored_ms), (pair.one, NOW_MS));
     assert_eq!(notice.audience, Audience::Account(pair.other.clone()));
-    let (device, registration) = database
-        .due_wakes(Provider::Apns, NOW_MS, 10, &Default::default())
+    let (device, registration) = push::due_wakes(&database, Provider::Apns, NOW_MS, 10, &Default::default())
         .await
         .unwrap()
         .remove(0);

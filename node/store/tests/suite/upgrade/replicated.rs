@@ -3,7 +3,9 @@
 use tim_core::conversation::{Operation, Standing};
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
-use tim_store::replication::{CursorId, OwedKind, Subject};
+use tim_store::ids::CursorId;
+use tim_store::owed::{OwedKind, Subject};
+use tim_store::{account, level, replication, retention, room};
 
 use super::*;
 use crate::replication::site::{Site, now_ns};
@@ -28,7 +30,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         StoredLevel::at(FeatureLevel::BASE),
         StoredLevel::at(FeatureLevel(2)),
     );
-    assert!(site.database.replace_level(base, level).await.unwrap());
+    assert!(level::replace(&site.database, base, level).await.unwrap());
     let (pair, room) = (pair(), Room::named("replicated"));
     for (sender, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
         site.send(submission(&pair, sender, peer, Operation::AddFriend, b""))
@@ -55,8 +57,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         ..Retention::default()
     };
     assert_eq!(
-        site.database
-            .trim_page(&retention, None, now_ns())
+        retention::trim_page(&site.database, &retention, None, now_ns())
             .await
             .unwrap()
             .removed,
@@ -66,8 +67,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         .await;
     site.send(room.submission(&pair.one, &pair.other, RoomOperation::Pull, "".into()))
         .await;
-    site.database
-        .create_account(EPOCH, &person("erin"))
+    account::create(&site.database, EPOCH, &person("erin"))
         .await
         .unwrap();
 }
@@ -81,7 +81,9 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     assert_eq!(site.owed_entries(2).await, [(2, 5), (1, 2)]);
     let accounts = site.owed(2, OwedKind::Account).await;
     assert!(matches!(&accounts[..], [owed] if matches!(owed.subject, Subject::Account { .. })));
-    let baseline = site.database.baseline(EPOCH, &pair.id, None).await.unwrap();
+    let baseline = replication::baseline(&site.database, EPOCH, &pair.id, None)
+        .await
+        .unwrap();
     assert!(peer.receive(baseline.parts).await);
     site.send(pair.message(b"new")).await;
     site.send(room.submission(&pair.one, &pair.other, RoomOperation::Kick, "".into()))
@@ -92,13 +94,11 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     for site in [&site, &peer] {
         assert_eq!(site.texts(pair.id).await, ["new", "kept"]);
         assert!(state_of(&site.database, &pair).await.relations.are_friends());
-        let members = site
-            .database
-            .room_accounts(&room.conversation, EPOCH, &[Standing::MEMBER]);
+        let members = room::accounts(&site.database, &room.conversation, EPOCH, &[Standing::MEMBER]);
         assert_eq!(members.await.unwrap(), [account("erin")]);
     }
     assert_eq!(
-        site.database.find_account(EPOCH, &pair.one).await.unwrap(),
+        account::find(&site.database, EPOCH, &pair.one).await.unwrap(),
         Some(person("erin"))
     );
 }

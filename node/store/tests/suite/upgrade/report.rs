@@ -2,7 +2,7 @@
 
 use tim_core::id::{AccountId, Slot};
 use tim_store::Database;
-use tim_store::report::{AbuseReport, Query};
+use tim_store::report::{self, AbuseReport, Query};
 
 use crate::report::{about, file, list, query, resolution};
 use crate::support::EPOCH;
@@ -18,7 +18,7 @@ fn slot() -> Slot {
 pub(super) async fn fill(database: &Database) {
     file(database, &report(), 0).await;
     let id = list(database, (EPOCH, slot()), &query(false)).await[0].id;
-    database.resolve_report(EPOCH, id, &resolution()).await.unwrap();
+    report::resolve(database, EPOCH, id, &resolution()).await.unwrap();
 }
 
 pub(super) async fn is_as_filled(database: &Database) {

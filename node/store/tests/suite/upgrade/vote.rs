@@ -2,7 +2,7 @@
 
 use tim_core::border::account::AccountRecord;
 use tim_core::border::registration::{Ballot, Reply, Request};
-use tim_store::Database;
+use tim_store::{Database, account};
 
 use crate::support::{EPOCH, account};
 
@@ -18,7 +18,9 @@ fn record() -> AccountRecord {
 }
 
 async fn vote(database: &Database, request: Request) -> Reply {
-    database.vote(EPOCH, &account("claimed"), &request).await.unwrap()
+    account::vote(database, EPOCH, &account("claimed"), &request)
+        .await
+        .unwrap()
 }
 
 pub(super) async fn fill(database: &Database) {

@@ -5,7 +5,7 @@ use super::mutation::{bounded, mutated, mutated_text};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine as _};
 use std::sync::LazyLock;
 use tim_node_runtime::datacenters::SharedTickets;
-use tim_store::{StorageKeys, Store, StoreConfig};
+use tim_store::{StorageKeys, Store, StoreConfig, attachment};
 
 /// The purpose, room, creator, link epoch and expiry.
 type Claims = (String, String, String, u64, i64);
@@ -32,7 +32,7 @@ pub(super) fn check(input: &[u8]) {
         7,
         1_000,
     );
-    for ticket in [own.0.issue_ticket(&claims), own.1.issue(&claims)] {
+    for ticket in [attachment::issue_ticket(&own.0, &claims), own.1.issue(&claims)] {
         let valid = ticket.expect("a ticket");
         assert_eq!(open(own, &valid).as_ref(), Some(&claims));
         assert_eq!(open(other, &valid), None);
@@ -50,6 +50,6 @@ fn open((store, shared): &(Store, SharedTickets), ticket: &[u8]) -> Option<Claim
     bounded(ticket.len(), || {
         shared
             .open::<Claims>(ticket)
-            .or_else(|| store.open_ticket(ticket))
+            .or_else(|| attachment::open_ticket(&store, ticket))
     })
 }

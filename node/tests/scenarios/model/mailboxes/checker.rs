@@ -13,7 +13,7 @@ use crate::support::raw::Raw;
 use crate::support::virtual_time;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use tim_store::replication::OwedKind;
+use tim_store::owed::OwedKind;
 use tim_wire::Encoding;
 use tim_wire::extension::mailbox::{TimMailbox, TimMailboxEntry};
 use tokio::time::sleep;

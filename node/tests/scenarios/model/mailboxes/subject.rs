@@ -17,8 +17,8 @@ use tim_environment::clock::Clock as _;
 use tim_proto::control::v1::{
     RepartitionOperation, RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest,
 };
-use tim_store::Database;
-use tim_store::replication::{self, OwedKind, OwedOrder, OwedQuery};
+use tim_store::owed::{self, OwedKind, OwedOrder, OwedQuery};
+use tim_store::{Database, mailbox, replication};
 use tokio::time::sleep;
 
 pub(super) const ACCOUNT: &str = "alice";
@@ -188,7 +188,7 @@ impl Subject {
                 order: OwedOrder::Oldest(None),
                 limit: 1,
             };
-            while !database.owed(query()).await.unwrap().is_empty() {
+            while !owed::list(database, query()).await.unwrap().is_empty() {
                 check!(
                     wait.continues(),
                     "convergence",
@@ -225,10 +225,10 @@ impl Subject {
             },
         };
         for (database, epoch) in &self.serving {
-            let all = database.scan_mailboxes(None).await.unwrap().mailboxes;
+            let all = mailbox::scan(database, None).await.unwrap().mailboxes;
             for (id, _) in all.iter().filter(|(_, mailbox)| mailbox.needs_expiry(&context)) {
                 let changes = [((*id, Operation::Expire), *epoch)];
-                database.change_mailboxes(&changes, &context, None).await.unwrap();
+                mailbox::change(database, &changes, &context, None).await.unwrap();
             }
         }
     }

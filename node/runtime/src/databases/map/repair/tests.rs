@@ -4,7 +4,7 @@ use tim_core::id::Term;
 use tim_core::map::HomePlacement;
 use tim_core::placement::SLOT_COUNT;
 use tim_core::repartition::{Direction, Kind, OperationId, Plan, Step};
-use tim_store::{Limits, StorageKeys, Store, StoreConfig};
+use tim_store::{Limits, StorageKeys, Store, StoreConfig, migration, repartition};
 
 const HOMES: HomePlacement = HomePlacement::PerDatabase;
 const AT: u32 = 1_000;
@@ -221,15 +221,17 @@ async fn repartitions_need_no_repair_except_to_finish_a_cutover() {
     for index in 0..3 {
         let dsn = format!("sqlite:{}/{index}.db", directory.path().display());
         let database = store.add(name(index), &dsn, Limits::default()).unwrap();
-        database.prepare().await.unwrap();
-        database.create_fences(&first).await.unwrap();
+        migration::prepare(&database).await.unwrap();
+        migration::create_fences(&database, &first).await.unwrap();
     }
     // A node may have any earlier map.
     let mut maps = vec![first];
     for end in [End::Completed, End::RolledBack, End::Cancelled, End::WindowClosed] {
         for kind in [Kind::Split, Kind::Move, Kind::Merge] {
             for (plan, step) in steps(&plan(maps.last().unwrap(), kind, end), end) {
-                store.run_step(&plan, Term(1), &step).await.unwrap();
+                repartition::run_step(&store, &plan, Term(1), &step)
+                    .await
+                    .unwrap();
                 let seen = read_fences(&store, &[]).await;
                 maps.extend(assemble(&seen.fences).ok());
                 maps.dedup();

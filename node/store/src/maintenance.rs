@@ -1,0 +1,12 @@
+//! Work on a whole range or database, such as backups, repartitions and the recovery from a rewind. No other
+//! layer depends on it.
+
+pub mod backup;
+pub mod expiry;
+pub mod import;
+pub mod probe;
+pub mod repartition;
+pub mod retention;
+pub mod rewind;
+pub mod rotation;
+pub mod sample;

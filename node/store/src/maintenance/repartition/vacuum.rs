@@ -1,0 +1,49 @@
+//! Updates PostgreSQL's visibility maps while a verification compares a table's rows, so that its check of the keys reads only the indexes.
+//!
+//! Nothing waits for a vacuum. If it fails or is late, that check reads more pages, with the same result.
+
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+
+use super::Move;
+use crate::sql::connection::{Speed, run_ddl};
+use crate::sql::dsn::Engine;
+use crate::sql::schema::Table;
+use crate::sql::store::Database;
+
+/// Longer than `deadlock_timeout`, after which an autovacuum of the same table gives way.
+const LOCK_WAIT: Duration = Duration::from_secs(5);
+
+/// Each vacuum has a connection outside the pool.
+static CONNECTIONS: Semaphore = Semaphore::const_new(2);
+
+impl Move<'_> {
+    pub(super) fn start_vacuums(&self, table: &'static Table) {
+        let speed = if self.streams > 1 {
+            Speed::Full
+        } else {
+            Speed::Autovacuum
+        };
+        for database in self.target.iter().chain(&self.source) {
+            if database.engine() == Engine::Postgres {
+                tokio::spawn(vacuum(database.clone(), table, speed));
+            }
+        }
+    }
+}
+
+async fn vacuum(database: Database, table: &'static Table, speed: Speed) {
+    let _permit = CONNECTIONS.acquire().await;
+    // Truncating would lock the table.
+    let text = format!(
+        "VACUUM (TRUNCATE off, PROCESS_TOAST off, PARALLEL 0) {}",
+        table.name
+    );
+    let inner = &database.inner;
+    let lineage = inner.timeline.lineage(database.engine());
+    let result = run_ddl(&inner.dsn.target, lineage, inner.limits, LOCK_WAIT, speed, &text).await;
+    if let Err(error) = result {
+        tracing::info!(database = %database.name(), table = table.name, %error, "a vacuum failed, so the verification may take longer");
+    }
+}

@@ -1,0 +1,249 @@
+//! Deletes the oldest entries of several conversations in one transaction.
+
+use std::collections::BTreeMap;
+
+use tim_core::conversation::EntryKind;
+use tim_core::id::{Mid, Slot};
+use tim_federation::{Address, OWED_FOR_NS};
+
+use super::Candidate;
+use super::sql::{Bound, Header, delete_exactly, headers, ranges, shape};
+use crate::operations::signed_content;
+use crate::sql::admit::BY_CONVERSATION;
+use crate::sql::column::{KeyedId, RowSlot};
+use crate::sql::entity::{self, ANNOTATION, EVENT, MEMBER, MESSAGE, SEGMENT_ACCOUNT};
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::queries::Query;
+use crate::sql::schema::LANE;
+use crate::sql::statement::{KeyRows, join, key_rows};
+use crate::sql::transaction::Transaction;
+use crate::tables::segment::SEGMENT;
+use crate::tables::{owed, replica};
+
+impl Candidate {
+    /// Returns the positions of the expired prefix of `headers`. Entries after `last` are owed to a peer.
+    fn expired(
+        &mut self,
+        mut headers: Vec<Header>,
+        last: u64,
+        confirmed: Option<u64>,
+        now_ns: i64,
+    ) -> Vec<u64> {
+        headers.sort_unstable_by_key(|header| header.seq);
+        let mut expired = Vec::new();
+        for Header {
+            seq,
+            kind,
+            timestamp_ns,
+        } in headers
+        {
+            // An import can have appended old messages, which must not displace a newer one. That does not hold for events, which are
+            // stored as they arrive, with times that another cluster chooses.
+            let is_newer = self.kept_since_ns.is_some_and(|kept_ns| timestamp_ns > kept_ns);
+            if is_newer
+                && !self.is_replicated
+                && EntryKind::from_code(kind).is_some_and(EntryKind::is_message)
+            {
+                self.kept_from = self.kept_from.min(seq);
+            }
+            // Otherwise another cluster could suspend the policy by never acknowledging.
+            let is_overdue = self.is_signed && timestamp_ns < now_ns.saturating_sub(OWED_FOR_NS);
+            if (seq > last && !is_overdue) || !self.goes(seq, timestamp_ns, confirmed, now_ns) {
+                break;
+            }
+            expired.push(seq);
+            self.oldest = seq + 1;
+        }
+        expired
+    }
+}
+
+/// Deletes some expired entries of each conversation. Returns the conversations that may have more, and the number of entries.
+pub(super) async fn trim(
+    transaction: &mut Transaction,
+    batch: &[Candidate],
+    hosted: &[Address],
+    now_ns: i64,
+) -> Result<(Vec<Candidate>, u64), StoreError> {
+    let slots = Vec::from_iter(batch.iter().map(|one| one.key.0));
+    transaction.take(&slots).await?;
+    // A range that is moving or has moved is trimmed later, by the database that serves it.
+    let mut batch = batch.to_vec();
+    batch.retain(|one| transaction.is_quiet(one.key.0));
+    let mut removable = Vec::new();
+    for candidate in &batch {
+        removable.push(last_removable(transaction, candidate).await?);
+    }
+    let bounds = Vec::from_iter(batch.iter().map(|one| (one.key, one.oldest)));
+    let found = headers(transaction, "seq >= ? ORDER BY seq", &bounds).await?;
+    let confirmed = confirmed_by_all(transaction, &batch, hosted).await?;
+    let (mut left, mut floors) = (Vec::new(), Vec::new());
+    let (mut keys, mut removed) = (KeyRows::new(), 0);
+    for (index, headers) in found.into_iter().enumerate() {
+        let mut candidate = batch[index];
+        let (slot, conversation) = candidate.key;
+        let expired = candidate.expired(headers, removable[index], Some(confirmed[index]), now_ns);
+        let (Some(&first), Some(&up_to)) = (expired.first(), expired.last()) else {
+            continue;
+        };
+        for seq in &expired {
+            keys.row()
+                .number(slot.0.into())
+                .bytes(&conversation)
+                .number(LANE.into())
+                .number(seq.cast_signed());
+            removed += 1;
+        }
+        floors.push((candidate, first, up_to));
+        left.extend((expired.len() == shape(batch.len()).1).then_some(candidate));
+    }
+    delete_exactly(transaction, &MESSAGE, keys, removed).await?;
+    raise_floors(
+        transaction,
+        Vec::from_iter(floors.iter().map(|(one, _, up_to)| (one.key, *up_to))),
+    )
+    .await?;
+    for (candidate, first, up_to) in floors {
+        trim_references(transaction, &candidate, first, up_to).await?;
+    }
+    Ok((left, removed))
+}
+
+/// Records the last deleted position of each conversation, and deletes the annotations up to it.
+async fn raise_floors(transaction: &mut Transaction, mut floors: Vec<Bound>) -> Result<(), StoreError> {
+    let row = |((slot, conversation), up_to): &Bound| entity::Trimmed {
+        slot: RowSlot(*slot),
+        conversation: KeyedId(*conversation),
+        up_to: up_to.cast_signed(),
+        // It works as a version because it only grows.
+        version: up_to.cast_signed(),
+    };
+    let rows = floors.iter().map(row).collect();
+    transaction.upsert(rows).await?;
+    while !floors.is_empty() {
+        let found: Vec<Vec<i64>> =
+            ranges(transaction, &ANNOTATION, "seq", "seq <= ? ORDER BY seq", &floors).await?;
+        let (mut keys, mut count) = (KeyRows::new(), 0);
+        let (_, limit) = shape(floors.len());
+        for (floor, positions) in std::mem::take(&mut floors).into_iter().zip(found) {
+            let ((slot, conversation), _) = floor;
+            floors.extend((positions.len() == limit).then_some(floor));
+            for seq in positions {
+                keys.row().number(slot.0.into()).bytes(&conversation).number(seq);
+                count += 1;
+            }
+        }
+        delete_exactly(transaction, &ANNOTATION, keys, count).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the events and the segments of the deleted entries from `first` to `up_to`. Most conversations have neither.
+#[tim_macros::boxed]
+async fn trim_references(
+    transaction: &mut Transaction,
+    candidate: &Candidate,
+    first: u64,
+    up_to: u64,
+) -> Result<(), StoreError> {
+    let (slot, conversation) = (candidate.key.0, &candidate.key.1);
+    let ends_segment = first.next_multiple_of(SEGMENT) <= up_to;
+    let (first, up_to) = (first.cast_signed(), up_to.cast_signed());
+    if ends_segment {
+        let text = "DELETE FROM tim_segment_account WHERE conversation = ? AND last_seq <= ? AND version > 0";
+        transaction
+            .run(
+                SEGMENT_ACCOUNT.delete(),
+                text,
+                vec![conversation.to_vec().into(), up_to.into()],
+            )
+            .await?;
+    }
+    if candidate.is_signed {
+        signed_content::expire(transaction, (slot, conversation), (first, up_to)).await?;
+    } else if candidate.is_replicated {
+        trim_events(transaction, slot, conversation, up_to).await?;
+    }
+    Ok(())
+}
+
+/// Returns the last entry that is not owed to a peer, and locks the conversation if it is replicated.
+async fn last_removable(transaction: &Transaction, candidate: &Candidate) -> Result<u64, StoreError> {
+    // Entries that were appended since the scan may be the conversation's first events.
+    if !candidate.is_replicated {
+        return Ok(candidate.head);
+    }
+    transaction.lock::<entity::Conversation>(candidate.key).await?;
+    let first = owed::first_seq(transaction, candidate.key.0, &candidate.key.1).await?;
+    Ok(first.map_or(u64::MAX, |first| first.unsigned_abs().saturating_sub(1)))
+}
+
+async fn trim_events(
+    transaction: &mut Transaction,
+    slot: Slot,
+    conversation: &RowKey,
+    up_to: i64,
+) -> Result<(), StoreError> {
+    let text = "SELECT mid FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?";
+    let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), up_to.into()];
+    let mids: Vec<Mid> = transaction.query(EVENT.select(), text, values).await?;
+    replica::delete_events(transaction, slot, conversation, up_to).await?;
+    replica::update(transaction, slot, conversation, |replica| {
+        mids.into_iter().for_each(|mid| replica.floor.raise(mid))
+    })
+    .await?;
+    Ok(())
+}
+
+/// Returns the position that every device has confirmed, in each conversation whose policy waits for that.
+async fn confirmed_by_all(
+    transaction: &Transaction,
+    batch: &[Candidate],
+    hosted: &[Address],
+) -> Result<Vec<u64>, StoreError> {
+    let mut keys = KeyRows::new();
+    for (index, one) in (0..)
+        .zip(batch)
+        .filter(|(_, one)| one.keep.undelivered_ns.is_some())
+    {
+        keys.row()
+            .number(index)
+            .number(one.key.0.0.into())
+            .bytes(&one.key.1);
+    }
+    let query = Query::over(keys, MEMBER.select(), || {
+        format!(
+            "SELECT k.place, m.account, m.position FROM {} {} tim_member m \
+             ON m.slot = k.slot AND m.conversation = k.conversation",
+            key_rows(transaction.engine(), &BY_CONVERSATION),
+            join(transaction.engine())
+        )
+    });
+    let mut lowest = vec![BTreeMap::new(); batch.len()];
+    for (index, account, position) in transaction.fetch::<(usize, RowKey, u64)>(query).await? {
+        let known = lowest[index].entry(account).or_insert(position);
+        *known = position.min(*known);
+    }
+    let confirmed = |(one, lowest)| lowest_of(transaction, one, lowest, hosted);
+    Ok(batch.iter().zip(lowest).map(confirmed).collect())
+}
+
+/// `lowest` has each account's lowest cursor. An account that has confirmed nothing has none.
+fn lowest_of(
+    transaction: &Transaction,
+    candidate: &Candidate,
+    lowest: BTreeMap<RowKey, u64>,
+    hosted: &[Address],
+) -> u64 {
+    let Some(addresses) = candidate.addresses else {
+        let is_complete = lowest.len() >= if candidate.is_direct { 2 } else { 1 };
+        return lowest.into_values().min().filter(|_| is_complete).unwrap_or(0);
+    };
+    let confirmed = |address: &Address| {
+        let account = transaction.database.keys().account(&address.account());
+        lowest.get(&account).copied().unwrap_or(0)
+    };
+    let awaited = addresses.iter().filter(|address| hosted.contains(address));
+    awaited.map(confirmed).min().unwrap_or(u64::MAX)
+}

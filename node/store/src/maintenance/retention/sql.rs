@@ -1,0 +1,133 @@
+//! Statements that serve many conversations at once, and read a bounded number of rows.
+
+use tim_core::id::Slot;
+
+use crate::sql::decode::{FromColumns, result_columns};
+use crate::sql::dsn::Engine;
+use crate::sql::entity::MESSAGE;
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::lookup::target_row;
+use crate::sql::schema::{Column, LANE, Table};
+use crate::sql::statement::{KeyRows, key_rows};
+use crate::sql::transaction::Transaction;
+
+/// The most conversations in a batch.
+pub(super) const BATCH_CONVERSATIONS: usize = 64;
+
+/// A conversation, and a position in it.
+pub(super) type Bound = ((Slot, RowKey), u64);
+
+result_columns! {
+    /// The columns of an entry that decide whether it has expired.
+    pub(super) struct Header {
+        seq: u64,
+        kind: i16,
+        timestamp_ns: i64,
+    }
+}
+
+/// Returns the number of subqueries in the statement for a batch, and the rows that each reads. Three sizes keep the prepared
+/// statements few.
+pub(super) fn shape(conversations: usize) -> (usize, usize) {
+    match conversations {
+        0..=1 => (1, 500),
+        2..=8 => (8, 128),
+        _ => (BATCH_CONVERSATIONS, 16),
+    }
+}
+
+/// [`ranges`] for entries.
+pub(super) async fn headers(
+    transaction: &Transaction,
+    range: &str,
+    bounds: &[Bound],
+) -> Result<Vec<Vec<Header>>, StoreError> {
+    let range = format!("lane = {LANE} AND {range}");
+    ranges(transaction, &MESSAGE, "seq, kind, timestamp_ns", &range, bounds).await
+}
+
+/// Reads the first rows of a range of each conversation, in no order. `range` has the position as its parameter.
+///
+/// MySQL would read the whole conversation for a join on a range, so each has a subquery.
+pub(super) async fn ranges<T: FromColumns>(
+    transaction: &Transaction,
+    table: &'static Table,
+    columns: &str,
+    range: &str,
+    bounds: &[Bound],
+) -> Result<Vec<Vec<T>>, StoreError> {
+    let (subqueries, limit) = shape(bounds.len());
+    let (mut texts, mut values) = (Vec::new(), Vec::new());
+    for index in 0..subqueries {
+        texts.push(format!(
+            "SELECT {}, {columns} FROM (SELECT {columns} FROM {} WHERE slot = ? AND conversation = ? AND {range} \
+             LIMIT {limit}) page",
+            transaction.as_integer(&index.to_string()),
+            table.name
+        ));
+        let unused = ((Slot(0), RowKey::default()), 0);
+        let ((slot, conversation), seq) = bounds.get(index).unwrap_or(&unused);
+        values.extend([
+            slot.0.cast_signed().into(),
+            conversation.to_vec().into(),
+            seq.cast_signed().into(),
+        ]);
+    }
+    let rows: Vec<(usize, T)> = transaction
+        .query(table.select(), &texts.join(" UNION ALL "), values)
+        .await?;
+    let mut found = Vec::from_iter(bounds.iter().map(|_| Vec::new()));
+    for (index, row) in rows {
+        if let Some(rows) = found.get_mut(index) {
+            rows.push(row);
+        }
+    }
+    Ok(found)
+}
+
+/// Deletes `count` rows by their primary keys.
+///
+/// # Errors
+/// [`StoreError::Contention`] if one was changed or deleted meanwhile, because PostgreSQL then passes over it.
+pub(super) async fn delete_exactly(
+    transaction: &Transaction,
+    table: &'static Table,
+    keys: KeyRows,
+    count: u64,
+) -> Result<(), StoreError> {
+    if count == 0 {
+        return Ok(());
+    }
+    let rows = key_rows(
+        transaction.engine(),
+        &Vec::from_iter(table.key().iter().map(Column::as_key_column)),
+    );
+    let equal = table
+        .key()
+        .iter()
+        .map(|column| format!("t.{0} = k.{0}", column.name));
+    let (name, equal) = (table.name, Vec::from_iter(equal).join(" AND "));
+    let text = match transaction.engine() {
+        Engine::MySql => format!("DELETE t FROM {rows} STRAIGHT_JOIN {name} t ON {equal}"),
+        Engine::Postgres => format!(
+            "DELETE FROM {name} t USING {rows} WHERE {}",
+            target_row(name, "t", &equal)
+        ),
+        Engine::Sqlite => format!(
+            "DELETE FROM {name} WHERE ({}) IN (SELECT * FROM {rows})",
+            table.key_list()
+        ),
+    };
+    if transaction
+        .run(table.delete(), &text, vec![keys.finish()])
+        .await?
+        < count
+    {
+        return Err(StoreError::Contention {
+            database: transaction.database.name().clone(),
+            attempts: 1,
+        });
+    }
+    Ok(())
+}

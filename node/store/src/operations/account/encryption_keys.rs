@@ -1,0 +1,304 @@
+//! An account's end-to-end encryption keys: one row in its partition. Writers lock the account's row first.
+
+use bytes::Bytes;
+use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate, KeysVersion};
+use tim_core::id::{AccountId, Epoch};
+use tim_core::placement;
+
+use super::record::owe;
+use crate::sql::admit::Admitted;
+use crate::sql::column::{Flag, KeyedId, RowSlot, Sealed};
+use crate::sql::entity::{self, ACCOUNT_KEYS};
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::seal::Place;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::account_row;
+
+/// The most accounts that [`pending_rekeys`] returns.
+const PENDING_MAX: u32 = 1_000;
+
+/// The result of [`put_keys`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PutKeys {
+    /// The requested keys are durable.
+    Stored {
+        version: KeysVersion,
+        /// Whether the account's encrypted conversations still need new key epochs.
+        rekey_pending: bool,
+    },
+    /// The keys have changed since the token was issued. Nothing was written.
+    StaleToken,
+    /// The account does not exist. Nothing was written.
+    NoAccount,
+}
+
+struct KeysRow {
+    keys: AccountKeys,
+    rekey_pending: bool,
+    version: i64,
+}
+
+fn place<'a>(column: &'static str, keys: &'a [&'a RowKey]) -> Place<'a> {
+    Place {
+        table: &ACCOUNT_KEYS,
+        column,
+        keys,
+    }
+}
+
+/// Returns an account's keys.
+pub async fn keys(
+    database: &Database,
+    epoch: Epoch,
+    id: &AccountId,
+) -> Result<Option<AccountKeys>, StoreError> {
+    database
+        .read(async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
+            keys_in(transaction, id).await
+        })
+        .await
+}
+
+/// Returns the key record of each account in one query, without reading the vaults.
+pub async fn key_records(
+    database: &Database,
+    accounts: &[(AccountId, Epoch)],
+) -> Result<Vec<Admitted<Option<Bytes>>>, StoreError> {
+    let wanted = &database.wanted_accounts(accounts);
+    database
+        .read(async |transaction| {
+            let (rows, mut found) = transaction
+                .admit_rows(wanted, &ACCOUNT_KEYS, "t.record", "")
+                .await?;
+            for (index, record) in rows {
+                found[index] = Ok(Some(key_bytes(
+                    database,
+                    "record",
+                    &wanted[index].keys[0],
+                    record,
+                )?));
+            }
+            Ok(found)
+        })
+        .await
+}
+
+/// Replaces an account's keys if they still match the update's token. Safe to repeat.
+pub async fn put_keys(
+    database: &Database,
+    epoch: Epoch,
+    id: &AccountId,
+    update: &KeysUpdate,
+) -> Result<PutKeys, StoreError> {
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            put_keys_in(transaction, id, update).await
+        })
+        .await
+}
+
+/// Stores a foreign address's key record without a vault. Only [`key_records`] returns it. It never replaces
+/// keys with a vault. Safe to repeat.
+pub async fn cache_key_record(
+    database: &Database,
+    epoch: Epoch,
+    id: &AccountId,
+    record: &Bytes,
+) -> Result<(), StoreError> {
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            let lock = transaction.row_lock();
+            let exists = account_row::find(transaction, id, lock).await?.is_some();
+            let before = keys_row(transaction, id, lock).await?;
+            if exists
+                && before
+                    .as_ref()
+                    .is_none_or(|row| row.keys.version == KeysVersion::CACHED)
+            {
+                let keys = AccountKeys {
+                    version: KeysVersion::CACHED,
+                    record: record.clone(),
+                    vault: Bytes::new(),
+                };
+                let version = before.map_or(1, |row| row.version + 1);
+                write_keys(transaction, id, &keys, false, version).await?;
+            }
+            Ok(())
+        })
+        .await
+}
+
+/// Returns up to 1,000 accounts whose encrypted conversations still need new key epochs.
+pub async fn pending_rekeys(database: &Database) -> Result<Vec<(AccountId, KeyGeneration)>, StoreError> {
+    database
+        .transact(Access::Read, async |transaction| {
+            let mut values = Vec::new();
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!(
+                "SELECT account, sealed FROM tim_account_keys WHERE pending = 1{served} \
+                 ORDER BY pending, slot, account LIMIT {PENDING_MAX}"
+            );
+            let rows: Vec<(RowKey, Sealed)> = transaction.query(ACCOUNT_KEYS.select(), &text, values).await?;
+            let mut pending = Vec::with_capacity(rows.len());
+            for (key, sealed) in rows {
+                let (id, version) = keys_version(database, &key, sealed)?;
+                pending.push((id, version.generation()));
+            }
+            Ok(pending)
+        })
+        .await
+}
+
+/// Records that an account's conversations have new key epochs, unless its keys have another generation by now.
+/// Safe to repeat.
+pub async fn finish_rekey(
+    database: &Database,
+    epoch: Epoch,
+    id: &AccountId,
+    generation: KeyGeneration,
+) -> Result<(), StoreError> {
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(id.as_bytes(), epoch, Access::Write).await?;
+            // A single lock cannot deadlock, so the account's row is not needed.
+            if let Some(row) = keys_row(transaction, id, transaction.row_lock()).await?
+                && row.rekey_pending
+                && row.keys.version.generation() == generation
+            {
+                write_keys(transaction, id, &row.keys, false, row.version + 1).await?;
+            }
+            Ok(())
+        })
+        .await
+}
+
+/// Decodes the `sealed` column at `index`.
+pub(super) fn keys_version(
+    database: &Database,
+    key: &RowKey,
+    sealed: Sealed,
+) -> Result<(AccountId, KeysVersion), StoreError> {
+    database.decrypt(place("sealed", &[key]), sealed)
+}
+
+fn key_bytes(
+    database: &Database,
+    column: &'static str,
+    key: &RowKey,
+    sealed: Sealed,
+) -> Result<Bytes, StoreError> {
+    database
+        .open_sealed(place(column, &[key]), sealed)
+        .map(Bytes::from)
+}
+
+pub(super) async fn keys_in(
+    transaction: &Transaction,
+    id: &AccountId,
+) -> Result<Option<AccountKeys>, StoreError> {
+    let keys = keys_row(transaction, id, "").await?.map(|row| row.keys);
+    Ok(keys.filter(|keys| keys.version != KeysVersion::CACHED))
+}
+
+/// Stores keys from another data centre. A new generation needs new key epochs here too, because local senders may have started
+/// sessions with the old record after the other data centre's epochs arrived.
+pub(super) async fn write_merged_keys(
+    transaction: &mut Transaction,
+    id: &AccountId,
+    keys: &AccountKeys,
+) -> Result<(), StoreError> {
+    let before = keys_row(transaction, id, transaction.row_lock()).await?;
+    let rekey_pending = before
+        .as_ref()
+        .is_none_or(|row| row.rekey_pending || row.keys.version.generation() != keys.version.generation());
+    let version = before.map_or(1, |row| row.version + 1);
+    write_keys(transaction, id, keys, rekey_pending, version).await
+}
+
+async fn put_keys_in(
+    transaction: &mut Transaction,
+    id: &AccountId,
+    update: &KeysUpdate,
+) -> Result<PutKeys, StoreError> {
+    let lock = transaction.row_lock();
+    if account_row::find(transaction, id, lock).await?.is_none() {
+        return Ok(PutKeys::NoAccount);
+    }
+    let before = keys_row(transaction, id, lock).await?;
+    let current = before.as_ref().map(|row| row.keys.version);
+    let current = current.filter(|version| *version != KeysVersion::CACHED);
+    let Ok(version) = update.apply(current) else {
+        return Ok(PutKeys::StaleToken);
+    };
+    let mut rekey_pending = before.as_ref().is_some_and(|row| row.rekey_pending);
+    if current != Some(version) {
+        rekey_pending |= update.rekey;
+        let keys = AccountKeys {
+            version,
+            record: update.record.clone(),
+            vault: update.vault.clone(),
+        };
+        let row_version = before.map_or(1, |row| row.version + 1);
+        write_keys(transaction, id, &keys, rekey_pending, row_version).await?;
+        owe(transaction, id, None).await?;
+    }
+    Ok(PutKeys::Stored {
+        version,
+        rekey_pending,
+    })
+}
+
+async fn keys_row(
+    transaction: &Transaction,
+    id: &AccountId,
+    lock: &str,
+) -> Result<Option<KeysRow>, StoreError> {
+    let database = &transaction.database;
+    let key = database.keys().account(id);
+    let slot = placement::slot(id.as_bytes());
+    let Some(row) = transaction
+        .find_with::<entity::AccountKeys>((slot, key), lock)
+        .await?
+    else {
+        return Ok(None);
+    };
+    Ok(Some(KeysRow {
+        keys: AccountKeys {
+            version: keys_version(database, &key, row.sealed)?.1,
+            record: key_bytes(database, "record", &key, row.record)?,
+            vault: key_bytes(database, "vault", &key, row.vault)?,
+        },
+        rekey_pending: row.pending.0,
+        version: row.version,
+    }))
+}
+
+async fn write_keys(
+    transaction: &mut Transaction,
+    id: &AccountId,
+    keys: &AccountKeys,
+    rekey_pending: bool,
+    version: i64,
+) -> Result<(), StoreError> {
+    let key = transaction.database.keys().account(id);
+    let row = entity::AccountKeys {
+        slot: RowSlot(placement::slot(id.as_bytes())),
+        account: KeyedId(key),
+        pending: Flag(rekey_pending),
+        sealed: transaction
+            .database
+            .encrypt(place("sealed", &[&key]), &(id, keys.version))?,
+        record: transaction
+            .database
+            .seal(place("record", &[&key]), &keys.record)?,
+        vault: transaction.database.seal(place("vault", &[&key]), &keys.vault)?,
+        version,
+    };
+    transaction.upsert(vec![row]).await
+}

@@ -1,0 +1,294 @@
+//! Commits ordinary messages to PostgreSQL without reading their conversations first.
+//!
+//! The decision is made on the cached state. One statement then moves each head, if the row still equals that state and no
+//! message is stored already. Every other conversation is loaded and decided again in the same transaction.
+//!
+//! That row also confirms a room and its members, because whatever changes them raises its version.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use tim_core::conversation::{
+    ConversationOutcome, ConversationState, Decision, Found, Operation, RoomMember, RoomOperation,
+    Submission, Verdict, concerned, decide,
+};
+
+use super::write::{Writes, stored_relations, write_behind_heads};
+use super::{AppendTime, Outcomes, Prepared, commit_in};
+use crate::sql::arrays;
+use crate::sql::column::{KeyedId, RowSlot};
+use crate::sql::conditional::ConditionalUpdate;
+use crate::sql::entity::CONVERSATION;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::model::{Cells as _, columns};
+use crate::sql::state_cache::Cached;
+use crate::sql::statement::KeyRows;
+use crate::sql::transaction::Transaction;
+use crate::tables::room;
+
+columns! {
+    /// A conversation's cached row, and its new head.
+    struct HeadMove {
+        slot: RowSlot,
+        conversation: KeyedId,
+        version: i64,
+        head: i64,
+        last_timestamp_ns: i64,
+        relations: i16,
+        new_head: i64,
+        new_timestamp_ns: i64,
+        index: i32,
+    }
+}
+
+/// Compares the whole row: after a failover that lost commits, a version can stand for another state.
+static MOVE_HEADS: ConditionalUpdate = ConditionalUpdate {
+    table: &CONVERSATION,
+    columns: HeadMove::COLUMNS,
+    assignments: "version = k.version + 1, head = k.new_head, last_timestamp_ns = k.new_timestamp_ns",
+    condition: "t.version = k.version AND t.head = k.head AND t.last_timestamp_ns = k.last_timestamp_ns \
+        AND t.relations = k.relations",
+};
+
+columns! {
+    /// The keys that identify a resent message: its client key or, without one, its message key.
+    struct MessageKeys {
+        index: i32,
+        conversation: KeyedId,
+        message: KeyedId,
+        client_key: Option<KeyedId>,
+    }
+}
+
+/// A duplicate that commits after the statement's snapshot has raised the version. The subqueries are scalar, because
+/// PostgreSQL may run `EXISTS` by hashing the whole table.
+static TEXT: LazyLock<String> = LazyLock::new(|| {
+    let stored = |column: &str, more: &str| {
+        format!(
+            "(SELECT 1 FROM tim_message m WHERE m.conversation = e.conversation AND m.{column} = e.{column}{more})"
+        )
+    };
+    MOVE_HEADS.text(&format!(
+        " AND k.index NOT IN (SELECT e.index FROM ({keys}) AS e \
+         WHERE CASE WHEN e.client_key IS NULL THEN {by_message} ELSE {by_client} END IS NOT NULL)",
+        keys = arrays::select(MessageKeys::COLUMNS),
+        by_message = stored("message", " AND m.client_key IS NULL"),
+        by_client = stored("client_key", ""),
+    ))
+});
+
+/// A decision that holds if the cached state is current.
+struct Tentative {
+    index: usize,
+    before: ConversationState,
+    after: ConversationState,
+    senders: Vec<RoomMember>,
+    verdicts: Vec<Verdict>,
+}
+
+impl Tentative {
+    fn row(&self, one: &Prepared<'_>) -> HeadMove {
+        let Self { before, after, .. } = self;
+        HeadMove {
+            slot: RowSlot(one.slot),
+            conversation: KeyedId(one.conversation),
+            version: before.version.0.cast_signed(),
+            head: before.head.0.cast_signed(),
+            last_timestamp_ns: before.last_timestamp_ns,
+            relations: stored_relations(before),
+            new_head: after.head.0.cast_signed(),
+            new_timestamp_ns: after.last_timestamp_ns,
+            index: self.index as i32,
+        }
+    }
+
+    fn message_keys<'a>(&self, one: &'a Prepared<'_>) -> impl Iterator<Item = MessageKeys> + use<'a> {
+        let (index, conversation) = (self.index as i32, KeyedId(one.conversation));
+        let messages = one.batch.submissions.iter().zip(&one.messages);
+        messages.flat_map(move |(submission, message)| {
+            let client_keys = [message.client_key].into_iter().chain(message.id_key.map(Some));
+            client_keys.map(move |client_key| MessageKeys {
+                index,
+                conversation,
+                message: KeyedId(submission.key.0),
+                client_key: client_key.map(KeyedId),
+            })
+        })
+    }
+}
+
+/// Whether storing it changes nothing but the head of its conversation.
+fn is_ordinary(submission: &Submission) -> bool {
+    use Operation::{Application, Message, Room, System};
+    matches!(
+        submission.operation,
+        Message | Application | System | Room(RoomOperation::Message | RoomOperation::Application)
+    ) && submission.replicated.is_none()
+        && submission.federated.is_none()
+}
+
+/// Never rejects, because only the database can show that a message is not a retry of a stored one.
+fn decide_on_cache(index: usize, one: &Prepared<'_>, cached: Cached, now: AppendTime) -> Option<Tentative> {
+    let Cached {
+        state: before,
+        senders,
+    } = cached;
+    let found = Found {
+        members: &senders,
+        ..Found::default()
+    };
+    let is_stored = |verdict: &Verdict| matches!(verdict, Verdict::Store { .. });
+    match decide(&before, found, one.batch, now.wall_ns) {
+        Decision::Apply {
+            verdicts,
+            state: after,
+            members,
+            changed: true,
+            ..
+        } if members.is_empty() && verdicts.iter().all(is_stored) => Some(Tentative {
+            index,
+            before,
+            after,
+            senders,
+            verdicts,
+        }),
+        _ => None,
+    }
+}
+
+/// Stores the batches that the cache can decide, and the others through `append::commit_in`.
+pub(super) async fn commit_cached(
+    transaction: &mut Transaction,
+    prepared: &[Prepared<'_>],
+    now: AppendTime,
+) -> Result<Outcomes, StoreError> {
+    let confirmed = move_heads(transaction, prepared, now).await?;
+    if confirmed.is_empty() {
+        return commit_in(transaction, prepared, now).await;
+    }
+    let mut decided = vec![None; prepared.len()];
+    let (mut writes, mut states) = (Writes::default(), Vec::with_capacity(prepared.len()));
+    let cached = confirmed.len();
+    for Tentative {
+        index,
+        before,
+        after,
+        senders,
+        verdicts,
+    } in confirmed
+    {
+        let (database, one) = (&transaction.database, &prepared[index]);
+        writes.add(database, one, &verdicts, &after, Some(&before))?;
+        writes.announce(database, one, &verdicts, &after)?;
+        let decision = (verdicts.as_slice(), &after);
+        writes.notices.add(database, one.batch, decision, now.wall_ns)?;
+        decided[index] = Some(ConversationOutcome::Done {
+            verdicts,
+            version: after.version,
+            cursors: Vec::new(),
+        });
+        states.push((
+            one.batch.conversation,
+            Cached {
+                state: after,
+                senders,
+            },
+        ));
+    }
+    write_behind_heads(transaction, writes).await?;
+    let others = prepared.iter().zip(&decided).filter(|(_, done)| done.is_none());
+    let others: Vec<Prepared<'_>> = others.map(|(one, _)| one.clone()).collect();
+    let mut loaded = Vec::new().into_iter();
+    if !others.is_empty() {
+        let others = commit_in(transaction, &others, now).await?;
+        states.extend(others.states);
+        loaded = others.outcomes.into_iter();
+    }
+    let outcomes = decided
+        .into_iter()
+        .filter_map(|done| done.or_else(|| loaded.next()));
+    Ok(Outcomes {
+        outcomes: outcomes.collect(),
+        changed: true,
+        states,
+        cached,
+    })
+}
+
+/// Returns the cached state of each batch of ordinary messages, and reads the rows of a room's new senders. They need no lock: if they
+/// are newer than the state, the head does not move.
+async fn cached_states(
+    transaction: &mut Transaction,
+    prepared: &[Prepared<'_>],
+) -> Result<Vec<Option<Cached>>, StoreError> {
+    let (mut states, mut keys) = (Vec::with_capacity(prepared.len()), KeyRows::new());
+    for (index, one) in prepared.iter().enumerate() {
+        let submissions = || one.batch.submissions.iter();
+        let cached = transaction
+            .database
+            .state_cache()
+            .and_then(|cache| cache.take(&one.batch.conversation, transaction.rewind_epoch()));
+        let cached = cached
+            .filter(|_| !one.batch.is_claim() && submissions().all(|submission| is_ordinary(submission)));
+        if let Some(Cached { senders, .. }) = cached.as_ref().filter(|cached| cached.state.room.is_some()) {
+            let mut missing: BTreeSet<_> = submissions()
+                .flat_map(|submission| concerned(submission))
+                .collect();
+            missing.retain(|account| senders.iter().all(|known| known.account != *account));
+            for account in missing {
+                let row = keys.row().number(index as i64).number(one.slot.0.into());
+                row.bytes(&one.conversation)
+                    .bytes(&transaction.database.keys().account(&account));
+            }
+        }
+        states.push(cached);
+    }
+    if !keys.is_empty() {
+        let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.batch.epoch)).collect();
+        transaction.admit(&uses, Access::Write).await?;
+    }
+    for (index, member) in room::members_by(transaction, keys, |index| prepared[index].conversation).await? {
+        if let Some(cached) = &mut states[index] {
+            cached.senders.push(member);
+        }
+    }
+    Ok(states)
+}
+
+/// Returns the decisions that the database has confirmed. Their conversations are locked and updated.
+async fn move_heads(
+    transaction: &mut Transaction,
+    prepared: &[Prepared<'_>],
+    now: AppendTime,
+) -> Result<Vec<Tentative>, StoreError> {
+    let cached = cached_states(transaction, prepared)
+        .await?
+        .into_iter()
+        .enumerate();
+    let decide =
+        |(index, cached): (usize, Option<Cached>)| decide_on_cache(index, &prepared[index], cached?, now);
+    let mut decisions: Vec<Tentative> = cached.filter_map(decide).collect();
+    if decisions.is_empty() {
+        return Ok(decisions);
+    }
+    let uses: Vec<_> = prepared.iter().map(|one| (one.slot, one.batch.epoch)).collect();
+    let admitted = transaction.admit(&uses, Access::Write).await?;
+    #[cfg(feature = "planted-bugs")]
+    let admitted = transaction
+        .database
+        .planted_admission(crate::sql::planted::PlantedBug::SkipCommitFence, admitted);
+    decisions.retain(|decision| admitted[decision.index].is_ok());
+    let (mut rows, mut keys) = (Vec::with_capacity(decisions.len()), Vec::new());
+    for decision in &decisions {
+        let one = &prepared[decision.index];
+        rows.push(decision.row(one).into_cells());
+        keys.extend(decision.message_keys(one).map(MessageKeys::into_cells));
+    }
+    let keys = arrays::values(MessageKeys::COLUMNS, keys);
+    let is_moved = transaction
+        .update_if((&MOVE_HEADS, &TEXT), rows, keys, prepared.len())
+        .await?;
+    decisions.retain(|decision| is_moved[decision.index]);
+    Ok(decisions)
+}

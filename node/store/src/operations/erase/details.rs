@@ -1,0 +1,81 @@
+//! Erases the topic and the other details of a room whose last member has been deleted.
+
+use tim_core::conversation::{Room, RoomProfile, Write};
+use tim_core::id::{ConversationId, Epoch, Seq};
+
+use super::entries::scrub_events;
+use super::room::replace_room;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::schema::ROOM_RELATIONS;
+use crate::sql::statement::KeyRows;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::{conversation, room};
+
+/// The events that one step scans.
+const PAGE_EVENTS: u64 = 256;
+
+/// Erases a cancelled room's details from the next page of its events, and at the end from its row. Returns the last position
+/// scanned, or `None` at the end. Safe to repeat.
+pub async fn room_details(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    behind: Seq,
+) -> Result<Option<Seq>, StoreError> {
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Write)
+                .await?;
+            room_details_in(transaction, conversation, behind).await
+        })
+        .await
+}
+
+async fn room_details_in(
+    transaction: &mut Transaction,
+    id: &ConversationId,
+    behind: Seq,
+) -> Result<Option<Seq>, StoreError> {
+    let Some((state, true)) = conversation::lock(transaction, id).await? else {
+        return Ok(None);
+    };
+    let ((slot, key), mut keys) = (transaction.database.key_of(id), KeyRows::new());
+    keys.row().number(0).number(slot.0.into()).bytes(&key);
+    let room = room::find_by(transaction, keys, |_| key)
+        .await?
+        .pop()
+        .map(|(_, room)| room);
+    let Some(room) = room.filter(|room| room.cancelled && room.profile != RoomProfile::default()) else {
+        return Ok(None);
+    };
+    if state.replica.is_some() && behind < state.head {
+        let until = Seq(behind.0 + PAGE_EVENTS);
+        scrub_events(transaction, id, (behind, until), &|record| {
+            let mut left = record.clone();
+            left.header
+                .writes
+                .retain(|write| !matches!(write, Write::Profile(_)));
+            (left != *record).then_some(left)
+        })
+        .await?;
+        return Ok(Some(until));
+    }
+    let left = Room {
+        profile: RoomProfile::default(),
+        ..room.clone()
+    };
+    let changed = conversation::row(transaction, id, &state, ROOM_RELATIONS);
+    transaction.upsert(vec![changed]).await?;
+    replace_room(
+        transaction,
+        (slot, key),
+        &room,
+        &left,
+        state.version.next().0.cast_signed(),
+    )
+    .await?;
+    Ok(None)
+}

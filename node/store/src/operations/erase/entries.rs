@@ -1,0 +1,278 @@
+//! Erases a deleted account's messages, one page of a conversation at a time.
+
+use tim_core::conversation::{ConversationState, Entry, EntryKind, EventRecord, SentMessages};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot, Version};
+
+use crate::sql::column::KeyedId;
+use crate::sql::entity;
+use crate::sql::entry::StoredEntry;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::{LANE, ROOM_RELATIONS};
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::system::job::KeyCursor;
+use crate::tables::deletion::Deletion;
+use crate::tables::segment::{self, SEGMENT};
+use crate::tables::{annotation, conversation, erasure_marker, replica};
+
+/// Reactions that one query looks up.
+const REACTIONS_PER_QUERY: usize = 64;
+
+/// What an erasure does next in a conversation.
+enum Next {
+    /// Completes the index, so that the next account's deletion need not read the same entries.
+    Index,
+    /// Nothing up to this position names the account.
+    Skip(Seq),
+    /// Locks the conversation, and changes the page after this position.
+    Erase(Seq),
+}
+
+/// Erases an account from the next page of entries after `behind` that may name it. Returns the position to continue
+/// at, which may be the same, or `None` at the end. Safe to repeat.
+pub async fn entries(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    deletion: &Deletion,
+    behind: Seq,
+) -> Result<Option<Seq>, StoreError> {
+    let key = database.key_of(conversation);
+    let next = database.transact(Access::Read, async |transaction| {
+        transaction
+            .admit_one(&conversation.0, epoch, Access::Read)
+            .await?;
+        next_to_erase(transaction, key, deletion, behind).await
+    });
+    let behind = match next.await? {
+        Next::Index if segment::index(database, KeyCursor(key)).await? => return Ok(Some(behind)),
+        Next::Index => behind,
+        Next::Skip(until) => return Ok(Some(until)),
+        Next::Erase(behind) => behind,
+    };
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Write)
+                .await?;
+            entries_in(transaction, conversation, deletion, behind).await
+        })
+        .await
+}
+
+async fn next_to_erase(
+    transaction: &Transaction,
+    key: (Slot, RowKey),
+    deletion: &Deletion,
+    behind: Seq,
+) -> Result<Next, StoreError> {
+    let Some(log) = segment::read_log(transaction, key)
+        .await?
+        .filter(|log| log.has_index())
+    else {
+        return Ok(Next::Erase(behind));
+    };
+    let behind = segment::skip_segments(transaction, &log, &deletion.account, behind).await?;
+    // Indexing a direct conversation now would read it twice.
+    if Some(behind.0) < log.indexed || !log.is_room() {
+        return Ok(Next::Erase(behind));
+    }
+    if log.needs_indexing(&transaction.database) {
+        return Ok(Next::Index);
+    }
+    // The last page always takes the lock, which ends the erasure also in a room that keeps growing.
+    if let Some(until) = segment::end_of_piece(transaction, key, behind).await?
+        && until.0 < log.head
+        && !segment::accounts_in(transaction, &log, behind.0, until.0)
+            .await?
+            .contains(&deletion.account)
+    {
+        return Ok(Next::Skip(until));
+    }
+    Ok(Next::Erase(behind))
+}
+
+/// Ends the erasure in a locked conversation.
+async fn finish_erasure(
+    transaction: &mut Transaction,
+    conversation: &ConversationId,
+    deletion: &Deletion,
+    (state, is_room): &(ConversationState, bool),
+) -> Result<(), StoreError> {
+    // The index stays for kept messages, because their tenant's erasure may still remove them.
+    if deletion.sent == SentMessages::Kept {
+        return Ok(());
+    }
+    let key = transaction.database.key_of(conversation);
+    if (*is_room || state.head.0 >= SEGMENT) && transaction.is_quiet(key.0) {
+        segment::unindex(transaction, key, &deletion.account).await?;
+    }
+    // A new version shows conversation lists that their preview may be gone. It makes the home reload the
+    // conversation, so it is raised once and not for every page.
+    let relations = if *is_room {
+        ROOM_RELATIONS
+    } else {
+        i16::from(state.relations.to_byte())
+    };
+    let row = conversation::row(transaction, conversation, state, relations);
+    transaction.upsert(vec![row]).await
+}
+
+async fn entries_in(
+    transaction: &mut Transaction,
+    conversation: &ConversationId,
+    deletion: &Deletion,
+    behind: Seq,
+) -> Result<Option<Seq>, StoreError> {
+    // This lock excludes concurrent revocations.
+    let Some((state, is_room)) = conversation::lock(transaction, conversation).await? else {
+        return Ok(None);
+    };
+    let key = transaction.database.key_of(conversation);
+    let Some(until) = segment::end_of_piece(transaction, key, behind).await? else {
+        finish_erasure(transaction, conversation, deletion, &(state, is_room)).await?;
+        return Ok(None);
+    };
+    let clauses =
+        &format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? AND seq <= ? ORDER BY seq");
+    let values = segment::key_values(key, &[behind.0, until.0]);
+    let rows: Vec<entity::Message> = transaction.find_where(clauses, values).await?;
+    let (mut changed, mut erases_content) = (Vec::new(), false);
+    for row in rows {
+        let kind = EntryKind::from_code(row.kind);
+        let change = |entry: &Entry| entry.without_account(&deletion.account, deletion.sent, is_room);
+        let erased = erased_row(transaction, row, state.version, change)?;
+        // Revokes count too, because an offline device then never receives them.
+        erases_content |= erased.is_some() && kind.is_some_and(EntryKind::is_by_participant);
+        changed.extend(erased);
+    }
+    if erases_content {
+        erasure_marker::change(transaction, conversation, &deletion.account, until).await?;
+    }
+    let mut orphans = Vec::new();
+    if deletion.sent == SentMessages::Erased {
+        let seq = |row: &entity::Message| Seq(row.seq.unsigned_abs());
+        let erased: Vec<Seq> = changed.iter().map(seq).collect();
+        let of = (key.0, &key.1);
+        orphans = annotation::scrub(transaction, of, (behind, until), deletion, &erased).await?;
+    }
+    if !changed.is_empty() {
+        replace_entries(transaction, changed).await?;
+    }
+    erase_reactions(transaction, conversation, &orphans, state.version).await?;
+    if state.replica.is_some() {
+        scrub_events(transaction, conversation, (behind, until), &|record| {
+            record.without_account(&deletion.account)
+        })
+        .await?;
+    }
+    if until < state.head {
+        return Ok(Some(until));
+    }
+    finish_erasure(transaction, conversation, deletion, &(state, is_room)).await?;
+    Ok(None)
+}
+
+/// Erases the reactions among the entries at `places`.
+async fn erase_reactions(
+    transaction: &mut Transaction,
+    conversation: &ConversationId,
+    places: &[Seq],
+    version: Version,
+) -> Result<(), StoreError> {
+    let kinds = [EntryKind::Reaction, EntryKind::RoomReaction].map(EntryKind::to_code);
+    for places in places.chunks(REACTIONS_PER_QUERY) {
+        let clauses = format!(
+            "slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({}, {}) AND seq IN ({})",
+            kinds[0],
+            kinds[1],
+            ["?"; REACTIONS_PER_QUERY].join(", "),
+        );
+        let mut values = transaction.conversation_key(conversation);
+        // Repeating places keeps the statement's text constant.
+        let places = places.iter().cycle().take(REACTIONS_PER_QUERY);
+        values.extend(places.map(|seq| sea_orm::Value::from(seq.0 as i64)));
+        let mut erased = Vec::new();
+        for row in transaction.find_where(&clauses, values).await? {
+            erased.extend(erased_row(transaction, row, version, |entry| {
+                Some(entry.erased())
+            })?);
+        }
+        replace_entries(transaction, erased).await?;
+    }
+    Ok(())
+}
+
+/// The entries are not new, so no session has to look for them.
+async fn replace_entries(
+    transaction: &mut Transaction,
+    rows: Vec<entity::Message>,
+) -> Result<(), StoreError> {
+    transaction.written.report(&[tim_core::journal::Kind::Entries]);
+    transaction.upsert(rows).await
+}
+
+pub(super) async fn scrub_events(
+    transaction: &mut Transaction,
+    conversation: &ConversationId,
+    (behind, until): (Seq, Seq),
+    change: &(dyn Fn(&EventRecord) -> Option<EventRecord> + Send + Sync),
+) -> Result<(), StoreError> {
+    let clauses = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
+    let mut values = transaction.conversation_key(conversation);
+    values.extend([behind.0 as i64, until.0 as i64].map(sea_orm::Value::from));
+    let mut changed = Vec::new();
+    for row in transaction.find_where::<entity::Event>(clauses, values).await? {
+        let of = (row.slot.0, &row.conversation.0);
+        let record = replica::event_record(&transaction.database, of.1, (row.event.0, row.sealed))?;
+        if let Some(left) = change(&record) {
+            changed.push(replica::record_row(
+                &transaction.database,
+                of,
+                &left,
+                row.listed.0,
+                row.version,
+            )?);
+        }
+    }
+    transaction.update(changed).await
+}
+
+fn erased_row(
+    transaction: &Transaction,
+    row: entity::Message,
+    conversation_version: Version,
+    change: impl Fn(&Entry) -> Option<Entry>,
+) -> Result<Option<entity::Message>, StoreError> {
+    let stored = StoredEntry {
+        seq: Seq(row.seq.unsigned_abs()),
+        key: row.message.0,
+        code: row.kind,
+        timestamp_ns: row.timestamp_ns,
+        sealed: row.sealed,
+    };
+    let (entry, content_hash) = transaction.database.hashed_entry(&row.conversation.0, stored)?;
+    let Some(left) = change(&entry) else {
+        return Ok(None);
+    };
+    // The client key derives from the sender, so it is removed with the sender.
+    let is_nobodys = left.sender != entry.sender;
+    let hash = if is_nobodys {
+        Default::default()
+    } else {
+        content_hash
+    };
+    Ok(Some(entity::Message {
+        message: KeyedId(left.key.0),
+        client_key: row.client_key.filter(|_| !is_nobodys),
+        kind: left.kind.to_code(),
+        timestamp_ns: left.timestamp_ns,
+        sealed: transaction
+            .database
+            .seal_decided(&row.conversation.0, &left, hash)?,
+        version: (conversation_version.0 as i64).max(row.version + 1),
+        ..row
+    }))
+}

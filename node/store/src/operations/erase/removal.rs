@@ -1,0 +1,259 @@
+//! Deletes rows, unless a repartition is copying their range.
+
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
+use tim_core::placement;
+
+use super::DeletedId;
+use crate::operations::signed_content;
+use crate::sql::entity::{
+    self, ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION,
+    KEY_EPOCH, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
+    ROOM_MEMBER, SEGMENT_ACCOUNT, SEGMENT_PROGRESS, TRIMMED,
+};
+use crate::sql::error::StoreError;
+use crate::sql::fence::{Access, Removal};
+use crate::sql::schema::LANE;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::roster::{DEVICE_CLASS, DEVICES};
+use crate::tables::{
+    account_index, annotation, budget, conversation, erasure_marker, grant, replica, signed_event,
+};
+
+/// Most entries that one step removes.
+const PAGE_ENTRIES: u32 = 500;
+
+/// Removes the cursors, member state and room membership that an account has in a conversation. Safe to repeat.
+pub async fn remove_traces(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    account: &AccountId,
+) -> Result<Removal, StoreError> {
+    let key = &database.keys().account(account);
+    database
+        .transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(&conversation.0, epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            for table in [&MEMBER, &MEMBER_STATE, &ROOM_MEMBER] {
+                let text = format!(
+                    "DELETE FROM {} WHERE slot = ? AND conversation = ? AND account = ?",
+                    table.name
+                );
+                let mut values = transaction.conversation_key(conversation);
+                values.push(key.to_vec().into());
+                let deleted = transaction.run(table.delete(), &text, values).await?;
+                if deleted > 0 && table.code == ROOM_MEMBER.code {
+                    transaction
+                        .written
+                        .report(&[])
+                        .add_delivery(*conversation, Seq(0), [account]);
+                }
+            }
+            Ok(Removal::Done)
+        })
+        .await
+}
+
+/// Removes a conversation from an account's list. Safe to repeat.
+pub async fn remove_listing(
+    database: &Database,
+    epoch: Epoch,
+    account: &AccountId,
+    conversation: &ConversationId,
+) -> Result<Removal, StoreError> {
+    let keys = database.keys();
+    let (owner, listed) = (&keys.account(account), &keys.conversation(conversation));
+    database
+        .transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(account.as_bytes(), epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            let key = (placement::slot(account.as_bytes()), *owner, *listed);
+            transaction
+                .delete_by_key::<entity::AccountConversation>(key)
+                .await?;
+            Ok(Removal::Done)
+        })
+        .await
+}
+
+/// Removes a whole conversation, a page at a time. Of rooms, it removes only those between addresses. Safe to
+/// repeat.
+pub async fn remove_conversation(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+) -> Result<Removal, StoreError> {
+    database
+        .transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(&conversation.0, epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            remove_conversation_in(transaction, conversation).await
+        })
+        .await
+}
+
+/// Removes the devices, push registrations and reports of an address whose hosting has ended. Safe to repeat.
+pub async fn remove_devices(
+    database: &Database,
+    epoch: Epoch,
+    account: &AccountId,
+) -> Result<Removal, StoreError> {
+    let key = &database.keys().account(account);
+    database
+        .transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(account.as_bytes(), epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            let devices = format!(" AND listed IN ({DEVICE_CLASS}, {DEVICES})");
+            for (table, only) in [
+                (&ACCOUNT_CONVERSATION, devices.as_str()),
+                (&PUSH, ""),
+                (&REPORT, ""),
+            ] {
+                let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
+                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                transaction.run(table.delete(), &text, values).await?;
+            }
+            Ok(Removal::Done)
+        })
+        .await
+}
+
+/// Removes an account's remaining rows and its deletion task. Safe to repeat.
+pub async fn finish_deletion(
+    database: &Database,
+    epoch: Epoch,
+    account: &AccountId,
+    id: DeletedId,
+) -> Result<Removal, StoreError> {
+    let key = &database.keys().account(account);
+    database
+        .transact(Access::Write, async |transaction| {
+            if !transaction.may_remove(account.as_bytes(), epoch).await? {
+                return Ok(Removal::Copying);
+            }
+            for table in [
+                &ACCOUNT_CONVERSATION,
+                &ACCOUNT_BLOCK,
+                &ACCOUNT_KEYS,
+                &PUSH,
+                &REPORT,
+                &ACCOUNT_DELETION,
+            ] {
+                let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);
+                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                transaction.run(table.delete(), &text, values).await?;
+            }
+            budget::delete_counter(transaction, account).await?;
+            account_index::delete(
+                transaction,
+                vec![slot_of(account.as_bytes()).into(), key.to_vec().into()],
+            )
+            .await?;
+            if id == DeletedId::Free {
+                let text =
+                    "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
+                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                transaction.run(ACCOUNT.delete(), text, values).await?;
+            }
+            Ok(Removal::Done)
+        })
+        .await
+}
+
+fn slot_of(id: &[u8]) -> i32 {
+    placement::slot(id).0 as i32
+}
+
+async fn remove_conversation_in(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+) -> Result<Removal, StoreError> {
+    let database = &transaction.database;
+    // A concurrent writer waits for this lock, and then finds no row.
+    let Some((state, _)) = conversation::lock(transaction, conversation).await? else {
+        return Ok(Removal::Done);
+    };
+    let is_signed = state.replica.as_ref().is_some_and(|replica| replica.is_signed);
+    // A signed log has more events than entries.
+    if is_signed
+        && signed_content::delete_oldest_events(transaction, database.key_of(conversation), PAGE_ENTRIES)
+            .await?
+    {
+        return Ok(Removal::Some);
+    }
+    let key = || transaction.conversation_key(conversation);
+    let text = format!(
+        "SELECT MAX(seq) FROM (SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
+         ORDER BY seq LIMIT {PAGE_ENTRIES}) oldest"
+    );
+    let last: Option<Option<i64>> = transaction.first(MESSAGE.select(), &text, key()).await?;
+    if let Some(last) = last.flatten() {
+        delete_entries(transaction, conversation, last).await?;
+        let slot = placement::slot(&conversation.0);
+        let key = database.keys().conversation(conversation);
+        annotation::delete(transaction, slot, &key, last).await?;
+        if state.replica.is_some() {
+            replica::delete_events(transaction, slot, &key, last).await?;
+        }
+        return Ok(Removal::Some);
+    }
+    if is_signed && signed_event::delete(transaction, conversation).await? == Removal::Some {
+        return Ok(Removal::Some);
+    }
+    if state.key_epoch != 0 {
+        let of = (
+            placement::slot(&conversation.0),
+            database.keys().conversation(conversation),
+        );
+        if grant::delete(transaction, of, "1 = 1", Vec::new()).await? == Removal::Some {
+            return Ok(Removal::Some);
+        }
+    }
+    if state.replica.is_some() {
+        for (table, column) in [
+            (&REPLICA, "conversation"),
+            (&OWED, "subject"),
+            (&REMOTE_USAGE, "subject"),
+        ] {
+            let text = format!("DELETE FROM {} WHERE slot = ? AND {column} = ?", table.name);
+            transaction.run(table.delete(), &text, key()).await?;
+        }
+    }
+    erasure_marker::delete(transaction, conversation).await?;
+    if is_signed {
+        account_index::delete(transaction, key()).await?;
+    }
+    let of_addresses = [&LOGGED_RECORD, &ROOM].into_iter().filter(|_| is_signed);
+    for table in of_addresses.chain([
+        &ROOM_MEMBER,
+        &MEMBER,
+        &MEMBER_STATE,
+        &TRIMMED,
+        &SEGMENT_ACCOUNT,
+        &SEGMENT_PROGRESS,
+        &KEY_EPOCH,
+        &CONVERSATION,
+    ]) {
+        let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);
+        transaction.run(table.delete(), &text, key()).await?;
+    }
+    Ok(Removal::Done)
+}
+
+/// Deletes the entries up to a position, and returns their number.
+async fn delete_entries(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+    up_to: i64,
+) -> Result<u64, StoreError> {
+    let text =
+        format!("DELETE FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq <= ?");
+    let mut values = transaction.conversation_key(conversation);
+    values.push(up_to.into());
+    transaction.run(MESSAGE.delete(), &text, values).await
+}

@@ -1,0 +1,267 @@
+//! Reads messages together with their edits and reactions.
+//!
+//! Both are read on one connection, so a request that waits for the database holds no message.
+
+use std::collections::BTreeMap;
+
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{ConversationId, Epoch, Mid, Seq};
+use tim_core::inbox::Visibility;
+use tim_core::placement;
+
+use super::events::place_of_mid;
+use super::{HistoryQuery, LEAST_MESSAGES, visible_page_in};
+use crate::sql::admit::BY_SEQ;
+use crate::sql::decode::{FromColumns, Length};
+use crate::sql::entity::MESSAGE;
+use crate::sql::entry::SizedEntry;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::page::{Allowance, MAX_ENTRIES, SIZED_COLUMNS};
+use crate::sql::queries::Query;
+use crate::sql::read::kinds;
+use crate::sql::schema::LANE;
+use crate::sql::statement::{KeyRows, join, key_rows, signed};
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::annotation::{self, Annotated, Prefetched};
+
+/// A page ends once its edits and reactions exceed this size.
+const ANNOTATION_BYTES_MAX: usize = 1 << 20;
+
+/// Edits, reactions and notices take positions too. Annotations are prefetched for this many positions per message of a page.
+const POSITIONS_PER_MESSAGE: u64 = 4;
+
+/// The parts of a page that its reader uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PageShape {
+    /// This many messages are returned whatever their size.
+    pub least: usize,
+    pub with_reactions: bool,
+    /// The page ends at this [`super::HistoryReader::head`], which saves reading it again.
+    pub head: Option<Seq>,
+}
+
+impl PageShape {
+    /// For a reader that continues after the last message of a page.
+    pub const MESSENGER: Self = Self {
+        least: 1,
+        with_reactions: true,
+        head: None,
+    };
+
+    /// For a reader that continues at the last message of a page.
+    #[must_use]
+    pub const fn overlapping(with_reactions: bool) -> Self {
+        Self {
+            least: LEAST_MESSAGES,
+            with_reactions,
+            head: None,
+        }
+    }
+
+    #[must_use]
+    pub const fn up_to(self, head: Option<Seq>) -> Self {
+        Self { head, ..self }
+    }
+}
+
+/// Messages with their edits and reactions.
+#[derive(Debug)]
+pub struct AnnotatedPage {
+    pub messages: Vec<(Entry, Annotated)>,
+    /// Whether a limit has ended the page.
+    pub is_cut: bool,
+}
+
+/// [`crate::history::visible_page`] with the annotations of the messages.
+pub async fn annotated_page(
+    database: &Database,
+    query: HistoryQuery,
+    visibility: &Visibility,
+    after: Option<Mid>,
+    shape: PageShape,
+) -> Result<AnnotatedPage, StoreError> {
+    database
+        .read(async |transaction| {
+            transaction
+                .admit_one(&query.conversation.0, query.epoch, Access::Read)
+                .await?;
+            let width = u64::from(query.limit) * POSITIONS_PER_MESSAGE;
+            let expected = shape.head.filter(|_| query.not_after_ns.is_none()).map(|head| {
+                let newest = query.up_to.map_or(head.0, |mid| mid.0.min(head.0));
+                after.map_or((newest, newest.saturating_sub(width)), |after| {
+                    (after.0, after.0.saturating_add(width))
+                })
+            });
+            let page = visible_page_in(transaction, query, visibility, after, shape);
+            let annotations = annotation::prefetch(transaction, &query.conversation, expected, query.limit);
+            let (page, annotations) = transaction.together(page, annotations).await?;
+            annotate(
+                transaction,
+                (query.conversation, query.epoch),
+                page,
+                shape,
+                annotations,
+            )
+            .await
+        })
+        .await
+}
+
+/// Returns the visible messages among `mids`, in order: the first, and further ones within `max_bytes`.
+pub async fn messages_by_mid(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    visibility: &Visibility,
+    mids: &[Mid],
+    max_bytes: usize,
+) -> Result<AnnotatedPage, StoreError> {
+    database
+        .read(async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            let page = messages_by_mid_in(transaction, conversation, visibility, mids, max_bytes);
+            let expected = mids
+                .iter()
+                .max()
+                .zip(mids.iter().min())
+                .map(|(newest, oldest)| (newest.0, oldest.0));
+            let count = mids.len() as u64 * POSITIONS_PER_MESSAGE;
+            let annotations = annotation::prefetch(transaction, conversation, expected, count as u32);
+            let (page, annotations) = transaction.together(page, annotations).await?;
+            annotate(
+                transaction,
+                (*conversation, epoch),
+                page,
+                PageShape::MESSENGER,
+                annotations,
+            )
+            .await
+        })
+        .await
+}
+
+/// Returns those of `mids` whose messages are visible and neither erased nor expired, without reading their content.
+pub async fn existing_messages(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    visibility: &Visibility,
+    mids: &[Mid],
+) -> Result<Vec<Mid>, StoreError> {
+    let sizes = database.read(async |transaction| {
+        transaction
+            .admit_one(&conversation.0, epoch, Access::Read)
+            .await?;
+        select_messages::<Length>(transaction, conversation, visibility, mids, "LENGTH(m.sealed)").await
+    });
+    Ok(sizes.await?.into_iter().map(|(mid, _)| mid).collect())
+}
+
+/// Returns `columns` of the visible messages among `mids`, in order.
+async fn select_messages<T: FromColumns>(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+    visibility: &Visibility,
+    mids: &[Mid],
+    columns: &str,
+) -> Result<Vec<(Mid, T)>, StoreError> {
+    let (slot, key) = (
+        placement::slot(&conversation.0),
+        transaction.database.keys().conversation(conversation),
+    );
+    let mut keys = KeyRows::new();
+    for (index, &mid) in (0..).zip(mids) {
+        if let Some(seq) = place_of_mid(transaction, conversation, mid).await?
+            && visibility.shows_at(seq, mid)
+        {
+            keys.row()
+                .number(index)
+                .number(slot.0.into())
+                .bytes(&key)
+                .number(signed(seq.0));
+        }
+    }
+    let query = Query::over(keys, MESSAGE.select(), || {
+        format!(
+            "SELECT k.place, {columns} FROM {keys} {join} tim_message m ON m.slot = k.slot \
+             AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq AND m.kind IN ({kinds})",
+            keys = key_rows(transaction.engine(), &BY_SEQ),
+            join = join(transaction.engine()),
+            kinds = kinds(EntryKind::is_message),
+        )
+    });
+    let found: BTreeMap<usize, T> = BTreeMap::from_iter(transaction.fetch(query).await?);
+    Ok(found.into_iter().map(|(index, row)| (mids[index], row)).collect())
+}
+
+async fn messages_by_mid_in(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+    visibility: &Visibility,
+    mids: &[Mid],
+    max_bytes: usize,
+) -> Result<(Vec<Entry>, bool), StoreError> {
+    let mut rows =
+        select_messages::<SizedEntry>(transaction, conversation, visibility, mids, SIZED_COLUMNS).await?;
+    let allowance = Allowance {
+        entries: MAX_ENTRIES,
+        bytes: max_bytes,
+        least: PageShape::MESSENGER.least,
+    };
+    let (count, _) = allowance.take(rows.iter().map(|(_, row)| row.bytes));
+    let mut entries = Vec::with_capacity(count);
+    let key = transaction.database.keys().conversation(conversation);
+    for (mid, row) in rows.drain(..count) {
+        if let Some(stored) = transaction.stored_entry(conversation, row).await? {
+            let entry = transaction.database.decrypt_entry(&key, stored)?;
+            let is_named = mid.as_seq().is_none() || entry.mid.is_none();
+            if is_named && entry.kind.is_message() && visibility.shows(&entry) {
+                entries.push(entry);
+            }
+        }
+    }
+    Ok((entries, !rows.is_empty()))
+}
+
+/// Adds the annotations to a page, and shortens it if they are large.
+#[tim_macros::boxed]
+async fn annotate(
+    transaction: &mut Transaction,
+    of: (ConversationId, Epoch),
+    page: (Vec<Entry>, bool),
+    shape: PageShape,
+    mut prefetched: Prefetched,
+) -> Result<AnnotatedPage, StoreError> {
+    let ((conversation, epoch), (entries, is_cut)) = (of, page);
+    let keys = Vec::from_iter(entries.iter().map(|entry| ((conversation, entry.seq), epoch)));
+    let (mut found, mut bytes) = (Vec::<Annotated>::new(), 0);
+    while found.len() < keys.len() && bytes < ANNOTATION_BYTES_MAX {
+        let done = found.len();
+        let next = annotation::read_in(
+            transaction,
+            &keys[done..],
+            ANNOTATION_BYTES_MAX,
+            shape.least,
+            std::mem::take(&mut prefetched),
+        );
+        let next = next.await?;
+        for mut annotated in next.into_iter().map_while(|one| one.ok().flatten()) {
+            if !shape.with_reactions {
+                annotated.annotations.reactions.clear();
+            }
+            bytes += annotated.bytes();
+            found.push(annotated);
+        }
+        if found.len() == done {
+            break;
+        }
+    }
+    Ok(AnnotatedPage {
+        is_cut: is_cut || found.len() < entries.len(),
+        messages: entries.into_iter().zip(found).collect(),
+    })
+}

@@ -1,0 +1,252 @@
+//! An account's conversations, in a form that a caller can cache. Each use compares the cached keys with the stored ones.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use sea_orm::{QueryResult, Value};
+use tim_core::id::{AccountId, ConversationId, Epoch, MAX_NAME_BYTES, RoomId, Slot};
+use tim_core::inbox::Key;
+use tim_core::placement;
+
+use crate::sql::entity::ACCOUNT_CONVERSATION;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::packed::{Packed, Unpacked, take, take_key};
+use crate::sql::seal::Place;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::roster::{CONVERSATION, Listed, ListedConversation};
+
+/// A cached list up to this length is read whole, which costs less than a second round trip if it has changed.
+const SHORT_ROWS_MAX: usize = 256;
+
+/// The index alone answers this, because it includes the rows that are not conversations.
+const KEYS: Packed<0, 1> = Packed {
+    numbers: [],
+    bytes: ["conversation"],
+};
+const ROWS: Packed<2, 2> = Packed {
+    numbers: ["listed", "LENGTH(sealed)"],
+    bytes: ["conversation", "sealed"],
+};
+
+/// A conversation and the key of its rows, which is the same in every database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct InboxKey {
+    pub conversation: ConversationId,
+    pub slot: Slot,
+    pub(super) row: RowKey,
+}
+
+impl InboxKey {
+    /// Returns the conversation's key in the list.
+    #[must_use]
+    pub fn key(&self) -> Key {
+        Key(std::array::from_fn(|index| self.row[index]))
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Row {
+    conversation: ConversationId,
+    row: RowKey,
+    is_room: bool,
+    /// The length of the peer's or the room's ID.
+    name_bytes: u8,
+}
+
+const _: () = assert!(MAX_NAME_BYTES <= u8::MAX as usize);
+
+/// The decrypted list of an account, packed because a node keeps one for each session that syncs.
+#[derive(Debug, PartialEq, Eq)]
+pub struct InboxList {
+    /// The hash of the keys of all stored rows, if it is known. A row's key determines its content.
+    stored: Option<u64>,
+    /// In the order of the conversations' rows, so that reading those visits each index page once.
+    rows: Box<[Row]>,
+    /// The IDs of the rows' peers and rooms, concatenated.
+    names: Box<str>,
+}
+
+impl InboxList {
+    fn new(stored: Option<u64>, mut conversations: Vec<(InboxKey, ListedConversation)>) -> Self {
+        conversations.sort_unstable_by_key(|(key, _)| (key.slot, key.row));
+        let (mut rows, mut names) = (Vec::with_capacity(conversations.len()), String::new());
+        for (key, listed) in &conversations {
+            let (is_room, name) = match &listed.what {
+                Listed::Direct(peer) => (false, peer.as_str()),
+                Listed::Room(room) => (true, room.as_str()),
+            };
+            names.push_str(name);
+            rows.push(Row {
+                conversation: key.conversation,
+                row: key.row,
+                is_room,
+                name_bytes: name.len() as u8,
+            });
+        }
+        Self {
+            stored,
+            rows: rows.into(),
+            names: names.as_str().into(),
+        }
+    }
+
+    /// Returns the IDs of the conversations.
+    pub fn ids(&self) -> impl ExactSizeIterator<Item = &ConversationId> {
+        self.rows.iter().map(|row| &row.conversation)
+    }
+
+    /// Returns whether a conversation is in the list.
+    #[must_use]
+    pub fn contains(&self, key: &InboxKey) -> bool {
+        let order = |row: &Row| (placement::slot(&row.conversation.0), row.row);
+        self.rows
+            .binary_search_by_key(&(key.slot, key.row), order)
+            .is_ok()
+    }
+
+    /// Unpacks all conversations.
+    #[must_use]
+    pub fn conversations(&self) -> Vec<(InboxKey, ListedConversation)> {
+        self.select(&mut |_| true)
+    }
+
+    /// Unpacks some conversations.
+    pub fn select(
+        &self,
+        is_wanted: &mut dyn FnMut(&InboxKey) -> bool,
+    ) -> Vec<(InboxKey, ListedConversation)> {
+        let (mut selected, mut names) = (Vec::new(), &*self.names);
+        for &Row {
+            conversation,
+            row,
+            is_room,
+            name_bytes,
+        } in &self.rows
+        {
+            let (name, rest) = names.split_at(name_bytes.into());
+            names = rest;
+            let key = InboxKey {
+                conversation,
+                slot: placement::slot(&conversation.0),
+                row,
+            };
+            if is_wanted(&key) {
+                // Each name was valid when it was packed.
+                let what = if is_room {
+                    RoomId::new(name).map(Listed::Room)
+                } else {
+                    AccountId::new(name).map(Listed::Direct)
+                };
+                selected.extend(what.map(|what| (key, ListedConversation { conversation, what })));
+            }
+        }
+        selected
+    }
+
+    /// Returns the memory that the list takes.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Self>() + size_of_val(&*self.rows) + self.names.len()
+    }
+}
+
+/// Returns the key for [`crate::inbox::summaries`].
+#[must_use]
+pub fn key(database: &Database, conversation: ConversationId) -> InboxKey {
+    InboxKey {
+        conversation,
+        slot: placement::slot(&conversation.0),
+        row: database.keys().conversation(&conversation),
+    }
+}
+
+/// Packs a list that another query has read.
+#[must_use]
+pub fn to_list(database: &Database, conversations: &[ListedConversation]) -> InboxList {
+    let keyed = |listed: &ListedConversation| (key(database, listed.conversation), listed.clone());
+    InboxList::new(None, conversations.iter().map(keyed).collect())
+}
+
+/// Returns an account's current list. `known` is an earlier result for that account, from any database. It is returned if
+/// it is still current, and otherwise only the new rows are decrypted.
+pub async fn list(
+    database: &Database,
+    epoch: Epoch,
+    account: &AccountId,
+    known: Option<&Arc<InboxList>>,
+) -> Result<Arc<InboxList>, StoreError> {
+    let error = |error| database.error(error);
+    database
+        .read(async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            let engine = database.engine();
+            if let Some(known) = known
+                && known.stored.is_some()
+                && known.rows.len() > SHORT_ROWS_MAX
+            {
+                let rows = list_rows(transaction, account, &KEYS.list(engine)).await?;
+                let [stored] = KEYS.read(engine, &rows).map_err(error)?.bytes;
+                if Some(placement::hash(&stored)) == known.stored {
+                    return Ok(Arc::clone(known));
+                }
+            }
+            let rows = list_rows(transaction, account, &ROWS.list(engine)).await?;
+            let rows = ROWS.read(engine, &rows).map_err(error)?;
+            if let Some(known) = known.filter(|known| known.stored == Some(placement::hash(&rows.bytes[0]))) {
+                return Ok(Arc::clone(known));
+            }
+            let known = known.map(|known| known.conversations()).unwrap_or_default();
+            let list = decrypt_list(database, account, rows, &known)?;
+            Ok(Arc::new(list))
+        })
+        .await
+}
+
+fn decrypt_list(
+    database: &Database,
+    account: &AccountId,
+    Unpacked { rows, bytes }: Unpacked<2, 2>,
+    known: &[(InboxKey, ListedConversation)],
+) -> Result<InboxList, StoreError> {
+    let (owner, error) = (database.keys().account(account), |error| database.error(error));
+    let known: HashMap<RowKey, _> = known.iter().map(|one| (one.0.row, one)).collect();
+    let [stored, sealed] = bytes;
+    let (mut keys, mut sealed) = (&stored[..], &sealed[..]);
+    let mut conversations = Vec::with_capacity(rows.len());
+    for [listed, length] in rows {
+        let row = take_key(&mut keys).map_err(error)?;
+        let sealed = take(&mut sealed, length).map_err(error)?;
+        if let Some(&one) = known.get(&row) {
+            conversations.push(one.clone());
+        } else if listed == i64::from(CONVERSATION) {
+            let place = Place {
+                table: &ACCOUNT_CONVERSATION,
+                column: "sealed",
+                keys: &[&owner, &row],
+            };
+            let listed: ListedConversation = database.decrypt(place, sealed.to_vec())?;
+            conversations.push((key(database, listed.conversation), listed));
+        }
+    }
+    Ok(InboxList::new(Some(placement::hash(&stored)), conversations))
+}
+
+/// Rows come in index order. In any other order, the list would only be read again.
+async fn list_rows(
+    transaction: &Transaction,
+    account: &AccountId,
+    columns: &str,
+) -> Result<Vec<QueryResult>, StoreError> {
+    let text = format!("SELECT {columns} FROM tim_account_conversation WHERE slot = ? AND account = ?");
+    let slot = placement::slot(account.as_bytes()).0.cast_signed();
+    let owner = transaction.database.keys().account(account).to_vec();
+    let values = vec![Value::from(slot), Value::from(owner)];
+    transaction
+        .rows(ACCOUNT_CONVERSATION.select(), &text, values)
+        .await
+}

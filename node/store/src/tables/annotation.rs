@@ -1,0 +1,154 @@
+//! The index of each message's edits and reactions: its stored form, and its removal.
+//!
+//! The group commit maintains the rows under the conversation's lock. [`crate::annotation::read`] reads them for history.
+
+mod read;
+
+use sea_orm::{ColumnTrait as _, EntityTrait as _, QueryFilter as _};
+use tim_core::conversation::Annotations;
+use tim_core::id::{Seq, Slot};
+
+use crate::sql::column::{KeyedId, RowSlot, Sealed};
+use crate::sql::contents::Fields;
+use crate::sql::entity::annotation::{Column, Entity};
+use crate::sql::entity::{self, ANNOTATION};
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::seal::place;
+use crate::sql::statement::signed;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::deletion::Deletion;
+
+pub use read::{Annotated, read};
+pub(crate) use read::{Prefetched, prefetch, read_in};
+
+/// A row of `tim_annotation`.
+#[derive(Debug, Clone)]
+pub(crate) struct AnnotationRow {
+    pub(crate) slot: Slot,
+    pub(crate) conversation: RowKey,
+    pub(crate) seq: Seq,
+    pub(crate) annotations: Annotations,
+    /// The stored version, or 0 if there is no row yet.
+    pub(crate) version: i64,
+}
+
+impl AnnotationRow {
+    fn model(&self, sealed: Sealed) -> entity::Annotation {
+        entity::Annotation {
+            slot: RowSlot(self.slot),
+            conversation: KeyedId(self.conversation),
+            seq: signed(self.seq.0),
+            sealed,
+            version: self.version,
+        }
+    }
+}
+
+/// Encryption binds a value only to its conversation, so the value repeats the `seq`.
+pub(crate) fn decrypt(
+    database: &Database,
+    conversation: &RowKey,
+    seq: Seq,
+    sealed: Vec<u8>,
+) -> Result<Annotations, StoreError> {
+    let plain = database.open_sealed(place(&ANNOTATION, &[conversation]), sealed)?;
+    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&ANNOTATION));
+    let (stored, mut annotations): (Seq, Annotations) = fields.required().map_err(undecodable)?;
+    if stored != seq {
+        return Err(database.corrupt(&ANNOTATION, "the value belongs to another message"));
+    }
+    let places: Vec<Option<Seq>> = fields.added().map_err(undecodable)?;
+    for (reaction, seq) in annotations.reactions.values_mut().zip(places) {
+        reaction.seq = seq;
+    }
+    Ok(annotations)
+}
+
+/// Decodes all columns of a row.
+pub(crate) fn decode_row(database: &Database, row: entity::Annotation) -> Result<AnnotationRow, StoreError> {
+    let seq = Seq(row.seq.unsigned_abs());
+    Ok(AnnotationRow {
+        slot: row.slot.0,
+        conversation: row.conversation.0,
+        seq,
+        annotations: decrypt(database, &row.conversation.0, seq, row.sealed)?,
+        version: row.version,
+    })
+}
+
+pub(crate) fn encode_row(database: &Database, row: &AnnotationRow) -> Result<entity::Annotation, StoreError> {
+    let reactions = row.annotations.reactions.values();
+    let fields = (
+        row.seq,
+        &row.annotations,
+        Vec::from_iter(reactions.map(|reaction| reaction.seq)),
+    );
+    let sealed = database.encrypt(place(&ANNOTATION, &[&row.conversation]), &fields)?;
+    Ok(row.model(sealed))
+}
+
+/// Stores changed rows under their next version, and deletes those that have become empty. The caller holds the locks of
+/// their conversations.
+pub(crate) async fn write(transaction: &mut Transaction, rows: Vec<AnnotationRow>) -> Result<(), StoreError> {
+    let (mut deleted, mut updated) = (Vec::new(), Vec::new());
+    for row in rows {
+        // A repartition does not copy deletions, so there an empty row stays until retention removes it.
+        if row.annotations.is_empty() && transaction.is_quiet(row.slot) {
+            deleted.push(row.model(Sealed::new()));
+        } else {
+            updated.push(encode_row(&transaction.database, &row)?);
+        }
+    }
+    transaction.delete_all(deleted).await?;
+    transaction.update(updated).await
+}
+
+/// Deletes the annotations of a conversation's messages up to `seq`.
+pub(crate) async fn delete(
+    transaction: &Transaction,
+    slot: Slot,
+    conversation: &RowKey,
+    seq: i64,
+) -> Result<(), StoreError> {
+    let rows = Entity::delete_many()
+        .filter(Column::Slot.eq(RowSlot(slot)))
+        .filter(Column::Conversation.eq(KeyedId(*conversation)))
+        .filter(Column::Seq.lte(seq));
+    transaction.delete(rows).await.map(drop)
+}
+
+/// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations of
+/// the `erased` ones among them. Returns the positions of the latter annotations' entries.
+pub(crate) async fn scrub(
+    transaction: &mut Transaction,
+    (slot, conversation): (Slot, &RowKey),
+    (mut after, until): (Seq, Seq),
+    deletion: &Deletion,
+    erased: &[Seq],
+) -> Result<Vec<Seq>, StoreError> {
+    let mut orphans = Vec::new();
+    loop {
+        let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
+        values.extend([signed(after.0), signed(until.0)].map(sea_orm::Value::from));
+        let condition = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
+        let piece = transaction.find_piece(condition, "seq", values).await?;
+        let mut changed = Vec::new();
+        for row in piece.rows {
+            let mut row = decode_row(&transaction.database, row)?;
+            after = row.seq;
+            if erased.contains(&row.seq) {
+                orphans.extend(std::mem::take(&mut row.annotations).places());
+                changed.push(row);
+            } else if let Some(left) = row.annotations.without_account(&deletion.account, deletion.sent) {
+                row.annotations = left;
+                changed.push(row);
+            }
+        }
+        write(transaction, changed).await?;
+        if piece.last {
+            return Ok(orphans);
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Counts what one account has stored in a conversation. Senders are encrypted, so it reads everybody's rows. A damaged row is free.
+
+use std::collections::BTreeSet;
+
+use sea_orm::Value;
+use tim_core::budget::{ROW_BYTES, entry_bytes};
+use tim_core::conversation::Entry;
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
+use tim_federation::{Address, Body};
+
+use crate::sql::entity::{self, GRANT, ROOM};
+use crate::sql::entry::StoredEntry;
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::LANE;
+use crate::sql::statement::signed;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::signed_event;
+
+/// Where the next page of a count begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CountPosition {
+    /// After this entry.
+    Entries(Seq),
+    /// After this signed event. Only addresses have any.
+    Events(Option<[u8; 16]>),
+}
+
+impl CountPosition {
+    pub const START: Self = Self::Entries(Seq(0));
+}
+
+/// The bytes of a page, and the position of the next.
+type Counted = (u64, Option<CountPosition>);
+
+/// Returns the bytes that an account pays for in one page of a conversation, and the position of the next page.
+pub async fn count_storage(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    account: &AccountId,
+    position: CountPosition,
+) -> Result<(u64, Option<CountPosition>), StoreError> {
+    database
+        .transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            transaction.order_by_index().await?;
+            match position {
+                CountPosition::Entries(after) => {
+                    count_entries(transaction, conversation, account, after).await
+                }
+                CountPosition::Events(after) => count_signed(transaction, conversation, account, after).await,
+            }
+        })
+        .await
+}
+
+fn counted_entry(database: &Database, conversation: &RowKey, row: &entity::Message) -> Option<Entry> {
+    let stored = StoredEntry {
+        seq: seq_of(row),
+        key: row.message.0,
+        code: row.kind,
+        timestamp_ns: 0,
+        sealed: row.sealed.clone(),
+    };
+    database.decrypt_entry(conversation, stored).ok()
+}
+
+fn seq_of(row: &entity::Message) -> Seq {
+    Seq(row.seq.unsigned_abs())
+}
+
+async fn count_entries(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+    account: &AccountId,
+    after: Seq,
+) -> Result<Counted, StoreError> {
+    let key = transaction.database.keys().conversation(conversation);
+    let mut values = transaction.conversation_key(conversation);
+    values.push(signed(after.0).into());
+    let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ?");
+    let piece = transaction.find_piece(&condition, "seq", values).await?;
+    let (mut bytes, mut silent) = (0, BTreeSet::new());
+    for row in &piece.rows {
+        let entry = counted_entry(&transaction.database, &key, row);
+        if let Some(entry) = entry.filter(|entry| entry.sender == *account) {
+            bytes += entry_bytes(entry.kind, row.sealed.len() as u64);
+            if !entry.kind.has_content() {
+                silent.insert(entry.seq.0);
+            }
+        }
+    }
+    // The first entry of a room creates it. Its founder does not pay, because a member can become that without consent.
+    if silent.contains(&1) {
+        let length = transaction.as_integer("LENGTH(sealed)");
+        let text = format!("SELECT {length} FROM tim_room WHERE slot = ? AND conversation = ?");
+        bytes += transaction
+            .number(&ROOM, &text, transaction.conversation_key(conversation))
+            .await?;
+    }
+    bytes += count_key_material(transaction, &key, &silent).await?;
+    let next = match piece.rows.last().filter(|_| !piece.last) {
+        Some(row) => Some(CountPosition::Entries(seq_of(row))),
+        None => Address::of(account).map(|_| CountPosition::Events(None)),
+    };
+    Ok((bytes, next))
+}
+
+/// Counts the rows that these entries have brought. The sender in a row may be another account, whose session was passed on.
+async fn count_key_material(
+    transaction: &Transaction,
+    conversation: &RowKey,
+    entries: &BTreeSet<u64>,
+) -> Result<u64, StoreError> {
+    let (Some(&first), Some(&last)) = (entries.first(), entries.last()) else {
+        return Ok(0);
+    };
+    let sum = transaction.as_integer(&format!("SUM(LENGTH(sealed)) + {ROW_BYTES} * COUNT(*)"));
+    let text = format!(
+        "SELECT seq, {sum} FROM tim_grant WHERE conversation = ? AND seq >= ? AND seq <= ? GROUP BY seq"
+    );
+    let values: Vec<Value> = vec![
+        conversation.to_vec().into(),
+        signed(first).into(),
+        signed(last).into(),
+    ];
+    let sums: Vec<(u64, u64)> = transaction.query(GRANT.select(), &text, values).await?;
+    let brought = sums.iter().filter(|(seq, _)| entries.contains(seq));
+    Ok(brought.map(|(_, bytes)| bytes).sum())
+}
+
+/// Counts the signed copies of an address's content. They include replaced edits.
+async fn count_signed(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+    account: &AccountId,
+    after: Option<RowKey>,
+) -> Result<Counted, StoreError> {
+    let mut values = transaction.conversation_key(conversation);
+    values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
+    let condition = "slot = ? AND conversation = ? AND event > ?";
+    let piece = transaction.find_piece(condition, "event", values).await?;
+    let (address, mut bytes) = (Address::of(account), 0);
+    for row in &piece.rows {
+        if let Ok(event) = signed_event::decode(&transaction.database, row)
+            && let Body::Present(body) = &event.transfer.body
+            && let Ok(header) = event.transfer.stored_header()
+            && Some(header.sender) == address
+        {
+            bytes += body.len() as u64;
+        }
+    }
+    let last = piece.rows.last().filter(|_| !piece.last);
+    let next = last.map(|row| CountPosition::Events(Some(row.event.0)));
+    Ok((bytes, next))
+}

@@ -1,0 +1,136 @@
+//! An account's named devices: one encrypted row in its list, so it moves and is deleted with the list.
+
+use tim_core::device::DeviceList;
+use tim_core::feature::Feature;
+use tim_core::id::{AccountId, Epoch};
+use tim_core::placement;
+
+use crate::sql::admit::{Admitted, Wanted};
+use crate::sql::column::{KeyedId, RowSlot};
+use crate::sql::contents::Fields;
+use crate::sql::entity::{self, ACCOUNT_CONVERSATION};
+use crate::sql::error::StoreError;
+use crate::sql::keys::RowKey;
+use crate::sql::seal::Place;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+use crate::tables::roster::DEVICES;
+
+fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
+    Place {
+        table: &ACCOUNT_CONVERSATION,
+        column: "sealed",
+        keys,
+    }
+}
+
+/// Decodes the list, its credentials and its sign-ons. A row with sign-ons also names its account, for a joining data centre's index.
+pub(crate) fn decode(plain: &[u8]) -> postcard::Result<(DeviceList, Option<AccountId>)> {
+    let mut fields = Fields(plain);
+    let mut list: DeviceList = fields.required()?;
+    list.credentials = fields.added()?;
+    list.sign_ons = fields.added()?;
+    Ok((list, fields.added()?))
+}
+
+/// Returns the named devices of each account.
+pub async fn lists(
+    database: &Database,
+    accounts: &[(AccountId, Epoch)],
+) -> Result<Vec<Admitted<DeviceList>>, StoreError> {
+    let wanted = accounts.iter().map(|(account, epoch)| Wanted {
+        slot: placement::slot(account.as_bytes()),
+        epoch: *epoch,
+        keys: row_keys(database, account),
+    });
+    let wanted = &wanted.collect::<Vec<_>>();
+    database
+        .read(async |transaction| {
+            let found = transaction.admit_rows(wanted, &ACCOUNT_CONVERSATION, "t.sealed", "");
+            let (rows, mut lists) = found.await?;
+            for (index, sealed) in rows {
+                let [owner, key] = &wanted[index].keys;
+                lists[index] = Ok(decrypt(database, [owner, key], sealed)?);
+            }
+            Ok(lists)
+        })
+        .await
+}
+
+pub(crate) fn decrypt(
+    database: &Database,
+    keys: [&RowKey; 2],
+    sealed: Vec<u8>,
+) -> Result<DeviceList, StoreError> {
+    let plain = database.open_sealed(place(&keys), sealed)?;
+    let (list, _) = decode(&plain).map_err(|_| database.undecodable(&ACCOUNT_CONVERSATION))?;
+    Ok(list)
+}
+
+fn row_keys(database: &Database, account: &AccountId) -> [RowKey; 2] {
+    [database.keys().account(account), database.keys().devices(account)]
+}
+
+/// Returns the list and the version of its row, which is 0 if there is none.
+pub(crate) async fn list(
+    transaction: &Transaction,
+    account: &AccountId,
+) -> Result<(DeviceList, i64), StoreError> {
+    let [owner, key] = row_keys(&transaction.database, account);
+    let slot = placement::slot(account.as_bytes());
+    let row: Option<entity::AccountConversation> = transaction.find((slot, owner, key)).await?;
+    Ok(match row {
+        Some(row) => (
+            decrypt(&transaction.database, [&owner, &key], row.sealed)?,
+            row.version,
+        ),
+        None => (DeviceList::default(), 0),
+    })
+}
+
+/// Revokes the credentials of an account's devices. The account's row must be locked.
+pub(crate) async fn revoke_credentials(
+    transaction: &mut Transaction,
+    account: &AccountId,
+) -> Result<(), StoreError> {
+    let (before, version) = list(transaction, account).await?;
+    let mut after = before.clone();
+    after.credentials.revoke_all();
+    after.prune_sign_ons();
+    if after != before {
+        write(transaction, account, &after, version + 1).await?;
+    }
+    Ok(())
+}
+
+/// The account's row must be locked.
+pub(crate) async fn write(
+    transaction: &mut Transaction,
+    account: &AccountId,
+    list: &DeviceList,
+    version: i64,
+) -> Result<(), StoreError> {
+    let [owner, key] = row_keys(&transaction.database, account);
+    // The level rises in one data centre after the other, and a credential from one that is ahead must not be lost.
+    let is_enabled = transaction.database.features().enables(Feature::Credentials);
+    let keys = [&owner, &key];
+    let sealed = if !list.sign_ons.is_empty() {
+        let fields = (list, &list.credentials, &list.sign_ons, Some(account));
+        transaction.database.encrypt(place(&keys), &fields)?
+    } else if list.credentials.has_issued() || (is_enabled && !list.credentials.is_empty()) {
+        transaction
+            .database
+            .encrypt(place(&keys), &(list, &list.credentials))?
+    } else {
+        transaction.database.encrypt(place(&keys), list)?
+    };
+    let row = entity::AccountConversation {
+        slot: RowSlot(placement::slot(account.as_bytes())),
+        account: KeyedId(owner),
+        conversation: KeyedId(key),
+        listed: DEVICES,
+        sealed,
+        version,
+    };
+    transaction.upsert(vec![row]).await
+}

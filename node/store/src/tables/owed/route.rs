@@ -1,0 +1,177 @@
+//! The owed rows of a cluster in a network: from the router's rows to one row per recipient cluster.
+
+use sea_orm::{QueryResult, Value};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_core::placement;
+use tim_federation::ClusterId;
+
+use super::clear::{change_owed_in, clear_row};
+use super::list::{Backlog, COUNTED_MAX};
+use super::mark::{OwedWrites, write_rows};
+use super::{CLEARED, Owed, OwedKey, OwedPeer, ROUTER, Subject, wall_ns};
+use crate::sql::column::Sealed;
+use crate::sql::entity::{self, OWED, REPLICA};
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::seal::place;
+use crate::sql::statement::signed;
+use crate::sql::store::Database;
+use crate::tables::replica;
+
+/// A listed row of [`OwedPeer::Router`], and the clusters that it is owed to.
+#[derive(Debug, Clone)]
+pub struct Routed {
+    pub row: Owed,
+    /// Each cluster with its first and last owed entry. Without any, the row is only cleared.
+    pub to: Vec<(ClusterId, Seq, Seq)>,
+}
+
+/// Replaces rows of the router with rows of clusters, in one transaction. What was marked after the listing stays owed to
+/// the router, and so do rows in a range that accepts no writes. Safe to repeat.
+pub async fn route(database: &Database, routed: &[Routed]) -> Result<(), StoreError> {
+    let keys: &[OwedKey] = &routed.iter().map(|one| one.row.key).collect::<Vec<_>>();
+    let now_ns = wall_ns();
+    let advance =
+        &move |row: &mut entity::Owed, index: usize| advance_routed(row, &routed[index].row, now_ns);
+    database
+        .transact(Access::Write, async |transaction| {
+            change_owed_in(transaction, keys, advance).await?;
+            let mut owed_writes = OwedWrites::default();
+            for Routed { row, to } in routed {
+                let subject = match &row.subject {
+                    Subject::Offer(conversation, _) => Subject::Conversation(*conversation),
+                    other => other.clone(),
+                };
+                if transaction.writable_fence(row.key.slot).is_some() {
+                    for (cluster, first, last) in to {
+                        owed_writes.add(
+                            database,
+                            &subject,
+                            [(OwedPeer::Cluster(*cluster), *first, *last)],
+                        )?;
+                    }
+                }
+            }
+            write_rows(transaction, owed_writes).await?;
+            Ok(())
+        })
+        .await
+}
+
+/// Returns the clusters that have rows here, cleared or not. It takes one index lookup per cluster.
+pub async fn clusters(database: &Database) -> Result<Vec<ClusterId>, StoreError> {
+    let text = "SELECT subject, peer, sealed FROM tim_owed WHERE peer > ? \
+                ORDER BY peer, kind, since_ns, subject LIMIT 1";
+    let (mut clusters, mut after) = (Vec::new(), ROUTER);
+    loop {
+        let rows = database
+            .transact(Access::Read, async |transaction| {
+                transaction.order_by_index().await?;
+                let values = vec![after.to_vec().into()];
+                transaction.rows(OWED.select(), text, values).await
+            })
+            .await?;
+        let Some(row) = rows.first() else {
+            return Ok(clusters);
+        };
+        (_, after) = database.decode::<(Vec<u8>, RowKey)>(row)?;
+        match recipient(database, row) {
+            Ok(OwedPeer::Cluster(cluster)) => clusters.push(cluster),
+            Ok(_) => {}
+            Err(error) => tracing::warn!(
+                code = error.cause().code,
+                "skipping an owed row: {}",
+                error.report()
+            ),
+        }
+    }
+}
+
+/// Returns the recipients that a signed conversation's events are owed to.
+pub async fn peers(
+    database: &Database,
+    conversation: &ConversationId,
+    epoch: Epoch,
+) -> Result<Vec<OwedPeer>, StoreError> {
+    let text = &format!(
+        "SELECT subject, peer, sealed FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}"
+    );
+    let (slot, key) = (
+        placement::slot(&conversation.0),
+        database.keys().conversation(conversation),
+    );
+    let rows = database
+        .transact(Access::Read, async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
+            transaction.rows(OWED.select(), text, values).await
+        })
+        .await?;
+    rows.iter().map(|row| recipient(database, row)).collect()
+}
+
+/// Counts the rows of all recipients, up to 100,000.
+pub async fn total_backlog(database: &Database) -> Result<Backlog, StoreError> {
+    let rows = database
+        .transact(Access::Read, async |transaction| {
+            let mut values = Vec::new();
+            let text = format!(
+                "SELECT COUNT(*), MIN(since_ns) FROM (SELECT since_ns FROM tim_owed \
+                 WHERE kind <> {CLEARED}{} LIMIT {COUNTED_MAX}) AS counted",
+                transaction.and_served(&mut values).await?
+            );
+            transaction.rows(OWED.select(), &text, values).await
+        })
+        .await?;
+    let (rows, oldest_ns) = database.decode_all(&rows)?.pop().unwrap_or_default();
+    Ok(Backlog { rows, oldest_ns })
+}
+
+/// Lists the replicated conversations in the served ranges, in key order after `after`. Damaged rows are left out, and the
+/// list ends with an empty page.
+pub async fn replicated_conversations(
+    database: &Database,
+    after: Option<ConversationId>,
+    limit: u32,
+) -> Result<Vec<ConversationId>, StoreError> {
+    let slot = after.map_or(Slot(0), |id| placement::slot(&id.0)).0 as i32;
+    let key = &after.map_or_else(Vec::new, |id| database.keys().conversation(&id).to_vec());
+    let rows = database
+        .transact(Access::Read, async |transaction| {
+                let mut values: Vec<Value> = vec![slot.into(), slot.into(), key.clone().into()];
+                let text = format!(
+                    "SELECT conversation, sealed, version FROM tim_replica \
+                     WHERE slot >= ? AND (slot > ? OR conversation > ?){} ORDER BY slot, conversation LIMIT {limit}",
+                    transaction.and_served(&mut values).await?
+                );
+                transaction.rows(REPLICA.select(), &text, values).await
+})
+        .await?;
+    Ok(replica::readable_conversations(database, &rows))
+}
+
+/// Decodes the columns `subject`, `peer` and `sealed` of a row of the router or a cluster.
+fn recipient(database: &Database, row: &QueryResult) -> Result<OwedPeer, StoreError> {
+    let (subject, peer, sealed): (RowKey, RowKey, Sealed) = database.decode(row)?;
+    if peer == ROUTER {
+        return Ok(OwedPeer::Router);
+    }
+    let (_, cluster): (Subject, ClusterId) = database.decrypt(place(&OWED, &[&subject, &peer]), sealed)?;
+    Ok(OwedPeer::Cluster(cluster))
+}
+
+/// Removes from a locked row what it held when it was listed.
+fn advance_routed(row: &mut entity::Owed, listed: &Owed, now_ns: i64) {
+    if row.version == listed.version {
+        return clear_row(row);
+    }
+    row.since_ns = now_ns;
+    let (first, last) = (signed(listed.first.0), signed(listed.last.0));
+    let has_grown = row.first_seq == first && row.last_seq > last;
+    if has_grown && matches!(listed.subject, Subject::Conversation(_)) {
+        row.first_seq = last + 1;
+    }
+}

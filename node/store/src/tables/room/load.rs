@@ -1,0 +1,275 @@
+//! Reads of rooms, their members and the standings of accounts.
+
+use sea_orm::QueryResult;
+use tim_core::conversation::{QuietRuns, Room, RoomMember, Standing};
+use tim_core::id::{AccountId, ConversationId, Epoch};
+use tim_core::placement;
+
+use super::{decode, decode_member, decode_members};
+use crate::sql::admit::{Admitted, Wanted, admit_rows_text};
+use crate::sql::entity::{ROOM, ROOM_MEMBER};
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::queries::Query;
+use crate::sql::statement::KeyRows;
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+
+/// Rows that one query of a room's accounts reads.
+const PAGE_ROWS: usize = 5_000;
+
+/// Selects an account's standing in a room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StandingQuery {
+    /// The room's conversation.
+    pub conversation: ConversationId,
+    /// The expected epoch of its range.
+    pub epoch: Epoch,
+    pub account: AccountId,
+}
+
+/// Returns all accounts that have one of `standings` in a room. It reads them page by page.
+pub async fn accounts(
+    database: &Database,
+    conversation: &ConversationId,
+    epoch: Epoch,
+    standings: &[Standing],
+) -> Result<Vec<AccountId>, StoreError> {
+    room_rows(database, conversation, epoch, standings, |member| member.account).await
+}
+
+/// Returns the rows of all accounts that have, or had, a relation to a room.
+pub async fn members(
+    database: &Database,
+    conversation: &ConversationId,
+    epoch: Epoch,
+) -> Result<Vec<RoomMember>, StoreError> {
+    let standings: Vec<Standing> = (0..=u8::MAX).filter_map(Standing::from_byte).collect();
+    room_rows(database, conversation, epoch, &standings, |member| member).await
+}
+
+async fn room_rows<T>(
+    database: &Database,
+    conversation: &ConversationId,
+    epoch: Epoch,
+    standings: &[Standing],
+    keep: fn(RoomMember) -> T,
+) -> Result<Vec<T>, StoreError> {
+    let mut accounts = Vec::new();
+    let mut behind: Option<RowKey> = None;
+    loop {
+        let page = database
+            .read(async |transaction| {
+                room_page(transaction, conversation, epoch, standings, (behind, PAGE_ROWS)).await
+            })
+            .await?;
+        let is_last = page.len() < PAGE_ROWS;
+        behind = page.last().map(|(key, _)| *key);
+        accounts.extend(page.into_iter().map(|(_, member)| keep(member)));
+        if is_last {
+            return Ok(accounts);
+        }
+    }
+}
+
+/// Returns the runs of a room's entries that are invisible to an account. A direct conversation has none.
+pub async fn quiet_runs(
+    database: &Database,
+    conversation: &ConversationId,
+    epoch: Epoch,
+    account: &AccountId,
+) -> Result<QuietRuns, StoreError> {
+    database
+        .read(async |transaction| {
+            transaction
+                .admit_one(&conversation.0, epoch, Access::Read)
+                .await?;
+            quiet_runs_in(transaction, conversation, Some(account)).await
+        })
+        .await
+}
+
+/// Returns the member row for each query, or `None` if the account has none in that room.
+pub async fn standings(
+    database: &Database,
+    queries: &[StandingQuery],
+) -> Result<Vec<Admitted<Option<RoomMember>>>, StoreError> {
+    database
+        .read(async |transaction| standings_in(transaction, queries).await)
+        .await
+}
+
+pub(super) async fn room_page(
+    transaction: &mut Transaction,
+    id: &ConversationId,
+    epoch: Epoch,
+    standings: &[Standing],
+    (behind, limit): (Option<RowKey>, usize),
+) -> Result<Vec<(RowKey, RoomMember)>, StoreError> {
+    transaction.admit_one(&id.0, epoch, Access::Read).await?;
+    let conversation = transaction.database.keys().conversation(id);
+    let codes: Vec<String> = standings
+        .iter()
+        .map(|standing| standing.to_byte().to_string())
+        .collect();
+    let text = format!(
+        "SELECT r.account, r.standing, r.sealed FROM tim_room_member r \
+         WHERE r.slot = ? AND r.conversation = ? AND r.account > ? AND r.standing IN ({}) \
+         ORDER BY r.account LIMIT {limit}",
+        codes.join(", ")
+    );
+    let values = vec![
+        (placement::slot(&id.0).0 as i32).into(),
+        conversation.to_vec().into(),
+        // The empty key precedes all others.
+        behind.map_or_else(Vec::new, |key| key.to_vec()).into(),
+    ];
+    let rows = transaction.query(ROOM_MEMBER.select(), &text, values).await?;
+    decode_members(&transaction.database, &conversation, rows)
+}
+
+/// Returns the runs of a room's entries that are invisible to `account` or, without one, hold no message. The
+/// caller holds the fence.
+pub(crate) async fn quiet_runs_in(
+    transaction: &Transaction,
+    id: &ConversationId,
+    account: Option<&AccountId>,
+) -> Result<QuietRuns, StoreError> {
+    let conversation = transaction.database.keys().conversation(id);
+    let mut keys = KeyRows::new();
+    let slot = i64::from(placement::slot(&id.0).0);
+    keys.row().number(0).number(slot).bytes(&conversation);
+    let rooms = find_by(transaction, keys, |_| conversation).await?;
+    Ok(rooms
+        .into_iter()
+        .next()
+        .map(|(_, room)| match account {
+            Some(account) => room.quiet_for(account),
+            None => room.quiet,
+        })
+        .unwrap_or_default())
+}
+
+async fn standings_in(
+    transaction: &mut Transaction,
+    queries: &[StandingQuery],
+) -> Result<Vec<Admitted<Option<RoomMember>>>, StoreError> {
+    let wanted: Vec<_> = queries
+        .iter()
+        .map(|query| Wanted {
+            slot: placement::slot(&query.conversation.0),
+            epoch: query.epoch,
+            keys: [
+                transaction.database.keys().conversation(&query.conversation),
+                transaction.database.keys().account(&query.account),
+            ],
+        })
+        .collect();
+    let (rows, mut found) = transaction
+        .admit_each::<Option<RoomMember>, 2>(&wanted, member_rows)
+        .await?;
+    for (place, member) in members_found(transaction, &rows, |place| wanted[place].keys[0])? {
+        found[place] = Ok(Some(member));
+    }
+    Ok(found)
+}
+
+/// Reads room members by key rows of [`crate::sql::admit::BY_MEMBER`].
+pub(crate) async fn members_by(
+    transaction: &Transaction,
+    keys: KeyRows,
+    conversation_of: impl Fn(usize) -> RowKey,
+) -> Result<Vec<(usize, RoomMember)>, StoreError> {
+    let rows = transaction.rows_found(member_rows(transaction, keys)).await?;
+    members_found(transaction, &rows, conversation_of)
+}
+
+pub(crate) fn member_rows(transaction: &Transaction, keys: KeyRows) -> Option<Query> {
+    Query::over(keys, ROOM_MEMBER.select(), || {
+        admit_rows_text(
+            transaction.engine(),
+            &ROOM_MEMBER,
+            2,
+            "t.account, t.standing, t.sealed",
+        )
+    })
+}
+
+pub(crate) fn members_found(
+    transaction: &Transaction,
+    rows: &[QueryResult],
+    conversation_of: impl Fn(usize) -> RowKey,
+) -> Result<Vec<(usize, RoomMember)>, StoreError> {
+    rows.iter()
+        .map(|row| {
+            let (place, columns) = transaction.database.decode(row)?;
+            let member = decode_member(&transaction.database, &conversation_of(place), columns)?;
+            Ok((place, member))
+        })
+        .collect()
+}
+
+/// Reads rooms by key rows of [`crate::sql::admit::BY_CONVERSATION`].
+pub(crate) async fn find_by(
+    transaction: &Transaction,
+    keys: KeyRows,
+    conversation_of: impl Fn(usize) -> RowKey,
+) -> Result<Vec<(usize, Room)>, StoreError> {
+    let rows = transaction.rows_found(query(transaction, keys)).await?;
+    found(transaction, &rows, conversation_of)
+}
+
+pub(crate) fn query(transaction: &Transaction, keys: KeyRows) -> Option<Query> {
+    Query::over(keys, ROOM.select(), || {
+        admit_rows_text(transaction.engine(), &ROOM, 1, "t.sealed")
+    })
+}
+
+pub(crate) fn found(
+    transaction: &Transaction,
+    rows: &[QueryResult],
+    conversation_of: impl Fn(usize) -> RowKey,
+) -> Result<Vec<(usize, Room)>, StoreError> {
+    let room = |(place, sealed)| {
+        Ok((
+            place,
+            decode(&transaction.database, &conversation_of(place), sealed)?,
+        ))
+    };
+    transaction
+        .database
+        .decode_all(rows)?
+        .into_iter()
+        .map(room)
+        .collect()
+}
+
+/// Returns the members of each room, with one query. Damaged rows are left out.
+pub async fn members_of_each(
+    database: &Database,
+    rooms: &[(ConversationId, Epoch)],
+) -> Result<Vec<Admitted<Vec<AccountId>>>, StoreError> {
+    let wanted = rooms.iter().map(|(room, epoch)| Wanted {
+        slot: placement::slot(&room.0),
+        epoch: *epoch,
+        keys: [database.keys().conversation(room)],
+    });
+    let wanted = &wanted.collect::<Vec<_>>();
+    database
+        .transact(Access::Read, async |transaction| {
+            let columns = "t.account, t.standing, t.sealed";
+            let members = format!(" AND t.standing = {}", Standing::MEMBER.to_byte());
+            let rows =
+                transaction.admit_rows::<Vec<AccountId>, _, 1>(wanted, &ROOM_MEMBER, columns, &members);
+            let (rows, mut found) = rows.await?;
+            for (index, columns) in rows {
+                let member = decode_member(database, &wanted[index].keys[0], columns);
+                if let (Ok(members), Ok(member)) = (&mut found[index], member) {
+                    members.push(member.account);
+                }
+            }
+            Ok(found)
+        })
+        .await
+}

@@ -1,0 +1,73 @@
+//! The expiring rows of `tim_token` that are no login tokens. Their IDs are longer than a token, so no login finds them.
+
+use tim_core::id::Epoch;
+
+use super::{TokenRow, find, lock_token, write_token};
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::store::Database;
+
+/// A counter that is deleted at `expires_ms`, such as that of an account's mailbox tokens on one day.
+#[derive(Debug, Clone, Copy)]
+pub struct Counter<'a> {
+    pub id: &'a [u8],
+    pub limit: u32,
+    pub expires_ms: i64,
+}
+
+/// An account's creation time, kept in another database than the account while a rewind is unconfirmed.
+#[derive(Debug, Clone, Copy)]
+pub struct Witness {
+    pub created_ns: i64,
+    pub expires_ms: i64,
+}
+
+/// Adds `amount` to a counter, unless that exceeds its limit. Returns the earlier value.
+pub async fn count_up(
+    database: &Database,
+    epoch: Epoch,
+    counter: Counter<'_>,
+    amount: u32,
+) -> Result<u32, StoreError> {
+    let row = |count: u32| TokenRow::unused(&count.to_be_bytes(), counter.expires_ms);
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(counter.id, epoch, Access::Write).await?;
+            write_token(transaction, counter.id, row(0), 0).await?;
+            let (stored, version) = lock_token(transaction, counter.id).await?.unwrap_or((row(0), 0));
+            let earlier = stored.owner.try_into().map_or(counter.limit, u32::from_be_bytes);
+            if let Some(sum) = earlier.checked_add(amount).filter(|sum| *sum <= counter.limit) {
+                write_token(transaction, counter.id, row(sum), version).await?;
+            }
+            Ok(earlier)
+        })
+        .await
+}
+
+/// Stores or replaces a witness. [`crate::token::take`] dismisses it.
+pub async fn put_witness(
+    database: &Database,
+    epoch: Epoch,
+    id: &[u8],
+    witness: Witness,
+) -> Result<(), StoreError> {
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(id, epoch, Access::Write).await?;
+            let version = lock_token(transaction, id).await?.map_or(0, |(_, held)| held);
+            let row = TokenRow::unused(&witness.created_ns.to_be_bytes(), witness.expires_ms);
+            write_token(transaction, id, row, version).await
+        })
+        .await
+}
+
+/// Returns [`Witness::created_ns`], unless the witness has expired or was dismissed.
+pub async fn witness(
+    database: &Database,
+    epoch: Epoch,
+    id: &[u8],
+    now_ms: i64,
+) -> Result<Option<i64>, StoreError> {
+    let stored = find(database, epoch, id, now_ms).await?;
+    Ok(stored.and_then(|bytes| bytes.try_into().ok().map(i64::from_be_bytes)))
+}

@@ -1,0 +1,189 @@
+//! The lists of bots' webhooks and of invitation codes, with a row per item.
+//!
+//! Below [`Feature::ListRows`], a list is *packed* into one row of `tim_token`. The items' rows are in the same slot, so one transaction
+//! moves them, and a list is never in both places. The emptied row stays as the list's lock.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tim_core::feature::Feature;
+use tim_core::id::{AccountId, Epoch};
+use tim_core::invitation_code::Code;
+use tim_core::journal::Kind;
+use tim_core::tenant::Tenant;
+
+use super::{TokenRow, lock_token, read_token, token_key, write_token};
+use crate::sql::entity::{BOT_WEBHOOK, INVITATION_CODE, TOKEN};
+use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
+use crate::sql::schema::Table;
+use crate::sql::seal::place;
+use crate::sql::statement::{Cell, OnConflict};
+use crate::sql::store::Database;
+use crate::sql::transaction::Transaction;
+
+/// The ID that places the webhooks. The journal records a change under it, like that of an account.
+pub const BOT_WEBHOOKS_ID: &[u8] = b"bot webhooks";
+
+/// Returns the ID that places a tenant's codes, or with `None` the cluster's.
+#[must_use]
+pub fn invitation_codes_id(tenant: Option<&Tenant>) -> Vec<u8> {
+    let suffix = tenant.map(|tenant| format!(" of {}", tenant.as_str()));
+    format!("invitation codes{}", suffix.unwrap_or_default()).into_bytes()
+}
+
+/// A bot's endpoint, and the key of its signatures. It is stored with postcard, so its fields are fixed.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BotWebhook {
+    pub url: String,
+    pub secret: String,
+}
+
+trait Item: Serialize + DeserializeOwned + Clone + PartialEq + Send + Sync {
+    /// Its columns are the slot, the list, the item, `sealed` and the version.
+    const TABLE: &'static Table;
+    const ID: fn(&Self) -> &[u8];
+}
+
+impl Item for (AccountId, BotWebhook) {
+    const TABLE: &'static Table = &BOT_WEBHOOK;
+    const ID: fn(&Self) -> &[u8] = |(bot, _)| bot.as_bytes();
+}
+
+impl Item for Code {
+    const TABLE: &'static Table = &INVITATION_CODE;
+    const ID: fn(&Self) -> &[u8] = |code| &code.hash.0;
+}
+
+/// Each row's version, and its item with a rank that keeps the order. `None` is a deletion in a range that was being copied.
+type Rows<T> = BTreeMap<RowKey, (i64, Option<(u64, T)>)>;
+
+fn items<T: Item>(rows: &Rows<T>) -> Vec<T> {
+    let ranked = BTreeMap::from_iter(rows.values().filter_map(|(_, item)| item.clone()));
+    ranked.into_values().collect()
+}
+
+/// Returns a list's items, and moves a packed list into rows once the feature level allows it.
+#[expect(private_bounds, reason = "only the store defines kinds of items")]
+pub async fn list_items<T: Item>(database: &Database, epoch: Epoch, id: &[u8]) -> Result<Vec<T>, StoreError> {
+    let read = database.transact(Access::Read, async |transaction| {
+        transaction.admit_one(id, epoch, Access::Read).await?;
+        // In this order, a concurrent move hides no item.
+        let packed = read_token(transaction, id, "").await?;
+        Ok((packed, item_rows::<T>(transaction, id).await?))
+    });
+    let (packed, rows) = read.await?;
+    let packed = unpack(database, packed.as_ref())?;
+    if !packed.is_empty()
+        && database.features().enables(Feature::ListRows)
+        && let Err(error) = change_items::<T>(database, epoch, id, &|items| items).await
+    {
+        tracing::debug!(%error, "a list is moved into rows later");
+    }
+    Ok(if packed.is_empty() { items(&rows) } else { packed })
+}
+
+/// Changes a list under its lock, and returns the result. `change` may run more than once.
+#[expect(private_bounds, reason = "only the store defines kinds of items")]
+pub async fn change_items<T: Item>(
+    database: &Database,
+    epoch: Epoch,
+    id: &[u8],
+    change: &(dyn Fn(Vec<T>) -> Vec<T> + Send + Sync),
+) -> Result<Vec<T>, StoreError> {
+    // Cannot fail: the length is known, and a vector accepts every write.
+    let pack = |all: &[T]| TokenRow::unused(&postcard::to_stdvec(all).unwrap_or_default(), i64::MAX);
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(id, epoch, Access::Write).await?;
+            let mut lock = lock_token(transaction, id).await?;
+            if lock.is_none() && !change(Vec::new()).is_empty() {
+                write_token(transaction, id, pack(&[]), 0).await?;
+                lock = lock_token(transaction, id).await?;
+            }
+            let rows = item_rows(transaction, id).await?;
+            let packed: Vec<T> = unpack(database, lock.as_ref())?;
+            let Some((_, version)) = lock else {
+                return Ok(packed);
+            };
+            let before = [packed.clone(), items(&rows)].concat();
+            let after = change(before.clone());
+            if after != before {
+                transaction.written.report(&[]).invalidate(Kind::Account, id);
+            }
+            // Another node may have seen the feature level first.
+            let has_rows = database.features().enables(Feature::ListRows) || !rows.is_empty();
+            if has_rows {
+                write_items(transaction, id, rows, &after).await?;
+            }
+            let left = if has_rows { &[] } else { &after[..] };
+            if left != packed {
+                write_token(transaction, id, pack(left), version).await?;
+            }
+            Ok(after)
+        })
+        .await
+}
+
+fn unpack<T: Item>(database: &Database, row: Option<&(TokenRow, i64)>) -> Result<Vec<T>, StoreError> {
+    let row = row.filter(|(row, _)| !row.owner.is_empty());
+    let items = row.map_or(Ok(Vec::new()), |(row, _)| postcard::from_bytes(&row.owner));
+    items.map_err(|_| database.undecodable(&TOKEN))
+}
+
+async fn item_rows<T: Item>(transaction: &Transaction, id: &[u8]) -> Result<Rows<T>, StoreError> {
+    let (slot, list) = token_key(&transaction.database, id);
+    let (name, item) = (T::TABLE.name, T::TABLE.columns[2].name);
+    let text = format!("SELECT {item}, sealed, version FROM {name} WHERE slot = ? AND list = ?");
+    let values = vec![slot.0.cast_signed().into(), list.to_vec().into()];
+    let mut rows = Rows::new();
+    for (key, sealed, version) in transaction.query(T::TABLE.select(), &text, values).await? {
+        let item = transaction
+            .database
+            .decrypt(place(T::TABLE, &[&list, &key]), sealed)?;
+        rows.insert(key, (version, item));
+    }
+    Ok(rows)
+}
+
+/// Writes the items that differ from their rows, and removes the rows without an item.
+async fn write_items<T: Item>(
+    transaction: &mut Transaction,
+    id: &[u8],
+    mut rows: Rows<T>,
+    items: &[T],
+) -> Result<(), StoreError> {
+    let (slot, list) = token_key(&transaction.database, id);
+    let row = |key: RowKey, item: Option<(u64, &T)>, version| {
+        let sealed = transaction
+            .database
+            .encrypt(place(T::TABLE, &[&list, &key]), &item)?;
+        let [list, key, sealed] = [list.to_vec(), key.to_vec(), sealed].map(Cell::Bytes);
+        let [slot, version] = [slot.0.into(), version].map(Cell::Number);
+        Ok::<_, StoreError>(vec![slot, list, key, sealed, version])
+    };
+    let last_rank = rows.values().filter_map(|row| Some(row.1.as_ref()?.0)).max();
+    let (mut written, mut deleted) = (Vec::new(), Vec::new());
+    for (new_rank, item) in (last_rank.unwrap_or(0) + 1..).zip(items) {
+        let key = transaction.database.keys().token(&[id, T::ID(item)].concat());
+        let (version, stored) = rows.remove(&key).unwrap_or_default();
+        if stored.as_ref().is_none_or(|(_, stored)| stored != item) {
+            let rank = stored.map_or(new_rank, |(rank, _)| rank);
+            written.push(row(key, Some((rank, item)), version + 1)?);
+        }
+    }
+    for (key, (version, stored)) in rows {
+        if transaction.is_quiet(slot) {
+            deleted.push(row(key, None, version)?);
+        } else if stored.is_some() {
+            written.push(row(key, None, version + 1)?);
+        }
+    }
+    transaction.delete_unchanged(T::TABLE, &deleted).await?;
+    transaction
+        .write(T::TABLE, written, OnConflict::Upsert)
+        .await
+        .map(drop)
+}
