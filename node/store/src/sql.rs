@@ -32,6 +32,7 @@ pub(crate) mod lookup;
 pub(crate) mod model;
 pub(crate) mod packed;
 pub(crate) mod page;
+pub(crate) mod param;
 #[cfg(feature = "planted-bugs")]
 pub(crate) mod planted;
 pub(crate) mod projection;

@@ -6,9 +6,11 @@ use tim_core::push;
 use crate::sql::entity::{ACCOUNT_BLOCK, OUTBOX, PUSH, REPORT, TOKEN};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, FenceState};
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::system::migration;
-use crate::tables::outbox;
+use crate::tables::outbox::{self, PUSH_NOTICE};
+use crate::tables::push::{IDLE_QUEUE, WAKE_QUEUES};
 
 const ROW: i16 = 0;
 
@@ -62,6 +64,10 @@ pub async fn sweep_expired(database: &Database, now_ms: i64) -> Result<u64, Stor
             let lapsed_ms = now_ms.saturating_sub(push::LIFETIME_MS);
             let abandoned_ns = now_ms.saturating_sub(push::GIVE_UP_MS).saturating_mul(1_000_000);
             let sent_events = outbox::sent_events_condition(transaction).await?;
+            let queues = WAKE_QUEUES.map(|queue| queue.to_string()).join(", ");
+            let idle = format!("queue = {IDLE_QUEUE} AND due_ms <= ?");
+            let wakes = format!("queue IN ({queues}) AND due_ms <= ?");
+            let notices = format!("target = {PUSH_NOTICE} AND sent = 0 AND made_ns <= ?");
             let mut swept = 0;
             for (from, to) in quiet {
                 let over = [
@@ -69,10 +75,10 @@ pub async fn sweep_expired(database: &Database, now_ms: i64) -> Result<u64, Stor
                     (&ACCOUNT_BLOCK, "until_ms <= ?", now_ms),
                     (&REPORT, "expires_ms <= ?", now_ms),
                     (&OUTBOX, sent_events.as_str(), 1),
-                    (&PUSH, "queue = 0 AND due_ms <= ?", now_ms),
+                    (&PUSH, idle.as_str(), now_ms),
                     // Left over after push, or one of its providers, was turned off.
-                    (&PUSH, "queue IN (1, 2, 3) AND due_ms <= ?", lapsed_ms),
-                    (&OUTBOX, "target = 4 AND sent = 0 AND made_ns <= ?", abandoned_ns),
+                    (&PUSH, wakes.as_str(), lapsed_ms),
+                    (&OUTBOX, notices.as_str(), abandoned_ns),
                 ];
                 for (table, condition, value) in over {
                     // `+ 0` makes the planner use the index of the reports' expiry.
@@ -83,7 +89,7 @@ pub async fn sweep_expired(database: &Database, now_ms: i64) -> Result<u64, Stor
                     };
                     let name = table.name;
                     let text = format!("DELETE FROM {name} WHERE {slot} >= ? AND {slot} < ? AND {condition}");
-                    let values = vec![(from.0 as i32).into(), (to.0 as i32).into(), value.into()];
+                    let values = params![from, to, value];
                     swept += transaction.run(table.delete(), &text, values).await?;
                 }
             }

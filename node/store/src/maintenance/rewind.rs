@@ -16,6 +16,7 @@ use crate::maintenance::repartition;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::timeline::{TABLE, TimelineColumns, current_row};
 use crate::sql::transaction::{Transaction, summary};
@@ -258,7 +259,7 @@ async fn raise_high_water_mark_in(transaction: &mut Transaction) -> Result<HighW
     transaction.check_timeline().await?;
     let text = "UPDATE tim_timeline SET mark = mark + 1, marked_ms = ? WHERE id = 1";
     transaction
-        .run(summary("UPDATE", TABLE), text, vec![now_ms().into()])
+        .run(summary("UPDATE", TABLE), text, params![now_ms()])
         .await?;
     let text = format!("SELECT mark {}", current_row(transaction.engine()));
     let mark: Option<u64> = transaction

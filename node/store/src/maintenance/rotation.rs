@@ -21,6 +21,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::key_state::TABLE;
 use crate::sql::keys::{BadStorageKeys, KeyTag, StorageKey};
+use crate::sql::param::params;
 use crate::sql::store::{Database, Store};
 use crate::sql::transaction::summary;
 use reencrypt::reencrypt_batch;
@@ -101,11 +102,11 @@ async fn require_key(database: &Database, generation: u32) -> Result<(), StoreEr
     );
     database
         .transact(Access::Write, async |transaction| {
-            let values = vec![Vec::<u8>::new().into()];
+            let values = params![Vec::<u8>::new()];
             transaction.run(summary("INSERT", TABLE), insert, values).await?;
             // A tag begins with its generation, which therefore only rises.
             let text = "UPDATE tim_storage_key SET required = ? WHERE id = 1 AND required < ?";
-            let values = vec![tag.into(), (i64::from(generation) << 32).into()];
+            let values = params![tag, i64::from(generation) << 32];
             transaction.run(summary("UPDATE", TABLE), text, values).await?;
             Ok(())
         })

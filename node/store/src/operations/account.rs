@@ -20,6 +20,7 @@ use crate::sql::admit::Admitted;
 use crate::sql::entity::ACCOUNT;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::account_row::{self, ADDRESS_CREDENTIAL, Account, SecurityStamp};
@@ -128,14 +129,14 @@ pub async fn find(
 /// Returns whether an account has been deleted or is being deleted.
 pub async fn is_deleted(database: &Database, epoch: Epoch, account: &AccountId) -> Result<bool, StoreError> {
     let key = database.keys().account(account);
-    let slot = placement::slot(account.as_bytes()).0 as i32;
+    let slot = placement::slot(account.as_bytes());
     database
         .read(async |transaction| {
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;
             let text = "SELECT 1 FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
-            let values = vec![slot.into(), key.to_vec().into()];
+            let values = params![slot, key];
             let rows = transaction.rows(ACCOUNT.select(), text, values).await?;
             Ok(!rows.is_empty())
         })

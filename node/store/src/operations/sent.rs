@@ -9,6 +9,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
 use crate::sql::page::SIZED_COLUMNS;
+use crate::sql::param::{param, params};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
@@ -82,11 +83,11 @@ async fn entry_by_client_key(
     client_key: &RowKey,
 ) -> Result<Option<(Entry, ContentHash)>, StoreError> {
     let key = transaction.database.keys().conversation(conversation);
-    let mut values = vec![key.to_vec().into(), client_key.to_vec().into()];
+    let mut values = params![key, client_key];
     let matches = match transaction.engine() {
         // The order rules out the primary key, also in a plan that was made for an empty table.
         Engine::Postgres => {
-            values.push(client_key.to_vec().into());
+            values.push(param(client_key));
             "BETWEEN ? AND ? ORDER BY m.client_key LIMIT 1"
         }
         Engine::Sqlite | Engine::MySql => "= ?",
@@ -110,7 +111,7 @@ async fn client_keys(
     conversation: &RowKey,
     client_id: i64,
 ) -> Result<Vec<RowKey>, StoreError> {
-    let mut values = vec![conversation.to_vec().into()];
+    let mut values = params![conversation];
     values.extend([[0; 8], [0xff; 8]].map(|rest| [client_id.to_be_bytes(), rest].concat().into()));
     let text = format!(
         "SELECT client_key FROM tim_message WHERE conversation = ? AND client_key BETWEEN ? AND ? \

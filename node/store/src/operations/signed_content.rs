@@ -11,6 +11,7 @@ use crate::sql::entity::event::{Column, Entity};
 use crate::sql::entity::{self, EVENT, SIGNED_EVENT};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::transaction::Transaction;
 use crate::tables::remote_usage::{self, UsageChanges};
 use crate::tables::{replica, signed_event};
@@ -72,11 +73,7 @@ async fn header_of(
     event: &RowKey,
 ) -> Result<Option<Bytes>, StoreError> {
     let text = "SELECT event, message, header FROM tim_signed_event WHERE slot = ? AND conversation = ? AND event = ?";
-    let values = vec![
-        (slot.0 as i32).into(),
-        conversation.to_vec().into(),
-        event.to_vec().into(),
-    ];
+    let values = params![slot, conversation, event];
     let row = transaction.first(SIGNED_EVENT.select(), text, values).await?;
     let found = row
         .and_then(|columns| signed_event::decode_header(&transaction.database, conversation, columns).ok());
@@ -93,7 +90,7 @@ pub(crate) async fn delete_oldest_events(
         "SELECT MAX(seq) FROM (SELECT seq FROM tim_event WHERE slot = ? AND conversation = ? \
          ORDER BY seq LIMIT {limit}) oldest"
     );
-    let values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
+    let values = params![slot, conversation];
     let Some(Some(last)) = transaction.first(EVENT.select(), &text, values).await? else {
         return Ok(false);
     };
@@ -114,7 +111,7 @@ pub(crate) async fn erase_bodies(
         "conversation = ? AND message = ? AND erased = 0",
     );
     loop {
-        let values = vec![conversation.to_vec().into(), group.to_vec().into()];
+        let values = params![conversation, group];
         let mut piece = transaction
             .find_piece::<entity::SignedEvent>(condition, "event", values)
             .await?;

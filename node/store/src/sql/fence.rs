@@ -11,6 +11,7 @@
 //! | SQLite | writes: `BEGIN IMMEDIATE`; reads: one snapshot | `BEGIN IMMEDIATE` |
 
 use crate::sql::decode::{from_columns, result_columns};
+use crate::sql::param::params;
 pub use held::Removal;
 use sea_orm::DbErr;
 use tim_core::conversation::FenceRefusal;
@@ -261,19 +262,19 @@ pub(crate) fn values(fence: &Fence) -> Vec<sea_orm::Value> {
         FenceState::Incoming => (STATE_INCOMING, 0, None),
     };
     let moving = fence.moving.as_ref();
-    vec![
-        (fence.from.0 as i32).into(),
-        (fence.to.0 as i32).into(),
-        (fence.epoch.0 as i64).into(),
-        state.into(),
-        (closing as i64).into(),
-        moved_to.into(),
-        moving.map(|moving| moving.operation.clone()).into(),
-        moving.map_or(0, |moving| moving.from.0 as i32).into(),
-        moving.map(|moving| moving.other.as_str().to_owned()).into(),
-        flags(fence).into(),
-        (fence.term.0 as i64).into(),
-        (fence.closings as i64).into(),
+    params![
+        fence.from,
+        fence.to,
+        fence.epoch.0 as i64,
+        state,
+        closing as i64,
+        moved_to,
+        moving.map(|moving| moving.operation.clone()),
+        moving.map_or(Slot(0), |moving| moving.from),
+        moving.map(|moving| moving.other.as_str().to_owned()),
+        flags(fence),
+        fence.term.0 as i64,
+        fence.closings as i64
     ]
 }
 

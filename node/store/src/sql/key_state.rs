@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::KeyTag;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
 
@@ -95,12 +96,7 @@ impl Transaction {
         let text = "INSERT INTO tim_storage_key (id, required, active, completed, table_code, last_slot, last_key) \
                     VALUES (1, ?, ?, ?, 0, 0, ?)";
         let generation = i64::from(tag.generation());
-        let values = vec![
-            tag.0.cast_signed().into(),
-            generation.into(),
-            generation.into(),
-            Vec::<u8>::new().into(),
-        ];
+        let values = params![tag.0.cast_signed(), generation, generation, Vec::<u8>::new()];
         self.run(summary("INSERT", TABLE), text, values).await.map(drop)
     }
 

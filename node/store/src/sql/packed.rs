@@ -8,6 +8,7 @@ use tim_core::id::Slot;
 use crate::sql::admit::BY_CONVERSATION;
 use crate::sql::dsn::Engine;
 use crate::sql::keys::RowKey;
+use crate::sql::param::{param, params};
 use crate::sql::schema::KEY_BYTES;
 use crate::sql::statement::{KeyRows, key_rows};
 
@@ -122,10 +123,7 @@ pub(crate) fn conversation_rows<'a>(
                  substring(?::bytea FROM (j.place::int4 - 1) * {KEY_BYTES} + 1 FOR {KEY_BYTES}) AS conversation \
                  FROM unnest((SELECT ?::int4[])) WITH ORDINALITY AS j(slot, place)) AS k"
             );
-            let slots: Vec<Value> = slots
-                .iter()
-                .map(|slot| Value::from(slot.0.cast_signed()))
-                .collect();
+            let slots: Vec<Value> = slots.iter().map(param).collect();
             let slots = Value::Array(ArrayType::Int, Some(Box::new(slots)));
             (text, vec![keys.into_flattened().into(), slots])
         }
@@ -136,7 +134,7 @@ pub(crate) fn conversation_rows<'a>(
             );
             let slots: Vec<String> = slots.iter().map(|slot| slot.0.to_string()).collect();
             let slots = format!("[{}]", slots.join(","));
-            (text, vec![keys.into_flattened().into(), slots.into()])
+            (text, params![keys.into_flattened(), slots])
         }
         Engine::MySql => {
             let mut rows = KeyRows::new();

@@ -12,6 +12,7 @@ use tim_core::placement;
 use crate::sql::entity::MESSAGE;
 use crate::sql::entry::{SizedEntry, StoredEntry};
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::read::ENTRY_COLUMNS;
 use crate::sql::schema::LANE;
 use crate::sql::transaction::Transaction;
@@ -180,18 +181,15 @@ impl Transaction {
     /// Returns the parameters of `slot = ? AND conversation = ?`.
     pub(crate) fn conversation_key(&self, conversation: &ConversationId) -> Vec<Value> {
         let key = self.database.keys().conversation(conversation);
-        vec![
-            (placement::slot(&conversation.0).0 as i32).into(),
-            key.to_vec().into(),
-        ]
+        params![placement::slot(&conversation.0), key]
     }
 
     fn piece_values(&self, conversation: &ConversationId, piece: Piece, limit: u32) -> Vec<Value> {
         let mut values = self.conversation_key(conversation);
-        values.extend([
-            Value::from(piece.after.0 as i64),
-            Value::from(piece.until.0 as i64),
-            Value::from(i64::from(limit)),
+        values.extend(params![
+            piece.after.0 as i64,
+            piece.until.0 as i64,
+            i64::from(limit)
         ]);
         values
     }

@@ -5,6 +5,7 @@ use tim_core::id::{Epoch, Slot};
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::rows::SlotRange;
 use crate::sql::schema::Table;
 use crate::sql::transaction::{Transaction, summary};
@@ -61,7 +62,7 @@ impl Transaction {
         match self.engine() {
             Engine::Postgres => {
                 let text = "SELECT set_config('enable_sort', ?, true)";
-                self.run_later(summary("SET", ""), text, vec!["off".into()]).await
+                self.run_later(summary("SET", ""), text, params!["off"]).await
             }
             Engine::Sqlite | Engine::MySql => Ok(()),
         }

@@ -7,6 +7,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::lookup::target_row;
 use crate::sql::model::Model;
+use crate::sql::param::{param, params};
 use crate::sql::schema::{Column, Kind, Table};
 use crate::sql::statement::{Cell, Row, join, read_cell, row_source};
 use crate::sql::transaction::Transaction;
@@ -26,7 +27,7 @@ pub(crate) struct SlotRange {
 
 impl SlotRange {
     pub(crate) fn values(self) -> Vec<Value> {
-        vec![(self.from.0 as i32).into(), (self.until.0 as i32).into()]
+        params![self.from, self.until]
     }
 }
 
@@ -341,7 +342,7 @@ pub(crate) fn condition(
     let Some(row) = &behind.0 else {
         return ("slot >= ? AND slot < ?".to_owned(), range.values());
     };
-    let mut values: Vec<Value> = vec![(range.until.0 as i32).into()];
+    let mut values = params![range.until];
     let keys: Vec<(&str, Value)> = table
         .key()
         .iter()
@@ -350,7 +351,7 @@ pub(crate) fn condition(
         .collect();
     let text = match engine {
         Engine::MySql => {
-            values.push((row.first().map_or(0, Cell::as_number) as i32).into());
+            values.push(param(row.first().map_or(0, Cell::as_number) as i32));
             let mut text = "slot >= ? AND ".to_owned();
             for (place, (name, value)) in keys.iter().enumerate() {
                 values.push(value.clone());

@@ -9,6 +9,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::{Database, Store};
 use crate::sql::transaction::summary;
 
@@ -62,7 +63,7 @@ pub async fn find(database: &Database, job: [u8; 16]) -> Result<Option<JobRecord
         .read_once(async |transaction| {
             let text = "SELECT position, due_ms, skipped FROM tim_job WHERE job = ?";
             transaction
-                .first(summary("SELECT", TABLE), text, vec![job.to_vec().into()])
+                .first(summary("SELECT", TABLE), text, params![job])
                 .await
         })
         .await
@@ -88,8 +89,8 @@ pub async fn save(
     };
     database
         .transact(Access::Write, async |transaction| {
-            let mut values = vec![job.to_vec().into(), record.position.clone().into()];
-            values.extend([record.due_ms, record.skipped.cast_signed(), now_ms].map(sea_orm::Value::from));
+            let mut values = params![job, record.position.clone()];
+            values.extend(params![record.due_ms, record.skipped.cast_signed(), now_ms]);
             transaction
                 .run(summary("INSERT", TABLE), text, values)
                 .await
@@ -103,7 +104,7 @@ pub async fn finish(database: &Database, job: [u8; 16], now_ms: i64) -> Result<(
     database
         .transact(Access::Write, async |transaction| {
             let text = "DELETE FROM tim_job WHERE job = ? OR saved_ms < ?";
-            let values = vec![job.to_vec().into(), (now_ms - ABANDONED_MS).into()];
+            let values = params![job, now_ms - ABANDONED_MS];
             transaction
                 .run(summary("DELETE", TABLE), text, values)
                 .await

@@ -4,6 +4,7 @@ use tim_core::feature::upgrade::StoredLevel;
 
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::summary;
 use crate::system::migration::{self, LEVEL_FIELD};
@@ -27,7 +28,7 @@ pub async fn replace(
                 let text = "UPDATE tim_binding SET schema_minimum = schema_minimum + ? \
                     WHERE id = 1 AND schema_minimum >= ? AND schema_minimum < ?";
                 let (from, to) = (migration::encode_level(expected), migration::encode_level(wanted));
-                let values = vec![(to - from).into(), from.into(), (from + LEVEL_FIELD).into()];
+                let values = params![to - from, from, from + LEVEL_FIELD];
                 transaction
                     .run(summary("UPDATE", "tim_binding"), text, values)
                     .await?;

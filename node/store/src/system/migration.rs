@@ -29,6 +29,7 @@ use tim_core::map::PartitionMap;
 use crate::sql::dsn::Engine;
 use crate::sql::error::{DriverError, Fault, StoreError};
 use crate::sql::fence::{Access, Fence};
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Backoff, Transaction, summary};
 use account_rule::keep_account_rule;
@@ -39,6 +40,7 @@ pub(crate) use bind::{adopt_binding, check_binding};
 pub use bootstrap::{
     Bootstrap, BootstrapReplica, BootstrapReplicas, bootstrap, claim_bootstrap, has_joined_founded_cluster,
 };
+pub(crate) use bootstrap::{GENERATION_ROW, GROUP_ROW};
 pub(crate) use content::is_missing_file;
 pub use content::{Content, content, empty, unchecked};
 pub(crate) use data_center::data_center_record_in;
@@ -163,11 +165,7 @@ async fn lock_migrations(transaction: &Transaction) -> Result<(), StoreError> {
         Engine::Sqlite => {}
         Engine::Postgres => {
             transaction
-                .rows(
-                    what,
-                    "SELECT pg_advisory_xact_lock(?)",
-                    vec![MIGRATION_LOCK.into()],
-                )
+                .rows(what, "SELECT pg_advisory_xact_lock(?)", params![MIGRATION_LOCK])
                 .await?;
         }
         Engine::MySql => take_named_lock(transaction).await?,
@@ -213,7 +211,7 @@ pub(crate) async fn has_table(transaction: &Transaction, table: &str) -> Result<
         }
     };
     let rows = transaction
-        .rows_unexplained(summary("SELECT", ""), text, vec![table.into()])
+        .rows_unexplained(summary("SELECT", ""), text, params![table])
         .await?;
     Ok(!rows.is_empty())
 }
@@ -265,7 +263,7 @@ async fn apply(transaction: &Transaction, step: steps::Step) -> Result<(), Store
     }
     let now = tim_environment::clock::unix_time();
     let text = "INSERT INTO tim_migration (version, applied_at) VALUES (?, ?)";
-    let values = vec![step.name.into(), now.as_secs().cast_signed().into()];
+    let values = params![step.name, now.as_secs().cast_signed()];
     transaction
         .run(summary("INSERT", "tim_migration"), text, values)
         .await?;

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::param;
 use crate::sql::schema::Table;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -185,7 +186,7 @@ async fn query_queue_in(
         start.saturating_sub(OVERLAP_MS * poll.units_per_ms)
     });
     let mut values = poll.values.clone();
-    values.push(poll.since.max(from).into());
+    values.push(param(poll.since.max(from)));
     values.append(&mut ranges);
     let text = format!(
         "SELECT {columns}, {time} FROM {} WHERE {condition} AND {time} >= ?{served} \

@@ -6,6 +6,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::summary;
 
@@ -22,7 +23,7 @@ pub async fn analyze_outgrown(database: &Database) -> Result<Vec<String>, StoreE
     let all = &format!("{{{}}}", MOVING.map(|table| table.name).join(","));
     let rows = database.read(async |transaction| {
         transaction
-            .rows_unexplained(summary("SELECT", ""), OUTGROWN, vec![all.as_str().into()])
+            .rows_unexplained(summary("SELECT", ""), OUTGROWN, params![all.as_str()])
             .await
     });
     let tables: Vec<String> = database.decode_all(&rows.await?)?;

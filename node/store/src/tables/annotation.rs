@@ -14,6 +14,7 @@ use crate::sql::entity::annotation::{Column, Entity};
 use crate::sql::entity::{self, ANNOTATION};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
@@ -130,8 +131,8 @@ pub(crate) async fn scrub(
 ) -> Result<Vec<Seq>, StoreError> {
     let mut orphans = Vec::new();
     loop {
-        let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
-        values.extend([signed(after.0), signed(until.0)].map(sea_orm::Value::from));
+        let mut values = params![slot, conversation];
+        values.extend(params![after, until]);
         let condition = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
         let piece = transaction.find_piece(condition, "seq", values).await?;
         let mut changed = Vec::new();

@@ -24,6 +24,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
 use crate::sql::key_state::key_of;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::statement::Cell;
 use crate::sql::store::{Database, Store};
@@ -179,11 +180,7 @@ struct Key {
 
 impl Key {
     fn values(&self) -> Vec<Value> {
-        vec![
-            self.slot.into(),
-            self.account.to_vec().into(),
-            self.attachment.to_vec().into(),
-        ]
+        params![self.slot, self.account, self.attachment]
     }
 
     fn primary(&self) -> (Slot, RowKey, RowKey) {

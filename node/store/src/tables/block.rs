@@ -10,6 +10,7 @@ use crate::sql::entity::{self, ACCOUNT_BLOCK};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, FenceState};
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -174,12 +175,12 @@ async fn list_in(
          WHERE slot >= ? AND (slot > ? OR account > ?) AND until_ms > ? AND version > ? \
          ORDER BY slot, account LIMIT {MAX_LISTED_BLOCKS}"
     );
-    let values = vec![
-        after.slot.into(),
-        after.slot.into(),
-        after.account.to_vec().into(),
-        query.now_ms.into(),
-        query.set_after_ms.into(),
+    let values = params![
+        after.slot,
+        after.slot,
+        after.account,
+        query.now_ms,
+        query.set_after_ms
     ];
     let rows = transaction.rows(ACCOUNT_BLOCK.select(), &text, values).await?;
     let mut last = None;

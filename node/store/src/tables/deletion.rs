@@ -13,6 +13,7 @@ use crate::sql::entity::{self, ACCOUNT_DELETION};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -128,7 +129,7 @@ pub(crate) fn decode_task(database: &Database, (key, sealed): (RowKey, Sealed)) 
 
 pub(crate) async fn write(
     transaction: &mut Transaction,
-    slot: i32,
+    slot: Slot,
     key: &RowKey,
     deletion: &Deletion,
     version: i64,
@@ -147,7 +148,7 @@ pub(crate) async fn write(
 
 pub(crate) async fn write_task(
     transaction: &mut Transaction,
-    (slot, key): (i32, &RowKey),
+    (slot, key): (Slot, &RowKey),
     task: &Task,
     stage: Stage,
     version: i64,
@@ -161,7 +162,7 @@ pub(crate) async fn write_task(
         transaction.database.encrypt(place(&[key]), &required)?
     };
     let row = entity::AccountDeletion {
-        slot: RowSlot(Slot(slot.cast_unsigned())),
+        slot: RowSlot(slot),
         account: KeyedId(*key),
         begun_ms: stage.to_column(),
         sealed,
@@ -207,9 +208,6 @@ pub(crate) async fn unreserve(transaction: &Transaction, account: &AccountId) ->
 }
 
 pub(crate) fn slot_and_key(transaction: &Transaction, account: &AccountId) -> Vec<Value> {
-    let slot = placement::slot(account.as_bytes()).0.cast_signed();
-    vec![
-        slot.into(),
-        transaction.database.keys().account(account).to_vec().into(),
-    ]
+    let slot = placement::slot(account.as_bytes());
+    params![slot, transaction.database.keys().account(account)]
 }

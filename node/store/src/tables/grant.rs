@@ -16,8 +16,8 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
 use crate::sql::model::Model;
+use crate::sql::param::params;
 use crate::sql::seal::place;
-use crate::sql::statement::signed;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
@@ -148,7 +148,7 @@ pub(crate) async fn key_material(
     conversation: &RowKey,
     seq: Seq,
 ) -> Result<Option<KeyMaterial>, StoreError> {
-    let values = vec![conversation.to_vec().into(), signed(seq.0).into()];
+    let values = params![conversation, seq];
     let rows: Vec<entity::Grant> = transaction
         .find_where("conversation = ? AND seq = ?", values)
         .await?;
@@ -187,7 +187,7 @@ pub(crate) async fn key_material_without_event(
     let text = "SELECT g.seq FROM tim_grant g WHERE g.conversation = ? AND g.seq > ? AND \
                 (SELECT e.seq FROM tim_event e WHERE e.slot = g.slot AND e.conversation = g.conversation \
                 AND e.seq = g.seq) IS NULL ORDER BY g.seq LIMIT 1";
-    let values = vec![conversation.to_vec().into(), signed(after.0).into()];
+    let values = params![conversation, after];
     transaction.first(GRANT.select(), text, values).await
 }
 

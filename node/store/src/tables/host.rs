@@ -3,7 +3,6 @@
 //! An address has one row in its own slot. Its owner has a *claim* in the owner's slot, which is written first. Either counts as
 //! ownership only together with the other.
 
-use sea_orm::Value;
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
@@ -15,6 +14,7 @@ use crate::sql::entity::{self, HOST};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -228,7 +228,7 @@ pub async fn hosted_addresses(database: &Database, after: Option<&Address>) -> R
     let after = after.map(|address| database.keys().account(&address.account()));
     database
         .transact(Access::Read, async |transaction| {
-            let mut values: Vec<Value> = vec![after.map_or_else(Vec::new, |key| key.to_vec()).into()];
+            let mut values = params![after.map_or_else(Vec::new, |key| key.to_vec())];
             let served = transaction.and_served(&mut values).await?;
             let text = format!(
                 "SELECT account, sealed FROM tim_host WHERE hosted = 1 AND account > ?{served} \

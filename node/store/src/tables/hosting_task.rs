@@ -17,6 +17,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
 use crate::sql::model::Model;
+use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -129,10 +130,7 @@ pub async fn list(
         .read(async |transaction| {
             let slot = subject.slot();
             transaction.admit_slot(slot, epoch, Access::Read).await?;
-            let values = vec![
-                (slot.0 as i32).into(),
-                task_subject_key(database, subject).to_vec().into(),
-            ];
+            let values = params![slot, task_subject_key(database, subject)];
             let found = tasks_where(transaction, condition, values).await?;
             let tasks = found.into_iter().filter_map(|queued| queued.task).collect();
             Ok(tasks)

@@ -23,6 +23,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, FenceState};
 use crate::sql::keys::RowKey;
 use crate::sql::lookup::target_row;
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::statement::{KeyColumn, KeyRows, key_rows};
 use crate::sql::store::Database;
@@ -37,6 +38,8 @@ pub use presence::{put_presence_events, reported_online};
 
 /// Most events that are read at once.
 pub const MAX_EVENTS_READ: u32 = 1_000;
+/// The `target` of push notices, which share the table with the events.
+pub(crate) const PUSH_NOTICE: i16 = 4;
 
 impl MessageChanges {
     fn include(self, change: MessageChange) -> bool {
@@ -147,7 +150,7 @@ impl Recipient {
         match self {
             Self::Webhook => 1,
             Self::LoginStates => 2,
-            // 3 is the online marker, and 4 a push notice.
+            // 3 is `ONLINE_MARKER`, and 4 is `PUSH_NOTICE`.
             Self::Router => 5,
             Self::Tenant(queue) => queue.into(),
         }
@@ -388,7 +391,7 @@ async fn events_of(
         queue: target,
         columns: "slot, event, sealed",
         condition: "target = ? AND sent = 0 AND (made_ns <> ? OR event > ?)",
-        values: vec![target.into(), at_ns.into(), id.to_vec().into()],
+        values: params![target, at_ns, id],
         order: ["made_ns", "event"],
         units_per_ms: 1_000_000,
         since: at_ns,
@@ -409,7 +412,7 @@ pub async fn count_waiting_events(
 ) -> Result<u64, StoreError> {
     database
         .transact(Access::Read, async |transaction| {
-            let mut values = vec![to.code().into()];
+            let mut values = params![to.code()];
             let served = transaction.and_served(&mut values).await?;
             let text = format!(
                 "SELECT COUNT(*) FROM (SELECT made_ns FROM tim_outbox WHERE target = ? AND sent = 0{served} \

@@ -16,6 +16,7 @@ use crate::sql::entity::{self, ACCOUNT, PUSH};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -38,7 +39,12 @@ type Contents = Option<(DeviceId, Registration)>;
 /// Receives the index of a device and its stored registration, and returns the one to store.
 type Update<'a> = dyn Fn(usize, Option<Registration>) -> Option<Registration> + Sync + 'a;
 
-fn queue(provider: Provider) -> i16 {
+/// The queue of registrations without a pending wake, and of tombstones. Their `due_ms` is their expiry.
+pub(crate) const IDLE_QUEUE: i16 = 0;
+/// The queues of pending wakes, one per provider, in ascending order.
+pub(crate) const WAKE_QUEUES: [i16; 3] = [queue(Provider::Web), queue(Provider::Apns), queue(Provider::Fcm)];
+
+const fn queue(provider: Provider) -> i16 {
     match provider {
         Provider::Web => 1,
         Provider::Apns => 2,
@@ -132,7 +138,7 @@ pub async fn due_wakes(
         queue: queue(provider).into(),
         columns: "account, device, sealed",
         condition: "queue = ? AND due_ms <= ?",
-        values: vec![queue(provider).into(), now_ms.into()],
+        values: params![queue(provider), now_ms],
         order: ["due_ms", "device"],
         units_per_ms: 1,
         since: i64::MIN,
@@ -167,9 +173,9 @@ fn encode(
     registration: Option<&Registration>,
     version: i64,
 ) -> Result<entity::Push, StoreError> {
-    let (queue, due_ms) = registration.map_or((0, 0), |stored| match stored.pending {
+    let (queue, due_ms) = registration.map_or((IDLE_QUEUE, 0), |stored| match stored.pending {
         Some(pending) => (queue(stored.provider), pending.due_ms),
-        None => (0, stored.expires_ms()),
+        None => (IDLE_QUEUE, stored.expires_ms()),
     });
     let account = database.keys().account(&device.account);
     let key = database.keys().device_class(&device.account, device.class);
@@ -214,9 +220,9 @@ async fn lock_live_device(transaction: &Transaction, device: &DeviceId) -> Resul
         "SELECT LENGTH(credential) FROM tim_account WHERE slot = ? AND account = ?{}",
         transaction.row_lock()
     );
-    let slot = placement::slot(device.account.as_bytes()).0 as i32;
+    let slot = placement::slot(device.account.as_bytes());
     let key = transaction.database.keys().account(&device.account);
-    let values = vec![slot.into(), key.to_vec().into()];
+    let values = params![slot, key];
     let credential = transaction.first(ACCOUNT.select(), &text, values).await?;
     let (list, _) = device::list(transaction, &device.account).await?;
     let identity = list.identity_of(device.class);

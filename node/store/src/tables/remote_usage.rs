@@ -21,6 +21,7 @@ use crate::sql::entity::{self, PEER, REMOTE_USAGE, REPLICA};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::param;
 use crate::sql::seal::place;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
@@ -165,7 +166,7 @@ pub async fn uncounted_conversations(
             let range = transaction.admit_range(from, Slot(SLOT_COUNT), epoch).await?;
             let range = transaction.first_slots(&REPLICA, range, PAGE_ROWS).await?;
             let mut values = range.values();
-            values.push(COUNTED.to_vec().into());
+            values.push(param(COUNTED));
             let rows = transaction.rows(REPLICA.select(), text, values).await?;
             Ok((replica::readable_conversations(database, &rows), range.until))
         })
@@ -297,7 +298,7 @@ async fn count_older_events_in(
         return Ok(None);
     };
     let mut values = transaction.conversation_key(conversation);
-    values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
+    values.push(param(after.map_or_else(Vec::new, |key| key.to_vec())));
     let condition = "slot = ? AND conversation = ? AND event > ?";
     let piece = transaction.find_piece(condition, "event", values).await?;
     let last = piece.rows.last().map(|row: &entity::SignedEvent| row.event.0);

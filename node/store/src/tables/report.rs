@@ -15,6 +15,7 @@ use crate::sql::entity::{self, REPORT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
 use crate::sql::keys::RowKey;
+use crate::sql::param::{param, params};
 use crate::sql::seal::place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -119,23 +120,15 @@ pub async fn list_in_range(
         .transact(Access::Read, async |transaction| {
             let until = transaction.admit_rest_of_range(from, epoch, Access::Read).await?;
             let Position { created_ms, key } = query.after;
-            let mut values: Vec<Value> = vec![
-                i16::from(query.is_resolved).into(),
-                created_ms.into(),
-                created_ms.into(),
-                key.to_vec().into(),
-                query.now_ms.into(),
-                (from.0 as i32).into(),
-                (until.0 as i32).into(),
-            ];
+            let mut values = params![query.is_resolved, created_ms, created_ms, key, query.now_ms, from, until];
             let mut of_tenant = "";
             if let Some(domain) = &query.domain {
                 of_tenant = " AND tenant = ?";
-                values.push(database.keys().report_tenant(domain).to_vec().into());
+                values.push(param(database.keys().report_tenant(domain)));
             }
             // `+ 0` keeps the planner from searching the whole queue for one account.
             let (resolved, of_account) = if let Some(account) = &query.account {
-                values.push(database.keys().account(account).to_vec().into());
+                values.push(param(database.keys().account(account)));
                 ("resolved + 0", " AND accused = ?")
             } else {
                 transaction.order_by_index().await?;
@@ -162,11 +155,11 @@ pub async fn count_open_in_range(
 ) -> Result<(usize, Slot), StoreError> {
     database.transact(Access::Read, async |transaction| {
         let until = transaction.admit_rest_of_range(from, epoch, Access::Read).await?;
-        let mut values: Vec<Value> = vec![query.now_ms.into(), (from.0 as i32).into(), (until.0 as i32).into()];
+        let mut values = params![query.now_ms, from, until];
         let mut of_tenant = "";
         if let Some(domain) = &query.domain {
             of_tenant = " AND tenant = ?";
-            values.push(database.keys().report_tenant(domain).to_vec().into());
+            values.push(param(database.keys().report_tenant(domain)));
         }
         let text = format!(
             "SELECT created_ms FROM tim_report WHERE resolved = 0 AND expires_ms > ? AND {IN_RANGE}{of_tenant} \
@@ -190,8 +183,8 @@ pub async fn remove_in_range(
 ) -> Result<(Removal, Slot), StoreError> {
     let rows = &format!("FROM tim_report WHERE accused = ? AND {IN_RANGE}");
     let values = &|until: Slot| -> Vec<Value> {
-        let key = database.keys().account(accused).to_vec();
-        vec![key.into(), (from.0 as i32).into(), (until.0 as i32).into()]
+        let key = database.keys().account(accused);
+        params![key, from, until]
     };
     // Most accounts have none, and need neither a write nor a quiet range.
     let (has_none, until) = database

@@ -17,6 +17,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
 use crate::sql::model::Model;
+use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::seal::Place;
 use crate::sql::statement::KeyRows;
@@ -271,8 +272,8 @@ pub(crate) async fn classes_of(
         "SELECT conversation, sealed FROM tim_account_conversation \
          WHERE slot = ? AND account = ? AND listed = {DEVICE_CLASS}"
     );
-    let slot = placement::slot(account.as_bytes()).0 as i32;
-    let values = vec![slot.into(), owner.to_vec().into()];
+    let slot = placement::slot(account.as_bytes());
+    let values = params![slot, owner];
     let rows: Vec<(RowKey, Sealed)> = transaction
         .query(ACCOUNT_CONVERSATION.select(), &text, values)
         .await?;

@@ -19,6 +19,7 @@ use crate::sql::entry::StoredEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::{param, params};
 use crate::sql::read::ENTRY_COLUMNS;
 use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::sql::schema::{LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
@@ -67,7 +68,7 @@ impl Log {
 
 /// Returns the parameters of `slot = ? AND conversation = ?`, followed by positions.
 pub(crate) fn key_values((slot, conversation): (Slot, RowKey), positions: &[u64]) -> Vec<sea_orm::Value> {
-    let mut values = vec![slot.0.cast_signed().into(), conversation.to_vec().into()];
+    let mut values = params![slot, conversation];
     values.extend(
         positions
             .iter()
@@ -258,7 +259,7 @@ pub(crate) async fn skip_segments(
     for name in &names {
         let mut values = key_values(log.key, &[behind.0]);
         let pseudonym = transaction.database.keys().pseudonym(&log.key.1, name);
-        values.push(pseudonym.to_vec().into());
+        values.push(param(pseudonym));
         let last_seq: Option<u64> = transaction.first(SEGMENT_ACCOUNT.select(), text, values).await?;
         start = last_seq.map_or(start, |last_seq| start.min(last_seq.saturating_sub(SEGMENT)));
     }
@@ -273,14 +274,7 @@ pub(crate) async fn unindex(
 ) -> Result<(), StoreError> {
     let text = "DELETE FROM tim_segment_account WHERE slot = ? AND conversation = ? AND pseudonym = ?";
     let mut values = key_values(key, &[]);
-    values.push(
-        transaction
-            .database
-            .keys()
-            .pseudonym(&key.1, account)
-            .to_vec()
-            .into(),
-    );
+    values.push(param(transaction.database.keys().pseudonym(&key.1, account)));
     transaction
         .run(SEGMENT_ACCOUNT.delete(), text, values)
         .await

@@ -17,6 +17,7 @@ use crate::sql::entity::{self, SIGNED_EVENT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Removal;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -122,7 +123,7 @@ pub(crate) async fn proof_of_erasure(
         "SELECT event, body FROM tim_signed_event WHERE conversation = ? AND message = ? AND erased = 1 \
          ORDER BY event LIMIT {PROOFS_SEARCHED}"
     );
-    let values = vec![conversation.to_vec().into(), group.to_vec().into()];
+    let values = params![conversation, group];
     let rows: Vec<(RowKey, Sealed)> = transaction.query(SIGNED_EVENT.select(), &text, values).await?;
     for (event, sealed) in rows {
         let body: Body = transaction

@@ -9,6 +9,7 @@ use super::pages::IS_HEAP;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::schema::Table;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
@@ -31,7 +32,7 @@ pub(super) async fn defer_indexes(transaction: &Transaction, table: &Table) -> R
         .await?;
     for (name, removal, definition) in indexes {
         let text = "INSERT INTO tim_copy (operation, table_code, slot, row_key, rows_copied, done) VALUES (?, 0, 0, ?, 0, 0)";
-        let values = vec![name.into(), definition.into_bytes().into()];
+        let values = params![name, definition.into_bytes()];
         transaction.run(summary("INSERT", TABLE), text, values).await?;
         transaction.run_plain(summary("DROP", ""), &removal).await?;
     }
@@ -61,7 +62,7 @@ async fn build_deferred_index(
     await_index_builds(transaction).await?;
     let text = "DELETE FROM tim_copy WHERE operation = ? RETURNING convert_from(row_key, 'UTF8')";
     let definition: Option<String> = transaction
-        .first(summary("DELETE", TABLE), text, vec![name.into()])
+        .first(summary("DELETE", TABLE), text, params![name])
         .await?;
     let Some(definition) = definition else {
         return Ok(());

@@ -18,6 +18,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::{Database, Store, StoreConfig};
 use crate::sql::transaction::{Transaction, summary};
 use crate::system::migration::{self, RESTORE_MARKER};
@@ -237,9 +238,9 @@ impl Restore {
             let (condition, values): (&str, Vec<Value>) = match index {
                 0 => (
                     "rows_copied = ? AND slot = ?",
-                    vec![token.into(), seen.token.into(), seen.heartbeat.into()],
+                    params![token, seen.token, seen.heartbeat],
                 ),
-                _ => ("rows_copied < ?", vec![token.into(), token.into()]),
+                _ => ("rows_copied < ?", params![token, token]),
             };
             let update = &format!(
                 "UPDATE tim_copy SET rows_copied = ?, slot = 0, done = {COPYING} WHERE {ROW} AND {condition}"
@@ -265,7 +266,7 @@ impl Restore {
     /// Records in a transaction that holds the lease that its database is complete and verified.
     pub(super) async fn mark_verified(&self, transaction: &Transaction) -> Result<(), StoreError> {
         let text = format!("UPDATE tim_copy SET done = {VERIFIED}, row_key = ? WHERE {ROW}");
-        let values = vec![self.source.clone().into()];
+        let values = params![self.source.clone()];
         transaction
             .run(summary("UPDATE", TABLE), &text, values)
             .await
@@ -290,7 +291,7 @@ impl Restore {
                     delete_restore_progress(transaction, Subject::Check).await?;
                     delete_restore_progress(transaction, Subject::Plan).await?;
                     let text = "UPDATE tim_binding SET cluster = ? WHERE id = 1";
-                    let values = vec![self.cluster.as_str().into()];
+                    let values = params![self.cluster.as_str()];
                     transaction
                         .run(summary("UPDATE", "tim_binding"), text, values)
                         .await?;
@@ -336,7 +337,7 @@ async fn insert_lease(transaction: &Transaction) -> Result<(), StoreError> {
          VALUES ('/restore', 0, {RELEASED}, ?, 0, {COPYING}) {conflict}"
     );
     transaction
-        .run(summary("INSERT", TABLE), &text, vec![Vec::<u8>::new().into()])
+        .run(summary("INSERT", TABLE), &text, params![Vec::<u8>::new()])
         .await
         .map(drop)
 }
@@ -347,7 +348,7 @@ pub(super) async fn hold_lease(transaction: &Transaction, token: i64) -> Result<
         "UPDATE tim_copy SET slot = (slot + 1) % 1000000000 WHERE {ROW} AND rows_copied = ? AND done < {COMPLETE}"
     );
     match transaction
-        .run(summary("UPDATE", TABLE), &text, vec![token.into()])
+        .run(summary("UPDATE", TABLE), &text, params![token])
         .await?
     {
         1 => Ok(()),

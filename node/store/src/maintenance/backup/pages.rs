@@ -13,6 +13,7 @@ use super::view::View;
 use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::rows::{MAX_PIECE_BYTES, encrypted_length};
 use crate::sql::schema::Table;
 use crate::sql::statement::Row;
@@ -49,14 +50,12 @@ impl Pages {
     fn condition(&self, wanted: &[usize]) -> (&'static str, Vec<Value>) {
         let at = |index: usize| address(&self.versions[index]);
         match *wanted {
-            [first, .., last] if last - first + 1 == wanted.len() => {
-                (BETWEEN, vec![at(first).into(), at(last).into()])
-            }
+            [first, .., last] if last - first + 1 == wanted.len() => (BETWEEN, params![at(first), at(last)]),
             _ => {
                 let list = Vec::from_iter(wanted.iter().map(|index| format!("\"{}\"", at(*index))));
                 (
                     "ctid = ANY (?::text::tid[])",
-                    vec![format!("{{{}}}", list.join(",")).into()],
+                    params![format!("{{{}}}", list.join(","))],
                 )
             }
         }
@@ -120,7 +119,7 @@ impl View {
         );
         // A new column changes the rows, but not their versions.
         let seed = xxh3_64_with_seed(table.column_list().as_bytes(), self.salt);
-        let mut values = vec![Value::from(seed.cast_signed())];
+        let mut values = params![seed.cast_signed()];
         // No row has the line 0.
         let bounds = [first, first.saturating_add(Pages::per_chunk(chunk_bytes))];
         values.extend(bounds.map(|page| Value::from(format!("({page},0)"))));

@@ -11,6 +11,7 @@ use super::row_hash;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::statement::Row;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
@@ -144,7 +145,7 @@ pub(super) async fn restore_progress(
 ) -> Result<BTreeMap<i16, Record>, Report> {
     let read = database.transact(Access::Read, async |transaction| {
         let text = "SELECT table_code, rows_copied, row_key FROM tim_copy WHERE operation = ?";
-        let values = vec![subject.operation().into()];
+        let values = params![subject.operation()];
         transaction
             .query::<(i16, i64, Vec<u8>)>(summary("SELECT", TABLE), text, values)
             .await
@@ -173,12 +174,7 @@ pub(super) async fn save_restore_progress(
     let text = format!(
         "INSERT INTO tim_copy (operation, table_code, rows_copied, row_key, slot, done) VALUES (?, ?, ?, ?, 0, 0) {conflict}"
     );
-    let values = vec![
-        subject.operation().into(),
-        table.into(),
-        record.0.into(),
-        record.1.clone().into(),
-    ];
+    let values = params![subject.operation(), table, record.0, record.1.clone()];
     transaction
         .run_later(summary("INSERT", TABLE), &text, values)
         .await
@@ -191,7 +187,7 @@ pub(super) async fn delete_restore_progress(
 ) -> Result<(), StoreError> {
     let text = "DELETE FROM tim_copy WHERE operation >= ? AND operation < ?";
     let name = subject.operation();
-    let values = vec![name.clone().into(), format!("{name}z").into()];
+    let values = params![name.clone(), format!("{name}z")];
     transaction
         .run_later(summary("DELETE", TABLE), text, values)
         .await

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use sea_orm::Value;
 use tim_catalogue::{Report, storage};
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::Slot;
@@ -19,6 +18,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Fence};
+use crate::sql::param::params;
 use crate::sql::rows::{Behind, Piece, SlotRange};
 use crate::sql::schema::Table;
 use crate::sql::statement::Row;
@@ -219,11 +219,11 @@ impl Writer<'_> {
             .ok_or_else(|| database.missing_key(newest))?;
         let text = "INSERT INTO tim_storage_key (id, required, active, completed, table_code, last_slot, last_key) \
                     VALUES (1, ?, ?, ?, 0, 0, ?)";
-        let values: Vec<Value> = vec![
-            tag.0.cast_signed().into(),
-            i64::from(newest).into(),
-            i64::from(self.settings.oldest_key).into(),
-            Vec::<u8>::new().into(),
+        let values = params![
+            tag.0.cast_signed(),
+            i64::from(newest),
+            i64::from(self.settings.oldest_key),
+            Vec::<u8>::new()
         ];
         transaction
             .run(summary("INSERT", "tim_storage_key"), text, values)
@@ -244,7 +244,7 @@ impl Writer<'_> {
         let text = "UPDATE tim_binding SET schema_minimum = schema_minimum % 1000 + ? WHERE id = 1";
         let level = migration::encode_level(StoredLevel::at(self.settings.level));
         transaction
-            .run(summary("UPDATE", "tim_binding"), text, vec![level.into()])
+            .run(summary("UPDATE", "tim_binding"), text, params![level])
             .await?;
         if let Some(record) = self.settings.data_center.first() {
             let text = "INSERT INTO tim_data_center (id, record) VALUES (1, ?)";
@@ -252,7 +252,7 @@ impl Writer<'_> {
                 .run(
                     summary("INSERT", "tim_data_center"),
                     text,
-                    vec![record.clone().into()],
+                    params![record.clone()],
                 )
                 .await?;
         }

@@ -8,6 +8,7 @@ use super::view::View;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::transaction::summary;
 
 const TABLE: &str = "tim_copy";
@@ -38,7 +39,7 @@ impl View {
         let (name, salt) = previous.unwrap_or((0, self.salt));
         let text =
             format!("SELECT {SERVER}, EXISTS (SELECT 1 FROM tim_copy WHERE operation = ? AND {IS_ORIGINAL})");
-        let values = vec![operation(name).into()];
+        let values = params![operation(name)];
         let found: Option<(String, bool)> = self
             .transaction
             .first(summary("SELECT", TABLE), &text, values)
@@ -67,7 +68,7 @@ impl View {
              SELECT ?, 0, 0, ''::bytea, txid_current(), 0 WHERE {SERVER} = ?"
         );
         let written = self.database().transact(Access::Write, async |transaction| {
-            let values = vec![operation(name).into(), server.into()];
+            let values = params![operation(name), server];
             transaction.run(summary("INSERT", TABLE), text, values).await
         });
         written.await.map(drop)

@@ -13,6 +13,7 @@ use crate::sql::entry::StoredEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::packed::{self, Packed};
+use crate::sql::param::param;
 use crate::sql::queries::Query;
 use crate::sql::read;
 use crate::sql::schema::LANE;
@@ -187,7 +188,7 @@ async fn entries_in(
     );
     let mut values = transaction.conversation_key(&gap.conversation);
     for seq in [gap.after, gap.until] {
-        values.push(i64::try_from(seq.0).unwrap_or(i64::MAX).into());
+        values.push(param(seq));
     }
     values.extend(parameter.map(sea_orm::Value::from));
     transaction.query(MESSAGE.select(), &text, values).await

@@ -3,6 +3,7 @@
 use crate::sql::column::Flag;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::scan::Position;
 use crate::sql::schema::{CHANGE, Table};
 use crate::sql::transaction::{Transaction, summary};
@@ -35,7 +36,7 @@ pub(super) async fn checkpoints(
 ) -> Result<Vec<Checkpoint>, StoreError> {
     let text = "SELECT table_code, slot, row_key, rows_copied, done FROM tim_copy WHERE operation = ?";
     let rows: Vec<(i16, i32, Vec<u8>, u64, Flag)> = transaction
-        .query(summary("SELECT", CHECKPOINTS), text, vec![operation.into()])
+        .query(summary("SELECT", CHECKPOINTS), text, params![operation])
         .await?;
     let known = rows
         .into_iter()
@@ -55,7 +56,7 @@ pub(super) async fn checkpoints(
 pub(super) async fn delete_checkpoints(transaction: &Transaction, operation: &str) -> Result<(), StoreError> {
     let text = "DELETE FROM tim_copy WHERE operation = ?";
     transaction
-        .run_later(summary("DELETE", CHECKPOINTS), text, vec![operation.into()])
+        .run_later(summary("DELETE", CHECKPOINTS), text, params![operation])
         .await
 }
 
@@ -65,13 +66,13 @@ pub(super) async fn write_checkpoint(
     checkpoint: &Checkpoint,
 ) -> Result<(), StoreError> {
     let (slot, key) = checkpoint.position.to_columns(checkpoint.table);
-    let values = vec![
-        operation.into(),
-        checkpoint.table.code.into(),
-        slot.into(),
-        key.into(),
-        (checkpoint.rows as i64).into(),
-        i16::from(checkpoint.done).into(),
+    let values = params![
+        operation,
+        checkpoint.table.code,
+        slot,
+        key,
+        checkpoint.rows as i64,
+        i16::from(checkpoint.done)
     ];
     const OTHERS: [&str; 4] = ["slot", "row_key", "rows_copied", "done"];
     let suffix = match transaction.engine() {

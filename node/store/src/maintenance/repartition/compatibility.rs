@@ -10,6 +10,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::rows::SlotRange;
 use crate::sql::schema::CHANGE;
 use crate::sql::store::Database;
@@ -77,7 +78,7 @@ pub(crate) async fn check_known_schema(
 
 /// Fails if a newer coordinator has copied a table that this version could not delete from the target.
 pub(super) async fn check_known_copies(transaction: &Transaction, operation: &str) -> Result<(), StoreError> {
-    let values = vec![operation.into()];
+    let values = params![operation];
     match unknown_code(transaction, CHECKPOINTS, "operation = ?", values).await? {
         Some(code) => Err(unknown_schema(
             &transaction.database,

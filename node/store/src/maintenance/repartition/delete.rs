@@ -10,6 +10,7 @@ use super::sweep::Budget;
 use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
+use crate::sql::param::{param, params};
 use crate::sql::rows::{MAX_PIECE_ROWS, SlotRange, condition};
 use crate::sql::scan::{Position, Scan};
 use crate::sql::schema::CHANGE;
@@ -74,7 +75,7 @@ pub(super) async fn restart_cleanups(transaction: &Transaction) -> Result<(), St
 
 async fn discard_positions(transaction: &Transaction, prefix: &str) -> Result<(), StoreError> {
     let text = "DELETE FROM tim_copy WHERE operation > ? AND operation < ?";
-    let values = vec![prefix.into(), format!("{prefix}z").into()];
+    let values = params![prefix, format!("{prefix}z")];
     transaction
         .run_later(summary("DELETE", CHECKPOINTS), text, values)
         .await
@@ -107,7 +108,7 @@ async fn delete_in_key_order(
     let rows = keys.rows.len() as u64;
     if rows > 0 {
         let (condition, mut values) = condition(transaction.engine(), table, scan.range, &position.behind());
-        values.push(rows.cast_signed().into());
+        values.push(param(rows.cast_signed()));
         let key = table.key_list();
         let batch = format!("FROM {name} WHERE {condition} ORDER BY {key} LIMIT ?");
         let text = match transaction.engine() {

@@ -13,6 +13,7 @@ use super::raise_at;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Fence, FenceState, Moving};
+use crate::sql::param::params;
 use crate::sql::rows::SlotRange;
 use crate::sql::store::Database;
 use crate::sql::timeline::TABLE;
@@ -249,7 +250,7 @@ pub(crate) async fn abort_repartitions_in(
 /// Records that the rows under the `moved` fence of this epoch are whole.
 pub(super) async fn set_retained(transaction: &Transaction, epoch: Epoch) -> Result<(), StoreError> {
     let text = "UPDATE tim_timeline SET retained_epoch = ? WHERE id = 1";
-    let values = vec![epoch.0.cast_signed().into()];
+    let values = params![epoch.0.cast_signed()];
     transaction
         .run(summary("UPDATE", TABLE), text, values)
         .await
@@ -259,7 +260,7 @@ pub(super) async fn set_retained(transaction: &Transaction, epoch: Epoch) -> Res
 /// Undoes [`set_retained`]. Returns whether the rows were whole.
 pub(super) async fn end_retention(transaction: &Transaction, epoch: Epoch) -> Result<bool, StoreError> {
     let text = "UPDATE tim_timeline SET retained_epoch = 0 WHERE id = 1 AND retained_epoch = ?";
-    let values = vec![epoch.0.cast_signed().into()];
+    let values = params![epoch.0.cast_signed()];
     Ok(transaction.run(summary("UPDATE", TABLE), text, values).await? == 1)
 }
 

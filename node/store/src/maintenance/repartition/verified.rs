@@ -7,6 +7,7 @@ use tim_core::id::Epoch;
 use super::checkpoint::{CHECKPOINTS, delete_checkpoints};
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::scan::Position;
 use crate::sql::schema::{CHANGE, Table};
 use crate::sql::transaction::{Transaction, summary};
@@ -46,7 +47,7 @@ impl Verified {
         let name = format!("{PREFIX}{}", epoch.0);
         let text = "SELECT table_code, slot, row_key, rows_copied, done FROM tim_copy WHERE operation = ?";
         let rows: Vec<(i16, i32, Vec<u8>, i64, i16)> = transaction
-            .query(summary("SELECT", CHECKPOINTS), text, vec![name.as_str().into()])
+            .query(summary("SELECT", CHECKPOINTS), text, params![name.as_str()])
             .await?;
         let mut tables = BTreeMap::new();
         for (code, slot, key, identity, passes) in rows {
@@ -72,14 +73,7 @@ impl Verified {
                 Stage::Done => (2, &Position::Start),
             };
             let (slot, key) = position.to_columns(Table::of_code(code).unwrap_or(&CHANGE));
-            values.extend([
-                self.name.as_str().into(),
-                code.into(),
-                slot.into(),
-                key.into(),
-                (*identity).into(),
-                passes.into(),
-            ]);
+            values.extend(params![self.name.as_str(), code, slot, key, *identity, passes]);
         }
         let text = format!(
             "INSERT INTO tim_copy (operation, table_code, slot, row_key, rows_copied, done) VALUES {}",

@@ -14,6 +14,7 @@ use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{self, ANNOTATION, EVENT, MEMBER, MESSAGE, SEGMENT_ACCOUNT};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::schema::LANE;
 use crate::sql::statement::{KeyRows, join, key_rows};
@@ -153,11 +154,7 @@ async fn trim_references(
     if ends_segment {
         let text = "DELETE FROM tim_segment_account WHERE conversation = ? AND last_seq <= ? AND version > 0";
         transaction
-            .run(
-                SEGMENT_ACCOUNT.delete(),
-                text,
-                vec![conversation.to_vec().into(), up_to.into()],
-            )
+            .run(SEGMENT_ACCOUNT.delete(), text, params![conversation, up_to])
             .await?;
     }
     if candidate.is_signed {
@@ -186,7 +183,7 @@ async fn trim_events(
     up_to: i64,
 ) -> Result<(), StoreError> {
     let text = "SELECT mid FROM tim_event WHERE slot = ? AND conversation = ? AND seq <= ?";
-    let values = vec![(slot.0 as i32).into(), conversation.to_vec().into(), up_to.into()];
+    let values = params![slot, conversation, up_to];
     let mids: Vec<Mid> = transaction.query(EVENT.select(), text, values).await?;
     replica::delete_events(transaction, slot, conversation, up_to).await?;
     replica::update(transaction, slot, conversation, |replica| {

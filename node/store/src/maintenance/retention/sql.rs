@@ -8,6 +8,7 @@ use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
 use crate::sql::lookup::target_row;
+use crate::sql::param::params;
 use crate::sql::schema::{Column, LANE, Table};
 use crate::sql::statement::{KeyRows, key_rows};
 use crate::sql::transaction::Transaction;
@@ -68,11 +69,7 @@ pub(super) async fn ranges<T: FromColumns>(
         ));
         let unused = ((Slot(0), RowKey::default()), 0);
         let ((slot, conversation), seq) = bounds.get(index).unwrap_or(&unused);
-        values.extend([
-            slot.0.cast_signed().into(),
-            conversation.to_vec().into(),
-            seq.cast_signed().into(),
-        ]);
+        values.extend(params![slot, conversation, seq.cast_signed()]);
     }
     let rows: Vec<(usize, T)> = transaction
         .query(table.select(), &texts.join(" UNION ALL "), values)

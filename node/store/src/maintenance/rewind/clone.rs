@@ -6,12 +6,13 @@ use tim_core::rewind::{HighWaterMark, RESTORED};
 
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::schema::JOURNAL;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::timeline::TABLE;
 use crate::sql::transaction::summary;
-use crate::system::migration;
+use crate::system::migration::{self, GENERATION_ROW, GROUP_ROW};
 
 /// What a database records of the cluster that has used it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,23 +73,35 @@ pub async fn ancestry(database: &Database) -> Result<Option<Ancestry>, StoreErro
     if migration::is_missing_file(database) {
         return Ok(None);
     }
-    database.transact(Access::Read, async |transaction| {
-        if !migration::has_table(transaction, TABLE).await? || !migration::has_table(transaction, "tim_binding").await? {
-            return Ok(None);
-        }
-        let text = "SELECT t.mark, t.rewind_epoch, t.repair_since_ms, (SELECT raft_id FROM tim_bootstrap WHERE id = 2), \
-            (SELECT raft_id FROM tim_bootstrap WHERE id = 1) FROM tim_timeline t CROSS JOIN tim_binding b \
-            WHERE t.id = 1 AND b.id = 1 AND b.cluster = ? AND b.name = ?";
-        let values = vec![database.inner.shared.cluster.as_str().into(), database.name().as_str().into()];
-        let rows = transaction.rows(summary("SELECT", TABLE), text, values).await?;
-        let Some(row) = rows.first() else {
-            return Ok(None);
-        };
-        let (mark, rewind_epoch, since_ms, group): (u64, u64, i64, Option<(u64, i64)>) = database.decode(row)?;
-        let epoch = HighWaterMark(mark).epoch();
-        Ok(Some(Ancestry { epoch, is_restored: rewind_epoch == epoch && since_ms == i64::MAX, group }))
-    })
-    .await
+    database
+        .transact(Access::Read, async |transaction| {
+            if !migration::has_table(transaction, TABLE).await?
+                || !migration::has_table(transaction, "tim_binding").await?
+            {
+                return Ok(None);
+            }
+            let text = &format!(
+                "SELECT t.mark, t.rewind_epoch, t.repair_since_ms, \
+         (SELECT raft_id FROM tim_bootstrap WHERE id = {GENERATION_ROW}), \
+         (SELECT raft_id FROM tim_bootstrap WHERE id = {GROUP_ROW}) \
+         FROM tim_timeline t CROSS JOIN tim_binding b \
+         WHERE t.id = 1 AND b.id = 1 AND b.cluster = ? AND b.name = ?"
+            );
+            let values = params![database.inner.shared.cluster.as_str(), database.name().as_str()];
+            let rows = transaction.rows(summary("SELECT", TABLE), text, values).await?;
+            let Some(row) = rows.first() else {
+                return Ok(None);
+            };
+            let (mark, rewind_epoch, since_ms, group): (u64, u64, i64, Option<(u64, i64)>) =
+                database.decode(row)?;
+            let epoch = HighWaterMark(mark).epoch();
+            Ok(Some(Ancestry {
+                epoch,
+                is_restored: rewind_epoch == epoch && since_ms == i64::MAX,
+                group,
+            }))
+        })
+        .await
 }
 
 /// Returns whether the database is on another server than the one that wrote it, or its restore has been declared.
@@ -108,11 +121,11 @@ pub async fn bind_clone(database: &Database, cluster: &str) -> Result<(), StoreE
             migration::check_binding(transaction).await?;
             let text = "UPDATE tim_binding SET cluster = ? WHERE id = 1";
             transaction
-                .run(summary("UPDATE", "tim_binding"), text, vec![cluster.into()])
+                .run(summary("UPDATE", "tim_binding"), text, params![cluster])
                 .await?;
             let text = "UPDATE tim_timeline SET server = ? WHERE id = 1";
             transaction
-                .run(summary("UPDATE", TABLE), text, vec![RESTORED.into()])
+                .run(summary("UPDATE", TABLE), text, params![RESTORED])
                 .await?;
             let text = "DELETE FROM tim_bootstrap";
             transaction

@@ -11,6 +11,7 @@ use super::writers::writers_in;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::schema::JOURNAL;
 use crate::sql::store::{Database, Store};
 use crate::sql::tag_search::TagSearch;
@@ -252,11 +253,11 @@ pub(super) async fn branch_floor(transaction: &Transaction) -> Result<HighWaterM
 pub(super) async fn declare_incomplete(transaction: &Transaction, since_ms: i64) -> Result<(), StoreError> {
     let text = "UPDATE tim_timeline SET server = ?, marked_ms = CASE WHEN marked_ms > ? THEN ? ELSE marked_ms END \
                 WHERE id = 1 AND rewind_epoch <= ?";
-    let values = vec![
-        INCOMPLETE.into(),
-        since_ms.into(),
-        since_ms.into(),
-        transaction.rewind_epoch().cast_signed().into(),
+    let values = params![
+        INCOMPLETE,
+        since_ms,
+        since_ms,
+        transaction.rewind_epoch().cast_signed()
     ];
     transaction
         .run(summary("UPDATE", TABLE), text, values)

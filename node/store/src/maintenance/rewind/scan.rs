@@ -10,6 +10,7 @@ use crate::sql::entity::{self, CONVERSATION, MESSAGE, ROOM_MEMBER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::read::{self, ENTRY_COLUMNS};
 use crate::sql::rows::{Behind, SlotRange};
 use crate::sql::schema::LANE;
@@ -184,7 +185,7 @@ async fn all_members(
     key: &RowKey,
 ) -> Result<Vec<RoomMember>, StoreError> {
     let text = "SELECT account, standing, sealed FROM tim_room_member WHERE slot = ? AND conversation = ?";
-    let values = vec![(slot as i32).into(), key.to_vec().into()];
+    let values = params![slot as i32, key];
     let rows = transaction.rows(ROOM_MEMBER.select(), text, values).await?;
     Ok(rows
         .iter()
@@ -208,7 +209,7 @@ async fn accounts_of_chat(
     );
     let (mut named, mut after) = (BTreeSet::new(), 0_i64);
     for _ in 0..ENTRIES_MAX / ENTRIES_PER_QUERY {
-        let values = vec![(slot as i32).into(), key.to_vec().into(), after.into()];
+        let values = params![slot as i32, key, after];
         let rows = transaction.rows(MESSAGE.select(), &text, values).await?;
         for row in &rows {
             after = database.decode(row)?;

@@ -14,6 +14,7 @@ use crate::sql::decode::from_columns;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::receipts::new_tag;
 use crate::sql::store::{Database, Store};
 use crate::sql::transaction::{Transaction, summary};
@@ -149,7 +150,7 @@ pub async fn close_stopped_writers(database: &Database) -> Result<(), StoreError
                 transaction.check_timeline().await?;
                 let text = "UPDATE tim_writer SET state = ? WHERE process = ? AND state <> ?";
                 let closed = WriterState::Closed as i64;
-                let values = vec![closed.into(), writer.process.cast_signed().into(), closed.into()];
+                let values = params![closed, writer.process.cast_signed(), closed];
                 transaction.run(summary("UPDATE", TABLE), text, values).await
             })
             .await?;
@@ -168,11 +169,11 @@ pub async fn set_writer_state(
         .transact(Access::Write, async |transaction| {
             branch_floor(transaction).await?;
             let text = "UPDATE tim_writer SET state = ? WHERE node = ? AND mark = ? AND state = ?";
-            let values: Vec<Value> = vec![
-                (state as i64).into(),
-                writer.node.as_str().into(),
-                writer.mark.0.cast_signed().into(),
-                (writer.state as i64).into(),
+            let values = params![
+                state as i64,
+                writer.node.as_str(),
+                writer.mark.0.cast_signed(),
+                writer.state as i64
             ];
             transaction
                 .run(summary("UPDATE", TABLE), text, values)
@@ -237,7 +238,7 @@ pub(super) async fn writers_in(transaction: &Transaction) -> Result<Vec<Writer>,
 async fn write_writer(transaction: &Transaction, writer: &Writer) -> Result<(), StoreError> {
     let mark = writer.mark.0.cast_signed();
     let text = "DELETE FROM tim_writer WHERE state = ? AND mark < ?";
-    let values = vec![(WriterState::Closed as i64).into(), (mark - CLOSED_TICKS).into()];
+    let values = params![WriterState::Closed as i64, mark - CLOSED_TICKS];
     transaction.run(summary("DELETE", TABLE), text, values).await?;
     let conflict = match transaction.engine() {
         Engine::MySql => "ON DUPLICATE KEY UPDATE",
@@ -247,7 +248,7 @@ async fn write_writer(transaction: &Transaction, writer: &Writer) -> Result<(), 
         "INSERT INTO tim_writer (node, process, state, mark) VALUES (?, ?, ?, ?) {conflict} process = ?, state = ?, mark = ?"
     );
     let numbers = [writer.process.cast_signed(), writer.state as i64, mark];
-    let mut values = vec![Value::from(writer.node.as_str())];
+    let mut values = params![writer.node.as_str()];
     values.extend(numbers.repeat(2).into_iter().map(Value::from));
     transaction
         .run(summary("INSERT", TABLE), &text, values)

@@ -13,6 +13,7 @@ use crate::sql::entity::{ANNOTATION, EVENT, MESSAGE};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::key_state::TABLE;
+use crate::sql::param::params;
 use crate::sql::rows::SlotRange;
 use crate::sql::scan::{Position, Scan, Scanned};
 use crate::sql::schema::{Kind, Table};
@@ -207,7 +208,7 @@ async fn save_scan_position(transaction: &Transaction, next: Option<Progress>) -
     };
     let (slot, key) = next.to_columns();
     let text = "UPDATE tim_storage_key SET table_code = ?, last_slot = ?, last_key = ? WHERE id = 1";
-    let values = vec![next.table.code.into(), slot.into(), key.into()];
+    let values = params![next.table.code, slot, key];
     transaction.run(summary("UPDATE", TABLE), text, values).await?;
     Ok(())
 }

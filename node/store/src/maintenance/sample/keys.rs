@@ -7,11 +7,11 @@ use sea_orm::Value;
 use tim_core::id::Slot;
 
 use super::{Sample, Source, row_bytes, sampled};
-use crate::sql::column::KeyedId;
 use crate::sql::decode::{FromColumns, Length};
 use crate::sql::entity::{CONVERSATION, MESSAGE};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::param;
 use crate::sql::rows::SlotRange;
 use crate::sql::schema::{LANE, Table};
 
@@ -187,9 +187,9 @@ fn probe_query(batch: &[Probe]) -> (String, Vec<Value>) {
             "SELECT {index}, {bytes}, timestamp_ns FROM tim_message \
              WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq = ?"
         ));
-        values.push((probe.slot.0 as i32).into());
-        values.push(KeyedId(probe.conversation).into());
-        values.push(probe.seq.into());
+        values.push(param(probe.slot));
+        values.push(param(probe.conversation));
+        values.push(param(probe.seq));
     }
     (selects.join(" UNION ALL "), values)
 }

@@ -6,6 +6,7 @@ use tim_core::id::Slot;
 use super::{BUCKET_SLOTS, Sample, Source, row_bytes, sampled};
 use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::rows::SlotRange;
 use crate::sql::schema::Table;
 use crate::sql::transaction::Transaction;
@@ -83,7 +84,7 @@ pub(crate) async fn rows(
     table: &'static Table,
     range: SlotRange,
 ) -> Result<u64, StoreError> {
-    let pages = transaction.number(table, PAGES, vec![table.name.into()]).await?;
+    let pages = transaction.number(table, PAGES, params![table.name]).await?;
     let stride = (pages / ROUND_PAGES) | 1;
     let text = format!(
         "SELECT COUNT(*) FROM generate_series(?::bigint, ?::bigint, ?::bigint) page, \

@@ -8,6 +8,7 @@ use crate::sql::entity::ACCOUNT;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::tables::account_row::{self, ADDRESS_CREDENTIAL};
 
@@ -35,7 +36,7 @@ async fn scan_names(
 ) -> Result<(bool, Option<Position>), StoreError> {
     database
         .transact(Access::Read, async |transaction| {
-            let mut values = vec![slot.into(), slot.into(), key.to_vec().into()];
+            let mut values = params![slot, slot, key];
             let served = transaction.and_served(&mut values).await?;
             let text = format!(
                 "SELECT slot, account, credential FROM tim_account \

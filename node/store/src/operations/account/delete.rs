@@ -1,6 +1,6 @@
 //! Begins an account's deletion. [`crate::erase`] has the later steps.
 
-use tim_core::id::{DataCenterNumber, Epoch, Slot};
+use tim_core::id::{DataCenterNumber, Epoch};
 use tim_core::placement;
 
 use super::record::{local_writer, write_tombstone};
@@ -8,6 +8,7 @@ use crate::sql::decode::Length;
 use crate::sql::entity::{self, ACCOUNT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::deletion::{self, Deletion};
@@ -39,13 +40,13 @@ pub(crate) async fn begin_deletion_in(
     informed: Option<DataCenterNumber>,
 ) -> Result<Option<Deletion>, StoreError> {
     let key = transaction.database.keys().account(&wanted.account);
-    let slot = placement::slot(wanted.account.as_bytes()).0 as i32;
+    let slot = placement::slot(wanted.account.as_bytes());
     let lock = transaction.row_lock();
     let text =
         format!("SELECT version, LENGTH(credential) FROM tim_account WHERE slot = ? AND account = ?{lock}");
-    let values = vec![slot.into(), key.to_vec().into()];
+    let values = params![slot, key];
     let account: Option<(i64, Length)> = transaction.first(ACCOUNT.select(), &text, values).await?;
-    let row: Option<entity::AccountDeletion> = transaction.lock((Slot(slot.cast_unsigned()), key)).await?;
+    let row: Option<entity::AccountDeletion> = transaction.lock((slot, key)).await?;
     let task_version = row.as_ref().map_or(0, |row| row.version) + 1;
     let task = row
         .map(|row| deletion::decode(&transaction.database, (key, row.begun_ms, row.sealed)))

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use sea_orm::Value;
 use tim_core::account_keys::KeysVersion;
 use tim_core::border::account::Stamps;
 use tim_core::id::{AccountId, Slot};
@@ -14,6 +13,7 @@ use crate::sql::column::Sealed;
 use crate::sql::entity::{ACCOUNT, ACCOUNT_CONVERSATION, ACCOUNT_KEYS};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::roster::{DEVICE_CLASS, DEVICES};
@@ -40,7 +40,7 @@ pub(crate) async fn digests(
     to: Slot,
 ) -> Result<Vec<AccountDigest>, StoreError> {
     let database = &transaction.database;
-    let range = || -> Vec<Value> { vec![(from.0 as i32).into(), (to.0 as i32).into()] };
+    let range = || params![from, to];
     let text = format!(
         "SELECT account, conversation, CASE WHEN listed = {DEVICES} THEN sealed ELSE NULL END \
          FROM tim_account_conversation WHERE slot >= ? AND slot < ? AND listed IN ({DEVICE_CLASS}, {DEVICES}) \

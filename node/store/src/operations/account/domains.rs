@@ -1,6 +1,5 @@
 //! Reads the login domains of accounts, without their profiles.
 
-use sea_orm::Value;
 use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
@@ -13,6 +12,7 @@ use crate::sql::entity::{self, ACCOUNT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::account_row::{self, AccountPosition};
@@ -114,8 +114,7 @@ async fn scan_in(
         "SELECT slot, account, credential FROM tim_account \
          WHERE slot >= ? AND slot < ? AND (slot > ? OR account > ?) ORDER BY slot, account LIMIT {limit}"
     );
-    let (from, until) = (after.slot.0.cast_signed(), until.0.cast_signed());
-    let values: Vec<Value> = vec![from.into(), until.into(), from.into(), after.key.to_vec().into()];
+    let values = params![after.slot, until, after.slot, after.key];
     let rows: Vec<(Slot, RowKey, Sealed)> = transaction.query(ACCOUNT.select(), &text, values).await?;
     let mut scanned = Vec::with_capacity(rows.len());
     for (slot, key, credential) in rows {

@@ -14,6 +14,7 @@ use crate::sql::column::Flag;
 use crate::sql::entity;
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::{param, params};
 use crate::sql::queries::Query;
 use crate::sql::statement::{KeyRows, signed};
 use crate::sql::store::Database;
@@ -159,15 +160,9 @@ pub(super) async fn write_events(
 async fn list_lower_twin(transaction: &mut Transaction, twin: &Twin) -> Result<(), StoreError> {
     let select =
         |filter: &str| format!("slot = ? AND conversation = ? AND seq >= ?{filter} ORDER BY seq LIMIT 1");
-    let from = |seq: Seq| {
-        vec![
-            (twin.slot.0 as i32).into(),
-            twin.conversation.to_vec().into(),
-            signed(seq.0).into(),
-        ]
-    };
+    let from = |seq: Seq| params![twin.slot, twin.conversation, seq];
     let mut values: Vec<sea_orm::Value> = from(twin.content);
-    values.push(signed(twin.content.0).into());
+    values.push(param(twin.content));
     let listed = select(" AND content = ? AND listed = 1");
     let mut rows: Vec<entity::Event> = transaction.find_where(&listed, values).await?;
     let event = |row: &entity::Event| EventRef {

@@ -9,6 +9,7 @@ use crate::sql::entry::StoredEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -222,7 +223,7 @@ pub(super) async fn scrub_events(
 ) -> Result<(), StoreError> {
     let clauses = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
     let mut values = transaction.conversation_key(conversation);
-    values.extend([behind.0 as i64, until.0 as i64].map(sea_orm::Value::from));
+    values.extend(params![behind.0 as i64, until.0 as i64]);
     let mut changed = Vec::new();
     for row in transaction.find_where::<entity::Event>(clauses, values).await? {
         let of = (row.slot.0, &row.conversation.0);

@@ -44,7 +44,7 @@ pub async fn reserve_lost(database: &Database, epoch: Epoch, account: &AccountId
                 account::write_tombstone(transaction, &deletion, 1, None).await?;
             }
             let (slot, key) = (
-                placement::slot(account.as_bytes()).0.cast_signed(),
+                placement::slot(account.as_bytes()),
                 database.keys().account(account),
             );
             deletion::write_task(transaction, (slot, &key), &Task::lost(account), stage, 1).await

@@ -12,6 +12,7 @@ use crate::sql::entity::{
 };
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
+use crate::sql::param::{param, params};
 use crate::sql::schema::LANE;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -42,7 +43,7 @@ pub async fn remove_traces(
                     table.name
                 );
                 let mut values = transaction.conversation_key(conversation);
-                values.push(key.to_vec().into());
+                values.push(param(key));
                 let deleted = transaction.run(table.delete(), &text, values).await?;
                 if deleted > 0 && table.code == ROOM_MEMBER.code {
                     transaction
@@ -115,7 +116,7 @@ pub async fn remove_devices(
                 (&REPORT, ""),
             ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
-                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                let values = params![placement::slot(account.as_bytes()), key];
                 transaction.run(table.delete(), &text, values).await?;
             }
             Ok(Removal::Done)
@@ -145,28 +146,20 @@ pub async fn finish_deletion(
                 &ACCOUNT_DELETION,
             ] {
                 let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);
-                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                let values = params![placement::slot(account.as_bytes()), key];
                 transaction.run(table.delete(), &text, values).await?;
             }
             budget::delete_counter(transaction, account).await?;
-            account_index::delete(
-                transaction,
-                vec![slot_of(account.as_bytes()).into(), key.to_vec().into()],
-            )
-            .await?;
+            account_index::delete(transaction, params![placement::slot(account.as_bytes()), key]).await?;
             if id == DeletedId::Free {
                 let text =
                     "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
-                let values = vec![slot_of(account.as_bytes()).into(), key.to_vec().into()];
+                let values = params![placement::slot(account.as_bytes()), key];
                 transaction.run(ACCOUNT.delete(), text, values).await?;
             }
             Ok(Removal::Done)
         })
         .await
-}
-
-fn slot_of(id: &[u8]) -> i32 {
-    placement::slot(id).0 as i32
 }
 
 async fn remove_conversation_in(
@@ -254,6 +247,6 @@ async fn delete_entries(
     let text =
         format!("DELETE FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq <= ?");
     let mut values = transaction.conversation_key(conversation);
-    values.push(up_to.into());
+    values.push(param(up_to));
     transaction.run(MESSAGE.delete(), &text, values).await
 }

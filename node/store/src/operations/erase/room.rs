@@ -11,6 +11,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::index_row::IndexRow;
 use crate::sql::keys::RowKey;
+use crate::sql::param::param;
 use crate::sql::schema::ROOM_RELATIONS;
 use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
@@ -154,8 +155,8 @@ async fn members_behind(
          ORDER BY r.account LIMIT {PAGE_ROWS}"
     );
     let mut values = transaction.conversation_key(id);
-    values.push(behind.map_or_else(Vec::new, |key| key.to_vec()).into());
-    values.push(i16::from(Standing::MEMBER.to_byte()).into());
+    values.push(param(behind.map_or_else(Vec::new, |key| key.to_vec())));
+    values.push(param(i16::from(Standing::MEMBER.to_byte())));
     let rows = transaction.query(ROOM_MEMBER.select(), &text, values).await?;
     room::decode_members(&transaction.database, &conversation, rows)
 }

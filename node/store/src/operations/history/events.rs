@@ -10,6 +10,7 @@ use crate::sql::entity::EVENT;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
 use crate::sql::page::{Allowance, Page, SMALL_BYTES};
+use crate::sql::param::{param, params};
 use crate::sql::schema::LANE;
 use crate::sql::statement::{KeyRows, join, signed};
 use crate::sql::transaction::Transaction;
@@ -89,7 +90,7 @@ async fn window_filter(
              ORDER BY seq LIMIT {FIRST_EVENTS}) oldest"
         );
         let mut values = transaction.conversation_key(conversation);
-        values.push(signed(windows.floor().0).into());
+        values.push(param(windows.floor()));
         let found: Option<Option<i64>> = transaction.first(EVENT.select(), &text, values).await?;
         lowest = found.flatten().unwrap_or(i64::MAX);
     }
@@ -138,9 +139,9 @@ pub(super) async fn filtered_event_page(
         order = if filter.is_forward { "ASC" } else { "DESC" },
         join = join(transaction.engine()),
     );
-    let mut values: Vec<Value> = vec![key.to_vec().into(), signed(up_to.0).into(), filter.lowest.into()];
+    let mut values = params![key, up_to, filter.lowest];
     values.extend(filter.values.iter().cloned());
-    values.push(i64::from(allowance.entries).into());
+    values.push(param(i64::from(allowance.entries)));
     transaction.order_by_index().await?;
     let rows: Vec<(SizedEntry, KnownEvent)> = transaction.query(EVENT.select(), &text, values).await?;
     let (count, bytes) = allowance.take(rows.iter().map(|(sized, _)| sized.bytes));

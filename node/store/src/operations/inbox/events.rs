@@ -11,6 +11,7 @@ use crate::sql::entity::EVENT;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
 use crate::sql::page::SMALL_BYTES;
+use crate::sql::param::params;
 use crate::sql::schema::LANE;
 use crate::sql::statement::{join, signed};
 use crate::sql::transaction::Transaction;
@@ -71,7 +72,7 @@ pub(super) async fn open_request(
         "SELECT {RECORD_COLUMNS} FROM tim_event e WHERE e.conversation = ? \
          ORDER BY e.mid DESC, e.event DESC LIMIT {REQUEST_WIDTH}"
     );
-    let values = vec![Value::from(target.key.to_vec())];
+    let values = params![target.key];
     for row in transaction.rows(EVENT.select(), &text, values).await? {
         let record = replica::readable_record(&transaction.database, &target.key, &row);
         let Some(record) = record.filter(|record| record.header.kind == EntryKind::FriendRequest) else {
@@ -99,7 +100,7 @@ pub(super) async fn first_event(
     target: &Target<'_>,
 ) -> Result<Option<Mid>, StoreError> {
     let text = "SELECT e.mid FROM tim_event e WHERE e.conversation = ? ORDER BY e.mid LIMIT 1";
-    let values = vec![Value::from(target.key.to_vec())];
+    let values = params![target.key];
     transaction.first(EVENT.select(), text, values).await
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::QueryResult;
 use tim_core::id::{AccountId, ConversationId, Epoch, MAX_NAME_BYTES, RoomId, Slot};
 use tim_core::inbox::Key;
 use tim_core::placement;
@@ -13,6 +13,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
 use crate::sql::packed::{Packed, Unpacked, take, take_key};
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -243,9 +244,9 @@ async fn list_rows(
     columns: &str,
 ) -> Result<Vec<QueryResult>, StoreError> {
     let text = format!("SELECT {columns} FROM tim_account_conversation WHERE slot = ? AND account = ?");
-    let slot = placement::slot(account.as_bytes()).0.cast_signed();
+    let slot = placement::slot(account.as_bytes());
     let owner = transaction.database.keys().account(account).to_vec();
-    let values = vec![Value::from(slot), Value::from(owner)];
+    let values = params![slot, owner];
     transaction
         .rows(ACCOUNT_CONVERSATION.select(), &text, values)
         .await

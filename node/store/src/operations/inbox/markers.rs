@@ -8,7 +8,7 @@ use tim_core::id::{ConversationId, Mid, Seq};
 use super::details::{InboxMarkers, Target};
 use crate::sql::entity::EVENT;
 use crate::sql::error::StoreError;
-use crate::sql::statement::signed;
+use crate::sql::param::param;
 use crate::sql::transaction::Transaction;
 use crate::tables::erasure_marker;
 use crate::tables::replica::{self, RECORD_COLUMNS};
@@ -79,7 +79,7 @@ async fn highest_mid_until(
         "SELECT {RECORD_COLUMNS} FROM tim_event e WHERE e.slot = ? AND e.conversation = ? AND e.seq = ?"
     );
     let mut values = transaction.conversation_key(&target.query.conversation);
-    values.push(signed(seq.0).into());
+    values.push(param(seq));
     let rows = transaction.rows(EVENT.select(), &text, values).await?;
     // A damaged record must not fail the list.
     let record = rows

@@ -11,6 +11,7 @@ use crate::sql::entity::{KEY_EPOCH, ROOM_MEMBER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::param;
 use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -278,7 +279,7 @@ async fn member_baselines(
          WHERE r.slot = ? AND r.conversation = ? AND r.account > ? ORDER BY r.account LIMIT {PAGE_MEMBERS}"
     );
     let mut values = transaction.conversation_key(id);
-    values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
+    values.push(param(after.map_or_else(Vec::new, |key| key.to_vec())));
     let rows = transaction.query(ROOM_MEMBER.select(), &text, values).await?;
     let conversation = transaction.database.keys().conversation(id);
     let members = room::decode_members(&transaction.database, &conversation, rows)?;

@@ -12,6 +12,7 @@ use crate::sql::entity::{EVENT, MEMBER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows, signed};
 use crate::sql::store::Database;
@@ -290,8 +291,8 @@ async fn records_before(
         "SELECT {RECORD_COLUMNS} FROM tim_event e WHERE e.slot = ? AND e.conversation = ? \
          AND e.seq > ? AND e.seq <= ? ORDER BY e.seq DESC LIMIT {limit}"
     );
-    let mut values = vec![(log.slot.0 as i32).into(), log.key.to_vec().into()];
-    values.extend([signed(after.0), signed(until.0)].map(sea_orm::Value::from));
+    let mut values = params![log.slot, log.key];
+    values.extend(params![after, until]);
     let rows = transaction.rows(EVENT.select(), &text, values).await?;
     Ok(rows
         .iter()

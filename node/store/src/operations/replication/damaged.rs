@@ -14,7 +14,7 @@ use super::baseline::room_of;
 use super::log::Log;
 use crate::sql::entity::EVENT;
 use crate::sql::error::StoreError;
-use crate::sql::statement::signed;
+use crate::sql::param::params;
 use crate::sql::transaction::Transaction;
 use crate::tables::replica::KNOWN_COLUMNS;
 
@@ -63,11 +63,7 @@ pub(super) async fn record_of(
         "SELECT {KNOWN_COLUMNS} FROM tim_event e WHERE e.slot = ? AND e.conversation = ? AND e.seq < ? \
          ORDER BY e.seq DESC LIMIT {MAX_DEPENDENCIES}"
     );
-    let values = vec![
-        (log.slot.0 as i32).into(),
-        log.key.to_vec().into(),
-        signed(seq.0).into(),
-    ];
+    let values = params![log.slot, log.key, seq];
     let (event, mut deps) = (known.event, Vec::new());
     // A local event descends from the whole log before it, and any event from the earlier ones of its origin.
     let is_local = transaction.database.own_origin() == Some(event.mid.origin());

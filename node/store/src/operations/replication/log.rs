@@ -21,6 +21,7 @@ use crate::sql::error::{Retry, StoreError};
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
 use crate::sql::page::SMALL_BYTES;
+use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::schema::LANE;
 use crate::sql::seal::MAX_SEALED_BYTES;
@@ -354,11 +355,7 @@ fn content_source(transaction: &Transaction, inline_bytes: usize) -> (&'static s
 async fn event_after(transaction: &Transaction, log: &Log, seq: u64) -> Result<Option<u64>, StoreError> {
     let text =
         "SELECT seq FROM tim_event WHERE slot = ? AND conversation = ? AND seq > ? ORDER BY seq LIMIT 1";
-    let values = vec![
-        (log.slot.0 as i32).into(),
-        log.key.to_vec().into(),
-        signed(seq).into(),
-    ];
+    let values = params![log.slot, log.key, signed(seq)];
     transaction.first(EVENT.select(), text, values).await
 }
 

@@ -8,6 +8,7 @@ use tim_core::placement::SLOT_COUNT;
 
 use super::Fence;
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::transaction::Transaction;
 
 impl Transaction {
@@ -22,7 +23,7 @@ impl Transaction {
             return Ok(String::new());
         }
         for (from, to) in &ranges {
-            values.extend([(from.0 as i32).into(), (to.0 as i32).into()]);
+            values.extend(params![from, to]);
         }
         let condition = vec!["slot >= ? AND slot < ?"; ranges.len()].join(" OR ");
         Ok(format!(" AND ({condition})"))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::QueryResult;
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{Epoch, Slot};
 
@@ -12,6 +12,7 @@ use crate::sql::decode::Skip;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::key_state::FENCE_COLUMNS;
+use crate::sql::param::{param, params};
 use crate::sql::queries::Query;
 use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::sql::store::Database;
@@ -149,7 +150,7 @@ impl Transaction {
         let suffix = match self.engine() {
             Engine::Postgres => {
                 let text = "SELECT pg_advisory_xact_lock(?, ?)";
-                let values = vec![Value::from(ADVISORY_NAMESPACE), Value::from(from.0 as i32)];
+                let values = params![ADVISORY_NAMESPACE, from];
                 self.rows(summary("SELECT", FENCE), text, values).await?;
                 ""
             }
@@ -157,9 +158,7 @@ impl Transaction {
             Engine::Sqlite => "",
         };
         let text = format!("SELECT {COLUMNS} FROM tim_fence WHERE from_slot = ?{suffix}");
-        let rows = self
-            .rows(summary("SELECT", FENCE), &text, vec![Value::from(from.0 as i32)])
-            .await?;
+        let rows = self.rows(summary("SELECT", FENCE), &text, params![from]).await?;
         rows.first().map(|row| self.database.decode(row)).transpose()
     }
 
@@ -218,8 +217,7 @@ impl Transaction {
     /// Deletes a fence that is held exclusively. Operations on its slots are then refused as stale.
     pub(crate) async fn delete_fence(&mut self, from: Slot) -> Result<(), StoreError> {
         let text = "DELETE FROM tim_fence WHERE from_slot = ?";
-        self.run(summary("DELETE", FENCE), text, vec![Value::from(from.0 as i32)])
-            .await?;
+        self.run(summary("DELETE", FENCE), text, params![from]).await?;
         Ok(())
     }
 
@@ -229,7 +227,7 @@ impl Transaction {
         if self.engine() == Engine::Postgres {
             for start in starts {
                 let text = "SELECT pg_advisory_xact_lock_shared(?, ?)";
-                let values = vec![ADVISORY_NAMESPACE.into(), (start.0 as i32).into()];
+                let values = params![ADVISORY_NAMESPACE, start];
                 self.run_later(summary("SELECT", FENCE), text, values).await?;
             }
         }
@@ -242,11 +240,7 @@ impl Transaction {
             let mark = high_water_mark_column(engine);
             let text =
                 format!("SELECT {COLUMNS}, {FENCE_COLUMNS}, {mark} FROM tim_fence WHERE from_slot = ?");
-            return Some(Query::new(
-                summary("SELECT", FENCE),
-                text,
-                (start.0 as i32).into(),
-            ));
+            return Some(Query::new(summary("SELECT", FENCE), text, param(start)));
         }
         let mut keys = KeyRows::new();
         for start in starts {

@@ -9,6 +9,7 @@ use tim_core::journal::Record;
 use super::Transaction;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::receipts::new_tag;
 use crate::sql::schema::JOURNAL;
 use crate::sql::seal::Place;
@@ -32,7 +33,7 @@ impl Transaction {
         let mut text = String::new();
         for (tag, sealed) in self.journal_rows(receipt)? {
             if self.engine() != Engine::MySql {
-                let values = vec![tag.cast_signed().into(), sealed.into()];
+                let values = params![tag.cast_signed(), sealed];
                 self.run_later(JOURNAL.insert(), &format!("{INSERT} (?, 1, ?)"), values)
                     .await?;
                 continue;

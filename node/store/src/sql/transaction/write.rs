@@ -11,6 +11,7 @@ use crate::sql::column::Flag;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::model::{Model, cells};
+use crate::sql::param::param;
 use crate::sql::statement::{OnConflict, Row};
 
 impl Transaction {
@@ -93,7 +94,7 @@ impl Transaction {
         let (key, set) = (key.join(" AND "), set.join(", "));
         let text = format!("UPDATE {} SET {set} WHERE {key} AND version = ?", table.name);
         values.rotate_left(table.key_columns);
-        values.push(expected.into());
+        values.push(param(expected));
         let is_replaced = self.run(table.update(), &text, values).await? == 1;
         if is_replaced {
             self.note_changes(table, &rows);

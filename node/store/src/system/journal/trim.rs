@@ -7,6 +7,7 @@ use tim_core::time::Moment;
 
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::schema::JOURNAL;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -68,7 +69,7 @@ async fn find_journal_row(
     id: i64,
 ) -> Result<Option<RowId>, StoreError> {
     let text = format!("SELECT id, tag FROM tim_journal WHERE {condition} LIMIT 1");
-    transaction.first(JOURNAL.select(), &text, vec![id.into()]).await
+    transaction.first(JOURNAL.select(), &text, params![id]).await
 }
 
 /// Deletes one batch, and returns where the next begins. Starting there skips PostgreSQL's dead rows.
@@ -83,7 +84,7 @@ async fn trim_in(transaction: &Transaction, from: i64, kept: RowId) -> Result<i6
     let until = kept.0.min(oldest + BATCH_ROWS);
     let text = "DELETE FROM tim_journal WHERE id >= ? AND id < ?";
     transaction
-        .run(JOURNAL.delete(), text, vec![oldest.into(), until.into()])
+        .run(JOURNAL.delete(), text, params![oldest, until])
         .await?;
     Ok(until)
 }

@@ -7,6 +7,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
 
@@ -43,7 +44,7 @@ pub(crate) async fn account_rule(transaction: &Transaction) -> Result<Option<Vec
 pub(crate) async fn rule_row(transaction: &Transaction, id: i16) -> Result<Option<Vec<u8>>, StoreError> {
     let text = "SELECT rule FROM tim_account_rule WHERE id = ?";
     transaction
-        .first(summary("SELECT", "tim_account_rule"), text, vec![id.into()])
+        .first(summary("SELECT", "tim_account_rule"), text, params![id])
         .await
 }
 
@@ -73,11 +74,7 @@ pub(crate) async fn write_rule_row(
         }
     };
     transaction
-        .run(
-            summary("INSERT", "tim_account_rule"),
-            text,
-            vec![id.into(), rule.to_vec().into()],
-        )
+        .run(summary("INSERT", "tim_account_rule"), text, params![id, rule])
         .await?;
     Ok(())
 }

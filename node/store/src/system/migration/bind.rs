@@ -5,6 +5,7 @@ use tim_core::feature::upgrade::StoredLevel;
 use super::level_column::{self, observe_level};
 use super::{RESTORE_MARKER, SCHEMA_VERSION};
 use crate::sql::error::StoreError;
+use crate::sql::param::params;
 use crate::sql::transaction::{Transaction, summary};
 
 /// The lowest schema version that a node must support to use the current schema.
@@ -67,11 +68,11 @@ pub(super) async fn bind(transaction: &Transaction) -> Result<(), StoreError> {
     let text =
         "INSERT INTO tim_binding (id, cluster, name, key_check, schema_minimum) VALUES (1, ?, ?, ?, ?)";
     let stored = StoredLevel::at(database.features().level());
-    let values = vec![
-        database.inner.shared.cluster.as_str().into(),
-        database.name().as_str().into(),
-        database.keys().check_value().to_vec().into(),
-        (level_column::encode_level(stored) + SCHEMA_MINIMUM).into(),
+    let values = params![
+        database.inner.shared.cluster.as_str(),
+        database.name().as_str(),
+        database.keys().check_value(),
+        level_column::encode_level(stored) + SCHEMA_MINIMUM
     ];
     transaction
         .run(summary("INSERT", "tim_binding"), text, values)

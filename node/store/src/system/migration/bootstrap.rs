@@ -10,12 +10,13 @@ use crate::sql::decode::Skip;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
 
 const TABLE: &str = "tim_bootstrap";
-const GROUP_ROW: i16 = 1;
-const GENERATION_ROW: i16 = 2;
+pub(crate) const GROUP_ROW: i16 = 1;
+pub(crate) const GENERATION_ROW: i16 = 2;
 /// Rounds of reading and copying before concurrent writers count as contention.
 const MAX_ROUNDS: u32 = 4;
 
@@ -186,7 +187,7 @@ async fn swap_bootstrap(
             let Bootstrap { node, raft_id } = &wanted.holder;
             insert_bootstrap_row(transaction, GROUP_ROW, node, *raft_id).await?;
             // Locks the row before it is read.
-            let lock = "UPDATE tim_bootstrap SET raft_id = raft_id WHERE id = 1";
+            let lock = &format!("UPDATE tim_bootstrap SET raft_id = raft_id WHERE id = {GROUP_ROW}");
             transaction
                 .run(summary("UPDATE", TABLE), lock, Vec::new())
                 .await?;
@@ -209,7 +210,9 @@ async fn swap_bootstrap(
 
 async fn bootstrap_record_in(transaction: &Transaction) -> Result<Option<Record>, StoreError> {
     let database = &transaction.database;
-    let text = "SELECT node, raft_id FROM tim_bootstrap WHERE id IN (1, 2) ORDER BY id";
+    let text = &format!(
+        "SELECT node, raft_id FROM tim_bootstrap WHERE id IN ({GROUP_ROW}, {GENERATION_ROW}) ORDER BY id"
+    );
     let rows = transaction
         .rows(summary("SELECT", TABLE), text, Vec::new())
         .await?;
@@ -245,7 +248,7 @@ async fn insert_bootstrap_row(
             "INSERT INTO tim_bootstrap (id, node, raft_id) VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
         }
     };
-    let values = vec![id.into(), node.as_str().into(), value.cast_signed().into()];
+    let values = params![id, node.as_str(), value.cast_signed()];
     transaction
         .run(summary("INSERT", TABLE), text, values)
         .await
@@ -259,7 +262,7 @@ async fn update_bootstrap_row(
     value: u64,
 ) -> Result<(), StoreError> {
     let text = "UPDATE tim_bootstrap SET node = ?, raft_id = ? WHERE id = ?";
-    let values = vec![node.as_str().into(), value.cast_signed().into(), id.into()];
+    let values = params![node.as_str(), value.cast_signed(), id];
     transaction
         .run(summary("UPDATE", TABLE), text, values)
         .await

@@ -5,6 +5,7 @@ use super::bind::check_binding;
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::param;
 use crate::sql::store::{Database, Store};
 use crate::sql::transaction::{Transaction, summary};
 
@@ -67,7 +68,7 @@ pub async fn swap_data_center_record(
     database
         .transact(Access::Write, async |transaction| {
             let values = std::iter::once(wanted).chain(expected);
-            let values = values.map(|bytes| bytes.to_vec().into()).collect();
+            let values = values.map(param).collect();
             transaction.run(summary(operation, TABLE), text, values).await?;
             Ok(())
         })

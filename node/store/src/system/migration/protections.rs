@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use super::account_rule::write_rule_row;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::store::{Database, Protections, Store};
 use crate::sql::transaction::{Transaction, summary};
 
 const TABLE: &str = "tim_account_rule";
+/// Leaves out the rows of the recorded time and of the account rule.
+const IS_PROTECTION: &str = "id > 1";
 
 /// Makes [`crate::migration::prepare`] check and update the record. Only the first call has an effect.
 pub fn protect(store: &Store, protections: Protections) {
@@ -50,7 +53,7 @@ pub async fn keep_protections(database: &Database) -> Result<(), StoreError> {
             for number in recorded - wanted {
                 let (text, values) = (
                     "DELETE FROM tim_account_rule WHERE id = ?",
-                    vec![number.cast_signed().into()],
+                    params![number.cast_signed()],
                 );
                 transaction.run(summary("DELETE", TABLE), text, values).await?;
             }
@@ -60,7 +63,7 @@ pub async fn keep_protections(database: &Database) -> Result<(), StoreError> {
 }
 
 pub(crate) async fn recorded_protections(transaction: &Transaction) -> Result<BTreeSet<u16>, StoreError> {
-    let text = "SELECT id FROM tim_account_rule WHERE id > 1";
+    let text = &format!("SELECT id FROM {TABLE} WHERE {IS_PROTECTION}");
     let ids = transaction
         .query(summary("SELECT", TABLE), text, Vec::new())
         .await?;

@@ -12,6 +12,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::ACCOUNT_INDEX;
 use crate::sql::error::StoreError;
 use crate::sql::index_row::{IndexRow, Kind};
+use crate::sql::param::param;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::account_row::{self, AccountPosition};
@@ -76,10 +77,7 @@ pub(super) fn page_query(
         ),
         Filter::Pending => ("pending", 1_i16.into(), " AND pending > 0"),
     };
-    let (slot, key) = (
-        Value::from(after.slot.0.cast_signed()),
-        Value::from(after.key.to_vec()),
-    );
+    let (slot, key) = (param(after.slot), param(after.key));
     let following = format!("WHERE {column} = ? AND slot >= ? AND (slot > ? OR subject > ?)");
     let values = vec![value.clone(), slot.clone(), slot.clone(), key.clone()];
     let (rows, values) = match database.engine() {
@@ -162,14 +160,12 @@ async fn count_in_range_in(
         );
     }
     let mut values = range.values();
-    values.push(
+    values.push(param(
         transaction
             .database
             .keys()
-            .tenant_list(kind as u8, tenant.as_str())
-            .to_vec()
-            .into(),
-    );
+            .tenant_list(kind as u8, tenant.as_str()),
+    ));
     Ok((
         transaction.number(&ACCOUNT_INDEX, &text, values).await?,
         range.until,

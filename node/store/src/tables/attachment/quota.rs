@@ -9,6 +9,7 @@ use crate::sql::entity::{self, ATTACHMENT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
@@ -123,7 +124,7 @@ async fn usage_in(transaction: &Transaction, key: Key) -> Result<Usage, StoreErr
          COUNT(CASE WHEN version < {FIRST_SETTLED_VERSION} THEN 1 END) \
          FROM tim_attachment WHERE slot = ? AND account = ?"
     );
-    let values = vec![key.slot.into(), key.account.to_vec().into()];
+    let values = params![key.slot, key.account];
     let sums = transaction.first(ATTACHMENT.select(), &text, values).await?;
     let (bytes, files, pending) = sums.unwrap_or_default();
     Ok(Usage {

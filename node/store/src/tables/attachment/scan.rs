@@ -12,6 +12,7 @@ use crate::sql::entity::{self, ATTACHMENT, MESSAGE};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -148,7 +149,7 @@ pub async fn pending(
                 "SELECT {COLUMNS} FROM tim_attachment WHERE slot = ? AND account = ? \
                  AND version < {FIRST_SETTLED_VERSION} LIMIT {PAGE_ROWS}"
             );
-            let values = vec![key.slot.into(), key.account.to_vec().into()];
+            let values = params![key.slot, key.account];
             let rows = transaction.rows(ATTACHMENT.select(), &text, values).await?;
             Ok(readable(database, &rows))
         })
@@ -206,7 +207,7 @@ pub async fn find_carrier(
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
             let key = database.keys().conversation(conversation);
-            let mut values = vec![key.to_vec().into(), carrier.key.0.to_vec().into()];
+            let mut values = params![key, carrier.key.0];
             // Except on MySQL, a message is indexed either by its key or by its client key, which begins with the client's ID.
             let index = match (database.engine(), carrier.client_id) {
                 (Engine::MySql, _) => "",

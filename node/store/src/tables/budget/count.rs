@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use sea_orm::Value;
 use tim_core::budget::{ROW_BYTES, entry_bytes};
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
@@ -13,6 +12,7 @@ use crate::sql::entry::StoredEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::{param, params};
 use crate::sql::schema::LANE;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
@@ -82,7 +82,7 @@ async fn count_entries(
 ) -> Result<Counted, StoreError> {
     let key = transaction.database.keys().conversation(conversation);
     let mut values = transaction.conversation_key(conversation);
-    values.push(signed(after.0).into());
+    values.push(param(after));
     let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ?");
     let piece = transaction.find_piece(&condition, "seq", values).await?;
     let (mut bytes, mut silent) = (0, BTreeSet::new());
@@ -124,11 +124,7 @@ async fn count_key_material(
     let text = format!(
         "SELECT seq, {sum} FROM tim_grant WHERE conversation = ? AND seq >= ? AND seq <= ? GROUP BY seq"
     );
-    let values: Vec<Value> = vec![
-        conversation.to_vec().into(),
-        signed(first).into(),
-        signed(last).into(),
-    ];
+    let values = params![conversation, signed(first), signed(last)];
     let sums: Vec<(u64, u64)> = transaction.query(GRANT.select(), &text, values).await?;
     let brought = sums.iter().filter(|(seq, _)| entries.contains(seq));
     Ok(brought.map(|(_, bytes)| bytes).sum())
@@ -142,7 +138,7 @@ async fn count_signed(
     after: Option<RowKey>,
 ) -> Result<Counted, StoreError> {
     let mut values = transaction.conversation_key(conversation);
-    values.push(after.map_or_else(Vec::new, |key| key.to_vec()).into());
+    values.push(param(after.map_or_else(Vec::new, |key| key.to_vec())));
     let condition = "slot = ? AND conversation = ? AND event > ?";
     let piece = transaction.find_piece(condition, "event", values).await?;
     let (address, mut bytes) = (Address::of(account), 0);

@@ -9,6 +9,7 @@ use crate::sql::entity::GRANT;
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
 use crate::sql::keys::RowKey;
+use crate::sql::param::{param, params};
 use crate::sql::queries::Query;
 use crate::sql::statement::{KeyColumn, KeyRows, key_rows};
 use crate::sql::store::Database;
@@ -103,7 +104,7 @@ async fn trim_in(transaction: &mut Transaction, retained: &Retained) -> Result<R
     if !transaction.is_quiet(retained.slot) {
         return Ok(Removal::Copying);
     }
-    let values = vec![retained.seq.into(), retained.expired_before_ns().into()];
+    let values = params![retained.seq, retained.expired_before_ns()];
     let of = (retained.slot, retained.conversation);
     delete(transaction, of, "seq < ? AND timestamp_ns < ?", values).await
 }
@@ -129,16 +130,14 @@ async fn remove_in(
     }
     let keys = transaction.database.keys();
     if deletion.sent == SentMessages::Erased {
-        let bounds = keys
-            .sessions_of(id, &deletion.account)
-            .map(|key| key.to_vec().into());
+        let bounds = keys.sessions_of(id, &deletion.account).map(param);
         let removal = delete(transaction, of, "session >= ? AND session <= ?", bounds.to_vec());
         if removal.await? == Removal::Some {
             return Ok(Removal::Some);
         }
     }
     let account = keys.account(&deletion.account).to_vec();
-    delete(transaction, of, "account = ?", vec![account.into()]).await
+    delete(transaction, of, "account = ?", params![account]).await
 }
 
 /// Deletes one page of a conversation's rows that satisfy an SQL condition.
@@ -148,7 +147,7 @@ pub(crate) async fn delete(
     condition: &str,
     parameters: Vec<sea_orm::Value>,
 ) -> Result<Removal, StoreError> {
-    let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
+    let mut values = params![slot, conversation];
     values.extend(parameters);
     let condition = format!("slot = ? AND conversation = ? AND {condition}");
     let piece = transaction

@@ -14,6 +14,7 @@ use crate::sql::decode::from_columns;
 use crate::sql::entity::{self, MAILBOX_ENTRY};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::seal::place;
 use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows, signed};
@@ -153,12 +154,12 @@ async fn list_long_span(
          AND seq > ? AND seq <= ? ORDER BY seq LIMIT {}",
         PAGE_ENTRIES + 1
     );
-    let values = vec![
-        (at.0.0 as i32).into(),
-        at.1.to_vec().into(),
-        i16::from(span.origin).into(),
-        signed(span.after).into(),
-        signed(span.through).into(),
+    let values = params![
+        at.0,
+        at.1,
+        i16::from(span.origin),
+        signed(span.after),
+        signed(span.through)
     ];
     transaction.query(MAILBOX_ENTRY.select(), &text, values).await
 }

@@ -13,6 +13,7 @@ use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{self, MAILBOX, MAILBOX_ENTRY};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::{param, params};
 use crate::sql::seal::place;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
@@ -177,8 +178,8 @@ async fn drop_mailbox_entries(
     effects: &Effects,
 ) -> Result<(), StoreError> {
     let values = |origin: u8, bounds: &[u64]| {
-        let mut values: Vec<Value> = vec![(at.0.0 as i32).into(), at.1.to_vec().into()];
-        values.push(i16::from(origin).into());
+        let mut values = params![at.0, at.1];
+        values.push(param(i16::from(origin)));
         values.extend(bounds.iter().map(|seq| Value::from(signed(*seq))));
         values
     };

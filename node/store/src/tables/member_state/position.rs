@@ -7,6 +7,7 @@ use tim_core::id::Mid;
 use crate::sql::entity::EVENT;
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::schema::LANE;
 use crate::sql::statement::signed;
 use crate::sql::transaction::Transaction;
@@ -58,7 +59,7 @@ async fn first_message(
          AND (SELECT m.kind FROM tim_message m WHERE m.slot = e.slot AND m.conversation = e.conversation \
          AND m.lane = {LANE} AND m.seq = e.content) IN ({direct}, {in_room}) {clauses} LIMIT 1"
     );
-    let mut values = vec![Value::from(conversation.to_vec())];
+    let mut values = params![conversation];
     values.extend(numbers.into_iter().map(|number| Value::from(signed(number.0))));
     transaction.first(EVENT.select(), &text, values).await
 }

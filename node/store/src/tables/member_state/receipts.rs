@@ -11,6 +11,7 @@ use crate::sql::entity::MEMBER_STATE;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::replica;
@@ -76,7 +77,7 @@ async fn receipts_in(
     let (replica, mut lookups) = (replica.as_ref().map(|stored| &stored.replica), 0);
     loop {
         let mut values = transaction.conversation_key(id);
-        values.extend([after.clone().into(), (n_rows as i64).into()]);
+        values.extend(params![after.clone(), n_rows as i64]);
         let rows: Vec<(RowKey, Sealed, Option<i16>)> =
             transaction.query(MEMBER_STATE.select(), text, values).await?;
         let is_last = rows.len() < n_rows;

@@ -6,6 +6,7 @@ use super::{Event, Recipient, event_row};
 use crate::sql::entity::{self, OUTBOX};
 use crate::sql::error::StoreError;
 use crate::sql::fence::FenceState;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
@@ -50,7 +51,7 @@ pub(crate) async fn sent_events_condition(transaction: &Transaction) -> Result<S
     loop {
         let text = "SELECT target FROM tim_outbox WHERE target > ? ORDER BY target LIMIT 1";
         let Some(target) = transaction
-            .first::<i16>(OUTBOX.select(), text, vec![last.into()])
+            .first::<i16>(OUTBOX.select(), text, params![last])
             .await?
         else {
             return Ok(format!("target IN ({targets}) AND sent = ?"));

@@ -1,6 +1,5 @@
 //! Advances and clears owed rows under their locks.
 
-use sea_orm::Value;
 use tim_core::border::shipping::Settled;
 use tim_core::id::Slot;
 use tim_core::placement;
@@ -11,6 +10,7 @@ use crate::sql::entity::{self, OWED};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -161,8 +161,8 @@ async fn owed_keys(
         "SELECT slot, subject, peer, since_ns FROM tim_owed WHERE peer = ? AND kind = ? \
          AND since_ns >= ? AND (since_ns > ? OR subject > ?) ORDER BY since_ns, subject LIMIT {MAX_OWED_LISTED}"
     );
-    let mut values: Vec<Value> = vec![peer.to_vec().into(), kind.into()];
-    values.extend([(*since_ns).into(), (*since_ns).into(), subject.clone().into()]);
+    let mut values = params![peer, kind];
+    values.extend(params![*since_ns, *since_ns, subject.clone()]);
     transaction.order_by_index().await?;
     let rows = transaction.query(OWED.select(), &text, values).await?;
     let key = |(slot, subject, peer, since_ns)| (since_ns, OwedKey { slot, subject, peer });

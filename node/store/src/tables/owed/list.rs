@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::QueryResult;
 use tim_core::id::{DataCenterNumber, Slot};
 
 use super::{CLEARED, Owed, OwedKey, OwedKind, OwedPeer, OwedPosition, peer_key};
@@ -11,6 +11,7 @@ use crate::sql::entity::OWED;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -98,18 +99,14 @@ fn listed_row(database: &Database, peer: RowKey, row: &QueryResult) -> Result<Ow
 
 async fn list_in(transaction: &Transaction, query: OwedQuery<OwedPeer>) -> Result<Vec<Owed>, StoreError> {
     let peer = peer_key(&transaction.database, query.peer);
-    let mut values: Vec<Value> = vec![peer.to_vec().into(), (query.kind as i16).into()];
+    let mut values = params![peer, query.kind as i16];
     let mut text = String::from(
         "SELECT slot, subject, first_seq, last_seq, since_ns, sealed, version FROM tim_owed \
          WHERE peer = ? AND kind = ?",
     );
     if let OwedOrder::Oldest(Some(after)) = query.order {
         text.push_str(" AND since_ns >= ? AND (since_ns > ? OR subject > ?)");
-        values.extend([
-            after.since_ns.into(),
-            after.since_ns.into(),
-            after.subject.to_vec().into(),
-        ]);
+        values.extend(params![after.since_ns, after.since_ns, after.subject]);
     }
     text.push_str(&transaction.and_served(&mut values).await?);
     let order = match query.order {
@@ -148,7 +145,7 @@ async fn backlog_in(transaction: &Transaction, peer: RowKey) -> Result<Backlog, 
     transaction.order_by_index().await?;
     let mut backlog = Backlog::default();
     for kind in OwedKind::ALL {
-        let mut values: Vec<Value> = vec![peer.to_vec().into(), (kind as i16).into()];
+        let mut values = params![peer, kind as i16];
         values.extend(ranges.iter().cloned());
         let counted: Option<(u64, Option<i64>)> = transaction.first(OWED.select(), &text, values).await?;
         if let Some((rows, oldest_ns)) = counted {
@@ -167,7 +164,7 @@ pub(crate) async fn first_seq(
 ) -> Result<Option<i64>, StoreError> {
     let text =
         format!("SELECT MIN(first_seq) FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}");
-    let values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
+    let values = params![slot, conversation];
     Ok(transaction
         .first(OWED.select(), &text, values)
         .await?

@@ -19,6 +19,9 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::ids::{CursorId, MemberStateId};
 
+// The two clauses below spell out this value.
+const _: () = assert!(super::CLEARED == 0);
+
 /// Widens an owed row, or replaces a cleared one.
 const WIDEN: &str = "ON CONFLICT (slot, subject, peer) DO UPDATE SET \
     first_seq = CASE WHEN tim_owed.kind = 0 OR excluded.first_seq < tim_owed.first_seq \

@@ -1,6 +1,6 @@
 //! The owed rows of a cluster in a network: from the router's rows to one row per recipient cluster.
 
-use sea_orm::{QueryResult, Value};
+use sea_orm::QueryResult;
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 use tim_core::placement;
 use tim_federation::ClusterId;
@@ -14,6 +14,7 @@ use crate::sql::entity::{self, OWED, REPLICA};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
@@ -68,7 +69,7 @@ pub async fn clusters(database: &Database) -> Result<Vec<ClusterId>, StoreError>
         let rows = database
             .transact(Access::Read, async |transaction| {
                 transaction.order_by_index().await?;
-                let values = vec![after.to_vec().into()];
+                let values = params![after];
                 transaction.rows(OWED.select(), text, values).await
             })
             .await?;
@@ -106,7 +107,7 @@ pub async fn peers(
             transaction
                 .admit_one(&conversation.0, epoch, Access::Read)
                 .await?;
-            let values = vec![(slot.0 as i32).into(), key.to_vec().into()];
+            let values = params![slot, key];
             transaction.rows(OWED.select(), text, values).await
         })
         .await?;
@@ -137,11 +138,11 @@ pub async fn replicated_conversations(
     after: Option<ConversationId>,
     limit: u32,
 ) -> Result<Vec<ConversationId>, StoreError> {
-    let slot = after.map_or(Slot(0), |id| placement::slot(&id.0)).0 as i32;
+    let slot = after.map_or(Slot(0), |id| placement::slot(&id.0));
     let key = &after.map_or_else(Vec::new, |id| database.keys().conversation(&id).to_vec());
     let rows = database
         .transact(Access::Read, async |transaction| {
-                let mut values: Vec<Value> = vec![slot.into(), slot.into(), key.clone().into()];
+                let mut values = params![slot, slot, key.clone()];
                 let text = format!(
                     "SELECT conversation, sealed, version FROM tim_replica \
                      WHERE slot >= ? AND (slot > ? OR conversation > ?){} ORDER BY slot, conversation LIMIT {limit}",

@@ -18,14 +18,14 @@ use crate::sql::entity::{self, OUTBOX};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::poll::{self, Poll, PollPosition};
+use crate::tables::outbox::PUSH_NOTICE;
 
-/// The rows' `target`.
-const TARGET: i16 = 4;
 /// The low bits of a version count the changes that are not commits.
 const SEQ_SHIFT: u32 = 20;
 
@@ -110,7 +110,7 @@ impl NoticeWrites {
             self.0.push(entity::Outbox {
                 slot: RowSlot(placement::slot(&conversation.0)),
                 event: KeyedId(id),
-                target: TARGET,
+                target: PUSH_NOTICE,
                 sent: Flag(false),
                 made_ns: now_ns,
                 sealed: database.encrypt(place(&OUTBOX, &[&id]), &notice)?,
@@ -133,10 +133,10 @@ pub async fn notices(
     let until_ns = until_ms.saturating_mul(1_000_000);
     let poll = Poll {
         table: &OUTBOX,
-        queue: TARGET.into(),
+        queue: PUSH_NOTICE.into(),
         columns: "slot, event, sealed, version",
         condition: "target = ? AND sent = 0 AND made_ns <= ?",
-        values: vec![TARGET.into(), until_ns.into()],
+        values: params![PUSH_NOTICE, until_ns],
         order: ["made_ns", "event"],
         units_per_ms: 1_000_000,
         since: i64::MIN,

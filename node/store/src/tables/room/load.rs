@@ -11,6 +11,7 @@ use crate::sql::entity::{ROOM, ROOM_MEMBER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
@@ -119,11 +120,11 @@ pub(super) async fn room_page(
          ORDER BY r.account LIMIT {limit}",
         codes.join(", ")
     );
-    let values = vec![
-        (placement::slot(&id.0).0 as i32).into(),
-        conversation.to_vec().into(),
+    let values = params![
+        placement::slot(&id.0),
+        conversation,
         // The empty key precedes all others.
-        behind.map_or_else(Vec::new, |key| key.to_vec()).into(),
+        behind.map_or_else(Vec::new, |key| key.to_vec())
     ];
     let rows = transaction.query(ROOM_MEMBER.select(), &text, values).await?;
     decode_members(&transaction.database, &conversation, rows)

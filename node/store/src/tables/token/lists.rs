@@ -18,6 +18,7 @@ use crate::sql::entity::{BOT_WEBHOOK, INVITATION_CODE, TOKEN};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::schema::Table;
 use crate::sql::seal::place;
 use crate::sql::statement::{Cell, OnConflict};
@@ -137,7 +138,7 @@ async fn item_rows<T: Item>(transaction: &Transaction, id: &[u8]) -> Result<Rows
     let (slot, list) = token_key(&transaction.database, id);
     let (name, item) = (T::TABLE.name, T::TABLE.columns[2].name);
     let text = format!("SELECT {item}, sealed, version FROM {name} WHERE slot = ? AND list = ?");
-    let values = vec![slot.0.cast_signed().into(), list.to_vec().into()];
+    let values = params![slot, list];
     let mut rows = Rows::new();
     for (key, sealed, version) in transaction.query(T::TABLE.select(), &text, values).await? {
         let item = transaction

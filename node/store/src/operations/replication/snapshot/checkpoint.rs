@@ -2,7 +2,7 @@
 //!
 //! `rows_copied` holds the owner's token, `done` the stage, and `row_key` the partly copied conversation, if any.
 
-use sea_orm::{DbErr, QueryResult, Value};
+use sea_orm::{DbErr, QueryResult};
 use tim_core::id::Slot;
 
 use super::{Position, Stage, Within};
@@ -10,6 +10,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
 
@@ -78,7 +79,7 @@ pub async fn claim_copy(database: &Database, token: CopyToken) -> Result<Checkpo
     );
     database
         .transact(Access::Write, async |transaction| {
-            let values = vec![OPERATION.into(), Vec::<u8>::new().into(), token.0.into()];
+            let values = params![OPERATION, Vec::<u8>::new(), token.0];
             transaction.run(summary("INSERT", TABLE), text, values).await?;
             hold_copy(transaction, token).await
         })
@@ -99,7 +100,7 @@ pub(super) async fn hold_copy(
         transaction.row_lock()
     );
     let rows = transaction
-        .rows(summary("SELECT", TABLE), &text, vec![OPERATION.into()])
+        .rows(summary("SELECT", TABLE), &text, params![OPERATION])
         .await?;
     let found = rows.first().map(Checkpoint::read).transpose();
     let found = found.map_err(|error| transaction.database.error(error))?;
@@ -111,12 +112,7 @@ pub(super) async fn save_position(transaction: &Transaction, position: &Position
         Within::Conversation(key, _) => key.to_vec(),
         Within::Start | Within::After(_) => Vec::new(),
     };
-    let values: Vec<Value> = vec![
-        (position.stage as i16).into(),
-        (position.slot.0 as i32).into(),
-        partial.into(),
-        OPERATION.into(),
-    ];
+    let values = params![position.stage as i16, position.slot, partial, OPERATION];
     let text = "UPDATE tim_copy SET done = ?, slot = ?, row_key = ? WHERE operation = ? AND table_code = 0";
     transaction
         .run(summary("UPDATE", TABLE), text, values)

@@ -14,6 +14,7 @@ use crate::sql::fence::Access;
 use crate::sql::key_state::{convert_sealed, key_of};
 use crate::sql::keys::RowKey;
 use crate::sql::model::Cells as _;
+use crate::sql::param::params;
 use crate::sql::rows::{Behind, Piece, SlotRange};
 use crate::sql::schema::{LANE, Table};
 use crate::sql::statement::{Cell, Row};
@@ -145,7 +146,7 @@ async fn read_part(transaction: &Transaction, key: Key, part: &Part) -> Result<(
     match part {
         Part::Cursors(from) => {
             // The last account is read again, because its other device classes may follow.
-            let filter = ("AND account >= ?", vec![from.to_vec().into()]);
+            let filter = ("AND account >= ?", params![from]);
             let piece = read_of(transaction, &MEMBER, key, filter, "account, class").await?;
             let next = cut(&piece).map_or(Part::MemberStates(RowKey::default()), |row| {
                 Part::Cursors(key_of(&row[2]))
@@ -153,7 +154,7 @@ async fn read_part(transaction: &Transaction, key: Key, part: &Part) -> Result<(
             Ok((vec![(&MEMBER, piece.rows)], Then::Part(next)))
         }
         Part::MemberStates(after) => {
-            let filter = ("AND account > ?", vec![after.to_vec().into()]);
+            let filter = ("AND account > ?", params![after]);
             let piece = read_of(transaction, &MEMBER_STATE, key, filter, "account").await?;
             let next = cut(&piece).map_or(Part::State(-1), |row| Part::MemberStates(key_of(&row[2])));
             Ok((vec![(&MEMBER_STATE, piece.rows)], Then::Part(next)))
@@ -164,7 +165,7 @@ async fn read_part(transaction: &Transaction, key: Key, part: &Part) -> Result<(
             began_at,
             after,
         } => {
-            let values = vec![after.to_vec().into(), changed_after.into()];
+            let values = params![after, changed_after];
             let filter = ("AND account > ? AND version > ?", values);
             let piece = read_of(transaction, &ROOM_MEMBER, key, filter, "account").await?;
             let next = cut(&piece).map_or(Part::State(began_at), |row| Part::Members {
@@ -186,7 +187,7 @@ async fn read_state(
     let Some(row) = only_row(transaction, &CONVERSATION, key).await? else {
         return Ok((Tables::new(), Then::Complete));
     };
-    let filter = ("AND version > ?", vec![changed_after.into()]);
+    let filter = ("AND version > ?", params![changed_after]);
     let members = read_of(transaction, &ROOM_MEMBER, key, filter, "account").await?;
     if let Some(last) = cut(&members) {
         let next = Part::Members {
@@ -229,18 +230,18 @@ async fn read_log(
     let mut end = head;
     for (table, lane) in [(&MESSAGE, format!("AND lane = {LANE} ")), (&EVENT, String::new())] {
         let filter = format!("{lane}AND seq > ? AND seq <= ?");
-        let filter = (filter.as_str(), vec![after.into(), end.into()]);
+        let filter = (filter.as_str(), params![after, end]);
         let piece = read_of(transaction, table, key, filter, "seq").await?;
         end = cut(&piece).map_or(end, |last| number(table, last, "seq"));
         tables.push((table, piece.rows));
     }
-    let filter = ("AND seq > ? AND seq <= ?", vec![after.into(), end.into()]);
+    let filter = ("AND seq > ? AND seq <= ?", params![after, end]);
     let piece = read_of(transaction, &GRANT, key, filter, "seq").await?;
     // The last entry may have more rows. One entry's rows never fill a piece.
     end = cut(&piece).map_or(end, |last| number(&GRANT, last, "seq") - 1);
     tables.push((&GRANT, piece.rows));
     // Annotations come last, so that none is copied ahead of a message that may still be erased.
-    let filter = ("AND seq > ? AND seq <= ?", vec![after.into(), end.into()]);
+    let filter = ("AND seq > ? AND seq <= ?", params![after, end]);
     let piece = read_of(transaction, &ANNOTATION, key, filter, "seq").await?;
     end = cut(&piece).map_or(end, |last| number(&ANNOTATION, last, "seq"));
     let annotations = piece
@@ -299,7 +300,7 @@ pub(super) async fn read_of(
     (filter, parameters): (&str, Vec<Value>),
     order: &str,
 ) -> Result<Piece, StoreError> {
-    let mut values = vec![(slot.0 as i32).into(), conversation.to_vec().into()];
+    let mut values = params![slot, conversation];
     values.extend(parameters);
     let condition = format!("slot = ? AND conversation = ? {filter}");
     transaction.read_where(table, &condition, order, values).await

@@ -13,6 +13,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::param;
 use crate::sql::schema::Table;
 use crate::sql::statement::{Row, read_row};
 use crate::sql::transaction::Transaction;
@@ -146,7 +147,7 @@ async fn end_of_batch(
 ) -> Result<Option<Row>, StoreError> {
     let table = batch.table;
     let (range, mut values) = key_range(transaction.engine(), table, after, None);
-    values.push(i64::from(batch.rows - 1).into());
+    values.push(param(i64::from(batch.rows - 1)));
     let text = format!(
         "SELECT {} FROM {} WHERE {range} ORDER BY {} LIMIT 1 OFFSET ?",
         table.column_list(),

@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use sea_orm::Value;
 use tim_core::feature::FeatureLevel;
 
 use super::progress::{is_done, mark_done, register};
@@ -13,6 +12,7 @@ use crate::sql::connection::{Speed, run_ddl};
 use crate::sql::dsn::Engine;
 use crate::sql::error::{DriverError, StoreError};
 use crate::sql::fence::Access;
+use crate::sql::param::{param, params};
 use crate::sql::transaction::{Transaction, summary};
 
 /// Lock wait on MySQL and SQLite. On MySQL chat queues behind the waiting build, so this is below chat's own limit of 2 s.
@@ -175,7 +175,7 @@ impl Runner<'_> {
     /// Whether the server runs one of the index's statements. On PostgreSQL it also cancels one that has waited too long for a
     /// lock, because `lock_timeout` cannot be set through a pooler.
     async fn is_busy(&self, transaction: &Transaction, index: &Index<'_>) -> Result<bool, StoreError> {
-        let mut values = vec![Value::from(index.create.as_deref().unwrap_or(&index.remove))];
+        let mut values = params![index.create.as_deref().unwrap_or(&index.remove)];
         let text = match transaction.engine() {
             Engine::Sqlite => return Ok(false),
             Engine::MySql => {
@@ -183,7 +183,7 @@ impl Runner<'_> {
             }
             Engine::Postgres => {
                 values.insert(0, self.pace.postgres_lock_wait.as_secs_f64().into());
-                values.push(index.remove.as_str().into());
+                values.push(param(index.remove.as_str()));
                 "SELECT CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.pid = a.pid AND NOT l.granted \
                  AND l.waitstart < clock_timestamp() - make_interval(secs => ?)) THEN pg_cancel_backend(a.pid) END \
                  FROM pg_catalog.pg_stat_activity a WHERE a.datname = current_database() AND a.usename = session_user \
@@ -208,7 +208,7 @@ async fn state(transaction: &Transaction, step: &Step, index: &Index<'_>) -> Res
              WHERE table_schema = DATABASE() AND table_name = ? AND index_name = ?"
         }
     };
-    let values = vec![step.table.into(), index.name.into()];
+    let values = params![step.table, index.name];
     let rows = transaction
         .rows_unexplained(summary("SELECT", ""), text, values)
         .await?;

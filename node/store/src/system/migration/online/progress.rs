@@ -6,6 +6,7 @@ use super::{Outcome, Runner, Step};
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::param::params;
 use crate::sql::schema::Table;
 use crate::sql::statement::Row;
 use crate::sql::store::Database;
@@ -62,7 +63,7 @@ pub(super) async fn register(transaction: &Transaction, step: &Step) -> Result<(
         }
         transaction.run_plain(summary("MIGRATE", TABLE), create).await?;
     }
-    let values = vec![step.name.into()];
+    let values = params![step.name];
     transaction.run(summary("INSERT", TABLE), insert, values).await?;
     Ok(())
 }
@@ -76,7 +77,7 @@ impl Runner<'_> {
              WHERE name = ? AND done = 0 AND (runner = ? OR lease_until_ms < {now})",
             lease = self.pace.lease.as_millis()
         );
-        let values = vec![self.id.into(), self.step.name.into(), self.id.into()];
+        let values = params![self.id, self.step.name, self.id];
         Ok(
             if transaction.run(summary("UPDATE", TABLE), &text, values).await? == 1 {
                 None
@@ -92,7 +93,7 @@ impl Runner<'_> {
 pub(super) async fn is_done(transaction: &Transaction, step: &Step) -> Result<bool, StoreError> {
     let text = format!("SELECT done FROM {TABLE} WHERE name = ? AND done = 1");
     let rows = transaction
-        .rows(summary("SELECT", TABLE), &text, vec![step.name.into()])
+        .rows(summary("SELECT", TABLE), &text, params![step.name])
         .await?;
     Ok(!rows.is_empty())
 }
@@ -100,7 +101,7 @@ pub(super) async fn is_done(transaction: &Transaction, step: &Step) -> Result<bo
 pub(super) async fn mark_done(transaction: &Transaction, step: &Step) -> Result<(), StoreError> {
     let text = format!("UPDATE {TABLE} SET done = 1 WHERE name = ?");
     transaction
-        .run(summary("UPDATE", TABLE), &text, vec![step.name.into()])
+        .run(summary("UPDATE", TABLE), &text, params![step.name])
         .await?;
     Ok(())
 }
@@ -113,7 +114,7 @@ pub(super) async fn last_key(
 ) -> Result<Option<Row>, StoreError> {
     let text = format!("SELECT last_slot, last_key FROM {TABLE} WHERE name = ? AND last_key IS NOT NULL");
     let rows = transaction
-        .rows(summary("SELECT", TABLE), &text, vec![step.name.into()])
+        .rows(summary("SELECT", TABLE), &text, params![step.name])
         .await?;
     let Some(row) = rows.first() else {
         return Ok(None);

@@ -11,6 +11,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::{ACCOUNT_INDEX, NAME_TERM};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::{param, params};
 use crate::sql::store::Database;
 use crate::tables::account_index::page::page_query;
 use crate::tables::account_row::{self, AccountPosition};
@@ -34,14 +35,13 @@ type Columns = (
 
 /// Returns the parameters of [`FOLLOWING`].
 fn following(after: AccountPosition) -> Vec<Value> {
-    let slot = after.slot.0.cast_signed();
-    vec![slot.into(), slot.into(), after.key.to_vec().into()]
+    params![after.slot, after.slot, after.key]
 }
 
 /// Keeps the planner from choosing the primary key, which has the same order within a term.
 fn term_query(engine: Engine, term: Term, after: AccountPosition, limit: usize) -> (String, Vec<Value>) {
     let mut values = following(after);
-    values.push(term.0.into());
+    values.push(param(term.0));
     let rows = match engine {
         Engine::Sqlite => format!("INDEXED BY tim_name_term_order WHERE {FOLLOWING} AND term = ?"),
         Engine::MySql => format!("FORCE INDEX (tim_name_term_order) WHERE {FOLLOWING} AND term = ?"),
