@@ -4,8 +4,10 @@ use crate::error_codes::sources;
 use std::collections::{BTreeMap, BTreeSet};
 use tim_e2e::generate::repository_root;
 
+const STORE: &str = "node/store/src/";
+
 /// The modules whose children must not form a cycle, as (source directory, module).
-const ACYCLIC: [(&str, &str); 7] = [
+const ACYCLIC: [(&str, &str); 11] = [
     ("node/src/", "crate"),
     ("node/border/src/", "crate"),
     ("node/border/src/", "crate::datacenters"),
@@ -13,11 +15,32 @@ const ACYCLIC: [(&str, &str); 7] = [
     ("node/service/src/", "crate"),
     ("node/edge/src/", "crate"),
     ("node/admin/src/", "crate"),
+    (STORE, "crate::system"),
+    (STORE, "crate::tables"),
+    (STORE, "crate::operations"),
+    (STORE, "crate::maintenance"),
 ];
 
 /// Layers, as (source directory, module, the only other modules that it may import).
-const LAYERS: [(&str, &str, &[&str]); 3] = [
-    ("node/store/src/", "crate::sql", &[]),
+const LAYERS: [(&str, &str, &[&str]); 7] = [
+    (STORE, "crate::sql", &[]),
+    (STORE, "crate::system", &["crate::sql"]),
+    (STORE, "crate::tables", &["crate::sql", "crate::system"]),
+    (
+        STORE,
+        "crate::operations",
+        &["crate::sql", "crate::system", "crate::tables"],
+    ),
+    (
+        STORE,
+        "crate::maintenance",
+        &[
+            "crate::sql",
+            "crate::system",
+            "crate::tables",
+            "crate::operations",
+        ],
+    ),
     ("node/border/src/", "crate::datacenters", &["crate::shared"]),
     ("node/border/src/", "crate::federation", &["crate::shared"]),
 ];
@@ -202,6 +225,37 @@ fn layers_import_only_the_layers_below() {
         }
     }
     assert!(forbidden.is_empty(), "{forbidden:#?}");
+}
+
+#[test]
+fn every_module_of_the_store_is_in_a_layer() {
+    let layers = LAYERS.iter().filter(|(directory, ..)| *directory == STORE);
+    let mut modules = Crate::read(STORE).0;
+    for (_, layer, _) in layers {
+        modules.retain(|module, _| !is_within(module, layer));
+    }
+    assert_eq!(Vec::from_iter(modules.keys()), ["crate"]);
+}
+
+/// A method call needs no import, so the tests above would not see the dependency.
+#[test]
+fn only_the_sql_layer_defines_methods_of_the_stores_handles() {
+    let mut with_methods = BTreeSet::new();
+    for (path, module) in Crate::read(STORE).0 {
+        for block in module.code.split("\nimpl").skip(1) {
+            let header = block.split('{').next().unwrap_or_default();
+            let header = header.split("\nwhere").next().unwrap_or_default();
+            if let Some("Store" | "Database" | "Transaction") = identifiers(header.trim_end()).last() {
+                with_methods.insert(path.clone());
+            }
+        }
+    }
+    assert!(with_methods.contains("crate::sql::transaction"));
+    with_methods.retain(|module| !is_within(module, "crate::sql"));
+    assert!(
+        with_methods.is_empty(),
+        "write functions instead of methods in {with_methods:#?}"
+    );
 }
 
 #[test]
