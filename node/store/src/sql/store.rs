@@ -123,6 +123,7 @@ pub(crate) struct Inner {
     /// How often a value named a key that is not loaded.
     pub(crate) unknown_keys: AtomicU64,
     statements: Arc<AtomicU64>,
+    rows: AtomicU64,
     #[cfg(feature = "explain")]
     plans: crate::sql::explain::Plans,
     #[cfg(feature = "planted-bugs")]
@@ -335,6 +336,7 @@ impl Database {
                 active_key: AtomicU32::new(1),
                 unknown_keys: AtomicU64::default(),
                 statements: Arc::default(),
+                rows: AtomicU64::default(),
                 #[cfg(feature = "explain")]
                 plans: crate::sql::explain::Plans::default(),
                 #[cfg(feature = "planted-bugs")]
@@ -403,6 +405,12 @@ impl Database {
     #[must_use]
     pub fn statements_sent(&self) -> u64 {
         self.inner.statements.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of rows that queries have returned. Tests use it to find reads that are discarded.
+    #[must_use]
+    pub fn rows_received(&self) -> u64 {
+        self.inner.rows.load(Ordering::Relaxed)
     }
 
     #[must_use]
@@ -536,6 +544,10 @@ impl Database {
 
     pub(crate) fn count_statement(&self) {
         count(&self.inner.statements);
+    }
+
+    pub(crate) fn count_rows(&self, rows: usize) {
+        self.inner.rows.fetch_add(rows as u64, Ordering::Relaxed);
     }
 
     /// Returns the span of one statement, named by the OpenTelemetry conventions. It never includes values.

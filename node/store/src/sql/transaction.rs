@@ -176,6 +176,7 @@ impl Transaction {
         let span = self.database.statement_span(summary);
         let response = self.execute(statement).instrument(span).await;
         let response = response.map_err(|error| self.database.driver_error(error))?;
+        self.database.count_rows(response.rows.len());
         if response.touched > 0 || !response.rows.is_empty() {
             self.written.statement(summary);
         }
