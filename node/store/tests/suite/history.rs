@@ -1,6 +1,7 @@
 //! Pages of history and of delivery: their byte limit, and the search by timestamp.
 
 use tim_core::id::{Mid, Seq};
+use tim_core::inbox::Visibility;
 use tim_store::{Database, EntriesAfter, HistoryQuery, append, history, load};
 
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, append_one, on_every_engine, stored};
@@ -9,6 +10,7 @@ on_every_engine!(
     page_is_bounded_in_bytes_and_always_makes_progress,
     large_entries_among_small_ones_are_delivered_whole,
     timestamp_is_found_without_reading_newer_entries,
+    oldest_page_skips_expired_history,
 );
 
 const KIB: usize = 1 << 10;
@@ -123,4 +125,24 @@ async fn timestamp_is_found_without_reading_newer_entries(engine: Engine) {
         assert_eq!(page.len(), last.map_or(0, |_| 10));
         assert!(statements <= 8, "{statements} statements");
     }
+}
+
+async fn oldest_page_skips_expired_history(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    talk(&database, &pair).await;
+    // As if retention had deleted a million earlier entries.
+    for statement in [
+        "UPDATE tim_message SET seq = seq + 1000000",
+        "UPDATE tim_conversation SET head = head + 1000000",
+        "INSERT INTO tim_trimmed SELECT slot, conversation, 1000000, 1 FROM tim_conversation",
+    ] {
+        fresh.sql(statement).await;
+    }
+    let before = database.statements_sent();
+    let page = history::visible_page(&database, newest(&pair), &Visibility::all(), Some(Mid(0))).await;
+    let statements = database.statements_sent() - before;
+    assert_eq!(page.unwrap().0[0].seq, Seq(1_000_003));
+    assert!(statements <= 12, "{statements} statements");
 }

@@ -10,6 +10,7 @@ use super::walk::MOST_PLACES;
 use crate::sql::error::StoreError;
 use crate::sql::page::{Allowance, Page, Piece, Reading};
 use crate::sql::transaction::Transaction;
+use crate::tables::message;
 
 /// The messages that have been read so far.
 struct Collected {
@@ -64,6 +65,7 @@ pub(super) async fn page_after(
     }];
     let windows = visibility.windows.as_ref();
     let mut position = Seq(after.0).max(visibility.cleared.last_seq());
+    let mut has_skipped_expired = false;
     for window in windows.map_or(&everything[..], |windows| windows.as_slice()) {
         let end = window.until.map_or(base, |until| until.min(base));
         position = position.max(window.after);
@@ -76,6 +78,11 @@ pub(super) async fn page_after(
             let allowance = found.remaining();
             let page = transaction.page(conversation, piece, allowance).await?;
             position = found.add(page).map_or(piece.until, |last| last.seq);
+            // Only a page that begins without any message pays for this query.
+            if found.entries.is_empty() && position < end && !has_skipped_expired {
+                position = position.max(message::trimmed_up_to_in(transaction, conversation).await?);
+                has_skipped_expired = true;
+            }
         }
     }
     if let Some(replica) = replica.filter(|_| !found.is_cut) {
