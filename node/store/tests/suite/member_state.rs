@@ -216,6 +216,7 @@ async fn receipts_are_paged_and_list_current_members_only(engine: Engine) {
     .await;
     site.submit(all(RoomOperation::Kick, &members[6..])).await;
 
+    let rows_before = site.database.rows_received();
     let first = member_state::receipts(&site.database, EPOCH, &room.conversation, None, 3)
         .await
         .unwrap();
@@ -223,6 +224,8 @@ async fn receipts_are_paged_and_list_current_members_only(engine: Engine) {
     let second = member_state::receipts(&site.database, EPOCH, &room.conversation, after, 3)
         .await
         .unwrap();
+    let rows = site.database.rows_received() - rows_before;
+    assert!(rows <= 20, "{rows} rows");
     assert_eq!((first.more, second.more), (true, false));
     let mut receipts = [first.receipts, second.receipts].concat();
     receipts.sort();

@@ -19,7 +19,7 @@ use crate::tables::replica;
 /// The most receipts in one page.
 pub const MAX_RECEIPTS: u32 = 1_000;
 
-/// The fewest rows per query, so that a small page does not need many queries to skip former members.
+/// The fewest rows per query, so that a small page needs few queries to skip members that have read nothing.
 const ROWS_MIN: usize = 64;
 
 /// A page ends after this many read positions that needed queries of their own.
@@ -61,10 +61,15 @@ async fn receipts_in(
     limit: usize,
 ) -> Result<ReceiptPage, StoreError> {
     let database = &transaction.database;
-    let text = "SELECT s.account, s.sealed, (SELECT r.standing FROM tim_room_member r \
-                WHERE r.slot = s.slot AND r.conversation = s.conversation AND r.account = s.account) \
-                FROM tim_member_state s WHERE s.slot = ? AND s.conversation = ? AND s.account > ? \
-                ORDER BY s.account LIMIT ?";
+    // The accounts of a direct conversation have no member row.
+    let text = format!(
+        "SELECT s.account, s.sealed FROM tim_member_state s \
+         WHERE s.slot = ? AND s.conversation = ? AND s.account > ? \
+         AND (SELECT r.standing = {member} FROM tim_room_member r \
+         WHERE r.slot = s.slot AND r.conversation = s.conversation AND r.account = s.account) IS NOT FALSE \
+         ORDER BY s.account LIMIT ?",
+        member = Standing::MEMBER.to_byte(),
+    );
     let keys = database.keys();
     let (conversation, n_rows) = (keys.conversation(id), ROWS_MIN.max(limit + 1));
     // The empty key precedes all others.
@@ -78,16 +83,13 @@ async fn receipts_in(
     loop {
         let mut values = transaction.conversation_key(id);
         values.extend(params![after.clone(), n_rows as i64]);
-        let rows: Vec<(RowKey, Sealed, Option<i16>)> =
-            transaction.query(MEMBER_STATE.select(), text, values).await?;
+        let rows: Vec<(RowKey, Sealed)> = transaction.query(MEMBER_STATE.select(), &text, values).await?;
         let is_last = rows.len() < n_rows;
-        for (account, sealed, standing) in rows {
+        for (account, sealed) in rows {
             after = account.to_vec();
             let stored = decode_intact(database, &conversation, &account, sealed)?;
             let Some((id, state)) = stored else { continue };
-            if state.read == Mid(0)
-                || standing.is_some_and(|code| code != i16::from(Standing::MEMBER.to_byte()))
-            {
+            if state.read == Mid(0) {
                 continue;
             }
             if page.receipts.len() == limit || (lookups >= LOOKUPS_MAX && !page.receipts.is_empty()) {
