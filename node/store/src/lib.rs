@@ -28,7 +28,9 @@ mod system;
 mod tables;
 
 pub use maintenance::{backup, expiry, import, probe, repartition, retention, rewind, rotation, sample};
-pub use operations::{account, append, backlog, erase, gap, heads, history, inbox, load, replication, sent};
+pub use operations::{
+    account, append, backlog, erase, gap, heads, history, inbox, load, replication, sent, skip,
+};
 #[cfg(feature = "explain")]
 pub use sql::explain;
 pub use sql::{connection, dsn, error, fence, keys, seal, store};

@@ -13,3 +13,4 @@ pub mod load;
 pub mod replication;
 pub mod sent;
 pub(crate) mod signed_content;
+pub mod skip;

@@ -1,8 +1,8 @@
 //! Reads the next entries of a conversation that are visible to an account.
 //!
-//! They may follow thousands of invisible ones, such as joins, which a room's managers are not notified of, and revoked
-//! messages. A session would fetch those a few at a time while its client waits for the end of its offline messages. So
-//! they are skipped here, in pages of growing size.
+//! They may follow thousands of invisible ones, such as cleared messages or the joins of other members. A
+//! session would fetch those a few at a time while its client waits for the end of its offline messages. So
+//! they are passed over here: by the database if it can recognise them, or else in pages of growing size.
 
 mod gap;
 
@@ -12,7 +12,7 @@ use tim_core::conversation::{Entry, EntryKind, QuietRuns, RoomMember, Shown, Sta
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
 use tim_store::{
     Database, EntriesAfter, Position, StandingQuery, StoreError, annotation, import, live, load, message,
-    room,
+    room, skip,
 };
 
 /// Up to this many entries before the head are all read. That costs no more than a query for the invisible runs among
@@ -24,6 +24,8 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 const PAGE_ENTRIES_MAX: u32 = 500;
 /// Pages in one read, about 5,000 entries. The limit lets other requests use the database.
 const PAGES_MAX: usize = 16;
+/// For the same reason, a read ends once it has passed over this many entries.
+const PASSED_OVER_MAX: u64 = 16_000;
 /// This many invisible entries before the first visible one are returned anyway. They may include a message of the
 /// account that was revoked before it was acknowledged, which its session must learn.
 const UNSHOWN_KEPT: usize = 64;
@@ -139,6 +141,7 @@ impl Reader<'_> {
         next: &mut Next,
         limit: u32,
     ) -> Result<(), StoreError> {
+        let start = next.nothing_until;
         let mut page_entries = limit;
         for _ in 1..PAGES_MAX {
             let Some(last) = self.last_unshown(next) else {
@@ -148,6 +151,13 @@ impl Reader<'_> {
             // A run that can be skipped unread is left to the next read.
             if shown.after > last || last >= shown.until.min(self.position.head) {
                 break;
+            }
+            if last.0 - start.0 >= PASSED_OVER_MAX {
+                break;
+            }
+            if let Some(after_run) = self.skip_run(database, shown, limit).await? {
+                *next = after_run;
+                continue;
             }
             page_entries = page_entries.saturating_mul(2).min(PAGE_ENTRIES_MAX);
             let page = self.page(database, shown, page_entries).await?;
@@ -161,6 +171,39 @@ impl Reader<'_> {
             next.entries.extend(page);
         }
         Ok(())
+    }
+
+    /// Returns the page at the end of the invisible entries with which `shown` begins, unless they are few.
+    #[crate::boxed]
+    async fn skip_run(
+        &self,
+        database: &Database,
+        shown: Shown,
+        limit: u32,
+    ) -> Result<Option<Next>, StoreError> {
+        let kept = UNSHOWN_KEPT as u32;
+        let remaining = shown.until.min(self.position.head).0 - shown.after.0;
+        if remaining <= READ_ALL_MAX + u64::from(kept) {
+            return Ok(None);
+        }
+        let end = skip::end_of_run(
+            database,
+            self.epoch,
+            self.conversation,
+            self.position,
+            shown.after,
+        )
+        .await?;
+        let after = Seq(end.0.saturating_sub(kept.into()));
+        if after <= shown.after {
+            return Ok(None);
+        }
+        let rest = Shown { after, ..shown };
+        let entries = self.page(database, rest, limit.saturating_add(kept)).await?;
+        Ok((!entries.is_empty()).then_some(Next {
+            nothing_until: after,
+            entries,
+        }))
     }
 
     /// Erases join requests that have been decided. Otherwise each device class of a manager would be prompted to admit
@@ -229,11 +272,12 @@ impl Reader<'_> {
     }
 
     async fn page(&self, database: &Database, shown: Shown, limit: u32) -> Result<Vec<Entry>, StoreError> {
+        let width = shown.until.0.saturating_sub(shown.after.0);
         let query = EntriesAfter {
             conversation: *self.conversation,
             epoch: self.epoch,
             after: shown.after,
-            limit,
+            limit: limit.min(u32::try_from(width).unwrap_or(u32::MAX)),
             max_bytes: PAGE_BYTES_MAX,
         };
         let entries = load::entries_after(database, query).await?;

@@ -209,7 +209,7 @@ async fn page_in(
 }
 
 /// Returns a conversation's newest entry and, if it is replicated, its replica.
-async fn head_and_replica(
+pub(crate) async fn head_and_replica(
     transaction: &Transaction,
     conversation: &ConversationId,
 ) -> Result<(Seq, Option<Replica>), StoreError> {

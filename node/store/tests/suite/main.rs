@@ -65,6 +65,7 @@ mod rewind;
 mod room;
 mod rotation;
 mod secrets;
+mod skip;
 mod snapshot;
 mod unlocked;
 mod upgrade;

@@ -142,6 +142,7 @@ async fn founder_skips_thousands_of_joins_in_two_fetches() {
         account: &founder,
         position: &position,
     };
+    let rows_before = room.database.rows_received();
     // Like a session, skip the invisible entries and fetch again.
     let (mut from, mut fetches) = (Seq(0), 0);
     let next = loop {
@@ -158,6 +159,8 @@ async fn founder_skips_thousands_of_joins_in_two_fetches() {
         from = last.seq;
     };
     assert!(fetches <= 2, "{fetches} fetches");
+    let rows = room.database.rows_received() - rows_before;
+    assert!(rows <= 150, "{rows} rows");
     let (shown, unshown): (Vec<_>, Vec<_>) = next.entries.iter().partition(|entry| entry.shown_to(&founder));
     assert!(shown.iter().all(|entry| entry.kind == EntryKind::RoomMessage));
     assert_eq!(shown.len(), BATCH as usize, "no more than was asked for");
@@ -231,4 +234,32 @@ async fn former_members_read_skips_to_the_rooms_head() {
     let next = next.await.unwrap();
     assert_eq!((position.head, next.nothing_until), (Seq(2), Seq(4)));
     assert!(next.entries.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn former_member_fetches_nothing_after_its_departure() {
+    let founder = account("founder");
+    let former = account("former");
+    let mut room = Room::of(&founder).await;
+    for operation in [RoomOperation::Join, RoomOperation::Leave] {
+        room.submit(vec![former.clone()], operation, &Bytes::new()).await;
+    }
+    room.submit(
+        vec![founder; 100],
+        RoomOperation::Message,
+        &Bytes::from_static(b"hello"),
+    )
+    .await;
+    let position = room.position(&former).await;
+    let reader = Reader {
+        conversation: &room.conversation,
+        epoch: EPOCH,
+        account: &former,
+        position: &position,
+    };
+    let rows_before = room.database.rows_received();
+    let next = reader.read(&room.database, Seq(0), 100, Vec::new()).await;
+    assert_eq!(next.unwrap().entries.len(), 1);
+    let rows = room.database.rows_received() - rows_before;
+    assert!(rows <= 10, "{rows} rows");
 }

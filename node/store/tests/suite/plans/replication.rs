@@ -1,11 +1,11 @@
 //! Replication between data centres: appending events, shipping them, cursors, retention and deletion.
 
-use tim_core::conversation::{Operation, SentMessages, Submission, Windows};
-use tim_core::id::{DataCenterNumber, DeviceClass, Seq};
+use tim_core::conversation::{Operation, Prefix, SentMessages, Submission, VersionVector, Windows};
+use tim_core::id::{DataCenterNumber, DeviceClass, Mid, Seq};
 use tim_store::ids::CursorId;
 use tim_store::owed::{self, OwedKind, OwedOrder, OwedQuery, Resend, Subject};
 use tim_store::replication::{self, ForeignCursor};
-use tim_store::{Deletion, Keep, Removal, Retention, append, erase, history, retention};
+use tim_store::{Deletion, Keep, Position, Removal, Retention, append, erase, history, retention, skip};
 
 use crate::replication::site::{Site, now_ns};
 use crate::support::{EPOCH, Engine, Fresh, Pair, submission};
@@ -67,6 +67,7 @@ pub(crate) async fn replicate(site: &Site) {
     .await;
     assert_eq!(site.history(site.newest(pair.id)).await.len(), 100);
     read_hidden_history(site, &pair).await;
+    skip_cleared(site, &pair, lower.mid()).await;
     history::entry_by_mid(database, EPOCH, &pair.id, lower.mid())
         .await
         .unwrap();
@@ -118,6 +119,16 @@ async fn read_hidden_history(site: &Site, pair: &Pair) {
     windows.open(Seq(50));
     let visible = history::page_within(&site.database, site.newest(pair.id), Some(&windows));
     assert!(!visible.await.unwrap().is_empty());
+}
+
+async fn skip_cleared(site: &Site, pair: &Pair, end: Mid) {
+    let position = Position {
+        head: Seq(400),
+        cleared: Some(Box::new(Prefix::new(end, VersionVector::up_to(end)))),
+        ..Position::default()
+    };
+    let end = skip::end_of_run(&site.database, EPOCH, &pair.id, &position, Seq(2));
+    assert_eq!(end.await.unwrap(), position.head);
 }
 
 async fn remove(site: &Site, pair: &Pair) {
