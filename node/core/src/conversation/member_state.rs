@@ -64,6 +64,13 @@ impl Prefix {
         mid <= self.end && (mid.as_seq().is_some() || self.events.contains(mid))
     }
 
+    /// Returns whether it certainly includes every message of `other`.
+    #[must_use]
+    pub fn includes(&self, other: &Self) -> bool {
+        let has_events = |events| self.events.first_gap(events).is_none();
+        other.end <= self.end && other.events().is_none_or(has_events)
+    }
+
     fn merge(self, other: Self) -> Self {
         Self::new(self.end.max(other.end), self.events.merge(other.events))
     }
@@ -271,6 +278,15 @@ mod tests {
             let is_added = asked <= end && (asked.as_seq().is_some() || arrived.contains(asked));
             let after = before.changed_by(change, arrived, 1, 1);
             prop_assert_eq!(after.cleared.contains(asked), is_added || before.cleared.contains(asked));
+        }
+
+        #[test]
+        fn included_prefix_has_no_message_of_its_own(
+            a in any_state(), b in any_state(), mids in prop::collection::vec(any_mid(), 32),
+        ) {
+            prop_assert!(a.merge(b).cleared.includes(&b.cleared));
+            let has_own = mids.into_iter().any(|mid| b.cleared.contains(mid) && !a.cleared.contains(mid));
+            prop_assert!(!(has_own && a.cleared.includes(&b.cleared)));
         }
 
         #[test]

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::history::item::item;
 use std::collections::{BTreeMap, BTreeSet};
 use tim_core::border::account::profile::is_unlisted;
-use tim_core::conversation::{Entry, Room};
+use tim_core::conversation::{Entry, Prefix, Room};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
@@ -31,6 +31,16 @@ fn start_of(conversation: ConversationId) -> Resume {
         after: Mid(0),
         member: None,
     }
+}
+
+/// Returns the cleared messages of one view if all the others have cleared them too, and otherwise none.
+fn cleared_by_all(views: &[Visibility]) -> Prefix {
+    let is_common = |prefix: &Prefix| views.iter().all(|view| view.cleared.includes(prefix));
+    views
+        .iter()
+        .map(|view| view.cleared)
+        .find(is_common)
+        .unwrap_or_default()
 }
 
 impl Output<'_> {
@@ -159,12 +169,13 @@ impl Output<'_> {
     }
 
     async fn messages(&mut self, between: Between<'_>, mut at: Resume) -> Result<Option<Resume>, Error> {
-        let (databases, all) = (&self.service.runtime.databases, Visibility::all());
+        let databases = &self.service.runtime.databases;
+        let mut wanted = Visibility::all();
         while !self.is_full() {
             let (range, shape) = (HistoryRange::After(at.after), PageShape::MESSENGER);
             let page = databases.annotated_history(
                 &at.conversation,
-                &all,
+                &wanted,
                 range,
                 PAGE_MESSAGES_MAX,
                 PAGE_BYTES,
@@ -175,7 +186,9 @@ impl Output<'_> {
             if messages.is_empty() {
                 return Ok(None);
             }
-            let (views, mut authors) = (self.views(between).await?, BTreeSet::new());
+            let views = self.views(between).await?;
+            wanted.cleared = cleared_by_all(&views);
+            let mut authors = BTreeSet::new();
             for (entry, annotated) in &messages {
                 authors.extend(
                     annotated
