@@ -220,6 +220,29 @@ impl<N> Caller<N> {
         visible.map_err(Problem::database)
     }
 
+    /// Returns one page of the [visible](Self::visible) accounts in a sorted list, and the next page's cursor.
+    pub(crate) async fn visible_page(
+        &self,
+        sorted: &[AccountId],
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<AccountId>, Option<String>), Problem> {
+        let start = after.map_or(0, |after| sorted.partition_point(|id| id.as_str() <= after));
+        let rest = &sorted[start..];
+        let mut page = match self.tenant() {
+            Some(tenant) => {
+                let databases = &self.service.runtime.databases;
+                let first = databases.first_accounts_in(tenant, rest, limit + 1).await;
+                first.map_err(Problem::database)?
+            }
+            None => rest.iter().take(limit + 1).cloned().collect(),
+        };
+        let has_more = page.len() > limit;
+        page.truncate(limit);
+        let next = page.last().filter(|_| has_more).map(|id| id.as_str().to_owned());
+        Ok((page, next))
+    }
+
     /// Requires the `admin` role if a request would let an account read messages, or would write as an account.
     pub(crate) fn require_admin_if(&self, applies: bool, purpose: &str) -> Result<(), Problem> {
         if !applies || self.role >= Role::Admin {

@@ -7,7 +7,7 @@ use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::id::NodeName;
 use tim_node_runtime::clock;
@@ -134,25 +134,19 @@ pub(super) async fn unblock(
     operation_id = "listBlocks", responses((status = 200, description = "A page of blocks.", body = Blocks), OrProblem))]
 pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Result<Json<Blocks>, Problem> {
     let (limit, after) = page.bounds()?;
-    let mut all = caller
+    let all = caller
         .read("list_blocks", operations::blocks(&caller.service))
         .await?;
-    let accounts = all.iter().map(|(account, _)| account.clone()).collect();
-    let visible = BTreeSet::from_iter(caller.visible(accounts).await?);
-    all.retain(|(account, _)| visible.contains(account));
-    let rest = all
-        .into_iter()
-        .filter(|(account, _)| after.as_deref().is_none_or(|after| account.as_str() > after));
-    let mut blocks: Vec<Block> = rest
-        .take(limit + 1)
-        .map(|(account, until_unix_millis)| Block {
+    let ends = BTreeMap::from_iter(all);
+    let accounts = Vec::from_iter(ends.keys().cloned());
+    let (visible, next) = caller.visible_page(&accounts, after.as_deref(), limit).await?;
+    let blocks = visible
+        .iter()
+        .map(|account| Block {
             account: account.as_str().to_owned(),
-            until_unix_millis,
+            until_unix_millis: ends[account],
         })
         .collect();
-    let more = blocks.len() > limit;
-    blocks.truncate(limit);
-    let next = blocks.last().filter(|_| more).map(|last| last.account.clone());
     Ok(Json(Blocks { blocks, next }))
 }
 

@@ -60,7 +60,7 @@ pub(super) async fn list(
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = async { Ok(caller.service.invitees(&room).await?) };
     let invitees = caller.read("list_room_invitations", work).await?;
-    accounts(&caller.visible(invitees).await?, page)
+    accounts(&caller, &invitees, page).await
 }
 
 /// Accepts an account's invitation to a room.

@@ -145,9 +145,15 @@ pub(super) fn page_of(all: Vec<String>, page: Page) -> Result<(Vec<String>, Opti
     Ok((listed, next))
 }
 
-pub(super) fn accounts(all: &[AccountId], page: Page) -> Result<Json<Accounts>, Problem> {
-    let names = all.iter().map(|account| account.as_str().to_owned());
-    let (accounts, next) = page_of(names.collect(), page)?;
+/// Returns one page of those accounts in a sorted list that exist for the caller.
+pub(super) async fn accounts(
+    caller: &Caller<Read>,
+    sorted: &[AccountId],
+    page: Page,
+) -> Result<Json<Accounts>, Problem> {
+    let (limit, after) = page.bounds()?;
+    let (visible, next) = caller.visible_page(sorted, after.as_deref(), limit).await?;
+    let accounts = visible.iter().map(|id| id.as_str().to_owned()).collect();
     Ok(Json(Accounts { accounts, next }))
 }
 
@@ -270,7 +276,7 @@ pub(super) async fn members(
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = rooms::members(&caller.service, &room);
     let members = caller.read("list_room_members", work).await?;
-    accounts(&caller.visible(members).await?, page)
+    accounts(&caller, &members, page).await
 }
 
 /// Lists the members of a room that an account is in.
@@ -285,7 +291,7 @@ pub(super) async fn fellow_members(
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = async { Ok(caller.service.access.members(&room, &principal.account).await?) };
     let members = caller.read("list_room_members", work).await?;
-    accounts(&caller.visible(members).await?, page)
+    accounts(&caller, &members, page).await
 }
 
 /// Lists the accounts banned from a room.
@@ -300,7 +306,7 @@ pub(super) async fn banned(
     let room = rooms::room_id(&caller.service, "room", &room)?;
     let work = rooms::banned(&caller.service, &room);
     let banned = caller.read("list_room_bans", work).await?;
-    accounts(&caller.visible(banned).await?, page)
+    accounts(&caller, &banned, page).await
 }
 
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.

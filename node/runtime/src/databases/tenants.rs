@@ -177,6 +177,27 @@ impl Databases {
             .await
     }
 
+    /// Returns the first `count` of [`Self::accounts_in`], without looking up all the others.
+    #[crate::boxed]
+    pub async fn first_accounts_in(
+        &self,
+        tenant: &Tenant,
+        mut accounts: &[AccountId],
+        count: usize,
+    ) -> Result<Vec<AccountId>, Report> {
+        let mut found = Vec::new();
+        let mut batch_size = count;
+        while found.len() < count && !accounts.is_empty() {
+            let (batch, rest) = accounts.split_at(batch_size.min(accounts.len()));
+            found.extend(self.accounts_in(tenant, batch.to_vec()).await?);
+            accounts = rest;
+            // Most of the list may belong to other tenants.
+            batch_size = batch_size.saturating_mul(2);
+        }
+        found.truncate(count);
+        Ok(found)
+    }
+
     /// Keeps the accounts that are not suspended in a room, in order.
     #[crate::boxed]
     pub async fn active_in_room(
