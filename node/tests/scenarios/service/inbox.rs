@@ -39,7 +39,7 @@ pub(super) async fn post(service: &Service, from: &Principal, message: TimMessag
     }
 }
 
-fn request(op: &str, chat: Option<&Chat>, mid: Option<i64>) -> TimRequest {
+pub(super) fn request(op: &str, chat: Option<&Chat>, mid: Option<i64>) -> TimRequest {
     let (peer, room) = match chat {
         Some(Chat::Peer(peer)) => (Some(peer.to_string()), None),
         Some(Chat::Room(room)) => (None, Some(room.to_string())),
@@ -62,7 +62,11 @@ fn search(text: &str, token: Option<String>) -> TimRequest {
     }
 }
 
-async fn call(service: &Service, of: &Principal, request: TimRequest) -> Result<TimResponse, Error> {
+pub(super) async fn call(
+    service: &Service,
+    of: &Principal,
+    request: TimRequest,
+) -> Result<TimResponse, Error> {
     service.extension(of, request, usize::MAX).await
 }
 

@@ -8,6 +8,7 @@ mod cost;
 mod inbox;
 mod jobs;
 mod messenger;
+mod reads;
 mod tenant_settings;
 
 use crate::support::TestCluster;
