@@ -1,6 +1,6 @@
 //! Repartitions. The leader of the control group drives them, and any node accepts requests and reports progress.
 //!
-//! The coordinator state machine (`tim_core::repartition`) chooses the next step, and `Store::run_step` runs it. The
+//! The coordinator state machine (`tim_core::repartition`) chooses the next step, and `repartition::run_step` runs it. The
 //! control group stores the progress, so that the next leader can continue.
 
 mod driver;

@@ -51,7 +51,7 @@ macro_rules! forward {
             => $function:path, $route:ident $(($key:expr))?;
     )+) => {
         impl $crate::databases::Databases {$(
-            #[doc = concat!("See [`", stringify!($function), "`].")]
+            #[doc = concat!("See [`", stringify!($function), "()`].")]
             #[$crate::boxed]
             $visibility async fn $method(
                 &self,

@@ -1,6 +1,6 @@
 //! The index of each message's edits and reactions: its stored form, and its removal.
 //!
-//! The group commit maintains the rows under the conversation's lock. [`crate::annotation::read`] reads them for history.
+//! The group commit maintains the rows under the conversation's lock. [`crate::annotation::read()`] reads them for history.
 
 mod read;
 

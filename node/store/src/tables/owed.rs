@@ -36,7 +36,7 @@ const ROUTER: RowKey = 256_u128.to_be_bytes();
 pub enum OwedPeer {
     /// Another data centre.
     DataCenter(DataCenterNumber),
-    /// The clusters that hold the subject. A commit cannot look them up, so [`crate::owed::route`] replaces the row later.
+    /// The clusters that hold the subject. A commit cannot look them up, so [`crate::owed::route()`] replaces the row later.
     Router,
     /// Another cluster in the network.
     Cluster(ClusterId),

@@ -50,6 +50,6 @@ fn open((store, shared): &(Store, SharedTickets), ticket: &[u8]) -> Option<Claim
     bounded(ticket.len(), || {
         shared
             .open::<Claims>(ticket)
-            .or_else(|| attachment::open_ticket(&store, ticket))
+            .or_else(|| attachment::open_ticket(store, ticket))
     })
 }
