@@ -8,7 +8,7 @@ use std::time::Duration;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::clock;
-use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_store::{JournalTrimmer, journal};
 
 /// The pause before the first pass, and between two passes.
@@ -21,8 +21,8 @@ pub(crate) async fn run(node: Arc<Layers>) {
         node,
         trimmers: Mutex::default(),
     };
-    tokio::time::sleep(FIRST).await;
-    jobs::repeat(&job.node, &job, INTERVAL).await;
+    let schedule = Schedule::per_database(INTERVAL).after(FIRST);
+    jobs::repeat(&job.node, &job, schedule).await;
 }
 
 struct Trimming {

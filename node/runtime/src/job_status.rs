@@ -10,6 +10,8 @@ use tim_catalogue::Report;
 use tim_catalogue::storage::DISK_FULL;
 use tim_core::id::DatabaseName;
 use tim_proto::control::v1::JobStatus;
+use tim_store::RowMeter;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The alert `TimJobOverdue` has the same limit.
@@ -30,10 +32,23 @@ pub enum Kind {
     NameIndex,
     SegmentIndex,
     OnlineMigration,
+    RowExpiry,
+    RewindRepair,
+    LostAccounts,
+    KeyEpochs,
+    StaleCursors,
+    StalePresence,
+    TenantCrossings,
+    DataCenterSweep,
+    MailboxSweep,
+    AttachmentComparison,
+    FederationSweep,
+    RemoteStorageCount,
+    AddressPublication,
 }
 
 impl Kind {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 23] = [
         Self::AccountDeletion,
         Self::Retention,
         Self::FileCollection,
@@ -44,6 +59,19 @@ impl Kind {
         Self::NameIndex,
         Self::SegmentIndex,
         Self::OnlineMigration,
+        Self::RowExpiry,
+        Self::RewindRepair,
+        Self::LostAccounts,
+        Self::KeyEpochs,
+        Self::StaleCursors,
+        Self::StalePresence,
+        Self::TenantCrossings,
+        Self::DataCenterSweep,
+        Self::MailboxSweep,
+        Self::AttachmentComparison,
+        Self::FederationSweep,
+        Self::RemoteStorageCount,
+        Self::AddressPublication,
     ];
 
     /// Returns whether the job waits while its database has this error. No job that frees space waits on a full disk.
@@ -57,6 +85,20 @@ impl Kind {
             | Self::NameIndex
             | Self::SegmentIndex
             | Self::OnlineMigration => true,
+            // These stop at the first error that shows an outage.
+            Self::RowExpiry
+            | Self::RewindRepair
+            | Self::LostAccounts
+            | Self::KeyEpochs
+            | Self::StaleCursors
+            | Self::StalePresence
+            | Self::TenantCrossings
+            | Self::DataCenterSweep
+            | Self::MailboxSweep
+            | Self::AttachmentComparison
+            | Self::FederationSweep
+            | Self::RemoteStorageCount
+            | Self::AddressPublication => false,
         }
     }
 
@@ -73,6 +115,19 @@ impl Kind {
             Self::NameIndex => "name index",
             Self::SegmentIndex => "segment index",
             Self::OnlineMigration => "online migration",
+            Self::RowExpiry => "row expiry",
+            Self::RewindRepair => "rewind repair",
+            Self::LostAccounts => "lost accounts",
+            Self::KeyEpochs => "key epochs",
+            Self::StaleCursors => "stale cursors",
+            Self::StalePresence => "stale presence",
+            Self::TenantCrossings => "tenant crossings",
+            Self::DataCenterSweep => "data centre sweep",
+            Self::MailboxSweep => "mailbox sweep",
+            Self::AttachmentComparison => "attachment comparison",
+            Self::FederationSweep => "federation sweep",
+            Self::RemoteStorageCount => "remote storage count",
+            Self::AddressPublication => "address publication",
         }
     }
 }
@@ -110,15 +165,51 @@ pub struct Status {
     pub problem: String,
 }
 
+/// Lets a test observe one kind of job, and interrupt it between two batches.
+pub trait Probe: std::fmt::Debug + Send + Sync {
+    fn kind(&self) -> Kind;
+
+    /// While this is `false`, the runner acts as if another node had the duty.
+    fn may_run(&self) -> bool;
+
+    /// Returns the meter for the job's statements.
+    fn meter(&self) -> RowMeter;
+
+    /// Called with each position that the job sets.
+    fn advanced(&self, position: &[u8]);
+
+    /// Returns a time to add to the current batch.
+    fn batch_delay(&self) -> Duration;
+
+    /// Called after each batch, once the position is stored if that was due.
+    fn batch_ended(&self);
+}
+
 /// The runs of this node.
 #[derive(Debug, Default)]
 pub struct Registry {
     runs: Mutex<Vec<Weak<Mutex<Progress>>>>,
+    probe: watch::Sender<Option<Arc<dyn Probe>>>,
     pub(crate) skip_log: LogLimit,
     pub(crate) overdue_log: LogLimit,
 }
 
 impl Registry {
+    /// Attaches a test's probe, which also ends the delay before its job's first run.
+    pub fn attach(&self, probe: Arc<dyn Probe>) {
+        self.probe.send_replace(Some(probe));
+    }
+
+    pub(crate) fn probe(&self, kind: Kind) -> Option<Arc<dyn Probe>> {
+        self.probe.borrow().clone().filter(|probe| probe.kind() == kind)
+    }
+
+    /// Waits until a job has a probe.
+    pub(crate) async fn probed(&self, kind: Kind) {
+        let mut probe = self.probe.subscribe();
+        while self.probe(kind).is_none() && probe.changed().await.is_ok() {}
+    }
+
     /// Lists a run for as long as the result exists.
     pub(crate) fn add(&self, kind: Kind, database: DatabaseName) -> Arc<Mutex<Progress>> {
         let progress = Arc::new(Mutex::new(Progress {

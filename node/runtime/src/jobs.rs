@@ -1,24 +1,28 @@
 //! The runner of background jobs; see `docs/design/jobs.md`.
 //!
-//! A [`Job`] only knows how to make one *pass* over its items. The runner decides when and where that happens. Between two batches the
-//! job calls its [`Run`], which stores the position, pauses, and ends the pass if another node has taken over.
+//! A [`Job`] only knows how to make one *pass* over its items. The runner decides when and where that
+//! happens. Between two batches the job calls its [`Run`], which stores the position, pauses, and ends the
+//! pass if another node has taken over.
 
+mod items;
 mod run;
+mod schedule;
 
-pub use crate::job_status::{Kind, Status};
+pub use crate::job_status::{Kind, Probe, Status};
+pub use items::may_concern_one_item;
 pub use run::Run;
+pub use schedule::{Schedule, repeat};
 
-use crate::{Runtime, random};
-use futures::StreamExt as _;
+use crate::Runtime;
+use crate::datacenters::Member;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
-use tokio::time::sleep;
+use tim_store::StoreError;
+use tokio::time::{Instant, sleep_until};
 
-/// How soon a node notices a new database, or that a job has become its duty.
+/// How soon a node notices a new database, or a change of a job's [`Conditions`].
 const POLL: Duration = Duration::from_secs(1);
 
 /// Why a pass has ended early. The next one continues at its position.
@@ -42,6 +46,12 @@ impl From<Report> for Stopped {
     }
 }
 
+impl From<StoreError> for Stopped {
+    fn from(error: StoreError) -> Self {
+        Self::Failed(error.report())
+    }
+}
+
 /// The future of [`Job::pass`].
 pub type Pass<'a> = BoxFuture<'a, Result<(), Stopped>>;
 
@@ -54,39 +64,51 @@ pub trait Job: Send + Sync {
 
     /// Works from [`Run::position`] to the end, and calls [`Run::pace`] between batches.
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a>;
+
+    /// Returns the data centre that it works with. Each peer has its own position. The job waits while the
+    /// peer is disconnected, and makes a whole pass after its return.
+    fn peer(&self) -> Option<&Member> {
+        None
+    }
+
+    /// Returns a value whose change makes the job due at once.
+    fn trigger(&self) -> u64 {
+        0
+    }
+
+    /// Withdraws the results that only the job's owner reports. [`repeat`] calls it when [`Self::may_run`]
+    /// no longer holds.
+    fn handed_over(&self) {}
 }
 
-/// Runs a job for each database, and again about `interval` after it has finished there, until the process ends.
-#[crate::boxed]
-pub async fn repeat(runtime: &Runtime, job: &dyn Job, interval: Duration) {
-    let (mut started, mut running) = (BTreeSet::new(), FuturesUnordered::new());
-    loop {
-        for database in runtime.databases.migrated() {
-            if started.insert(database.clone()) {
-                running.push(repeat_in(runtime, job, database, interval));
-            }
-        }
-        tokio::select! {
-            Some(()) = running.next() => {}
-            () = sleep(POLL) => {}
+/// Everything apart from time that decides whether a job runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Conditions {
+    may_run: bool,
+    is_connected: bool,
+    trigger: u64,
+}
+
+impl Conditions {
+    fn of(runtime: &Runtime, job: &dyn Job, database: &DatabaseName) -> Self {
+        let is_allowed = runtime.jobs.probe(job.kind()).is_none_or(|probe| probe.may_run());
+        let link = job.peer().zip(runtime.data_centers.as_ref());
+        Self {
+            may_run: is_allowed && runtime.databases.is_open(database) && job.may_run(database),
+            is_connected: link.is_none_or(|(peer, all)| all.channel(peer.number).is_some()),
+            trigger: job.trigger(),
         }
     }
-}
 
-#[crate::boxed]
-async fn repeat_in(runtime: &Runtime, job: &dyn Job, database: DatabaseName, interval: Duration) {
-    loop {
-        if job.may_run(&database)
-            && Run::new(runtime, job, database.clone(), &[])
-                .finish(interval)
-                .await
-        {
-            sleep(Duration::from_millis(random::jittered_ms(
-                interval.as_millis() as u64
-            )))
-            .await;
-        } else {
-            sleep(POLL).await;
+    /// Waits until the conditions differ from these, but no longer than `limit`.
+    #[crate::boxed]
+    async fn changed(self, runtime: &Runtime, job: &dyn Job, database: &DatabaseName, limit: Duration) {
+        let deadline = Instant::now() + limit;
+        loop {
+            sleep_until(deadline.min(Instant::now() + POLL)).await;
+            if Instant::now() >= deadline || Self::of(runtime, job, database) != self {
+                return;
+            }
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
-use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::job::KeyCursor;
 use tim_store::{Keep, Retention, retention};
@@ -68,7 +68,7 @@ pub async fn run(runtime: Arc<Runtime>, stats: Arc<ScanStats>) {
         stats,
         retention,
     };
-    jobs::repeat(&scan.runtime, &scan, interval).await;
+    jobs::repeat(&scan.runtime, &scan, Schedule::per_database(interval)).await;
 }
 
 struct Scan {

@@ -14,7 +14,7 @@ use tim_cluster::links::{CALL_TIMEOUT, Links};
 use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_store::StoreError;
 use tim_store::keys::KeyTag;
 use tim_store::rotation::{self, RotationStep};
@@ -109,7 +109,11 @@ impl Coordinator {
         };
         tokio::join!(
             job.follow_keys(),
-            jobs::repeat(&job.coordinator.runtime, &job, POLL_INTERVAL)
+            jobs::repeat(
+                &job.coordinator.runtime,
+                &job,
+                Schedule::per_database(POLL_INTERVAL)
+            )
         );
     }
 

@@ -65,6 +65,7 @@ pub use sql::entry::MAX_BODY_BYTES;
 pub use sql::error::{Changed, DriverError, Retry, StoreError};
 pub use sql::fence::{Access, Fence, FenceState, Moving, Removal};
 pub use sql::keys::StorageKeys;
+pub use sql::meter::RowMeter;
 #[cfg(feature = "planted-bugs")]
 pub use sql::planted::PlantedBug;
 pub use sql::queue::{Permit, Priority, Scoped};

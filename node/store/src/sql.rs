@@ -29,6 +29,7 @@ pub mod keys;
 pub(crate) mod large_reads;
 pub(crate) mod latency;
 pub(crate) mod lookup;
+pub(crate) mod meter;
 pub(crate) mod model;
 pub(crate) mod packed;
 pub(crate) mod page;

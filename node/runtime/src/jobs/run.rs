@@ -1,10 +1,12 @@
 //! One job on one node, from when it is due until a pass has handled every item.
 
-use super::{Job, POLL, Stopped};
+use super::{Conditions, Job, POLL, Stopped};
 use crate::job_status::{OVERDUE, Progress};
 use crate::{Runtime, clock};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +37,8 @@ pub struct Run<'a> {
     position: Option<Vec<u8>>,
     /// The items that this pass has skipped.
     skipped: u64,
+    /// Set if the next run is due early, to the limit of its backoff.
+    pub(super) repeat_within: Option<Duration>,
     has_record: bool,
     saved: Instant,
     batch_began: Instant,
@@ -62,6 +66,7 @@ impl<'a> Run<'a> {
             database,
             position: None,
             skipped: 0,
+            repeat_within: None,
             has_record: false,
             saved: Instant::now(),
             batch_began: Instant::now(),
@@ -71,20 +76,23 @@ impl<'a> Run<'a> {
 
     /// Makes passes until one has skipped nothing. The backoff between them doubles up to `backoff_max`. Returns `false` if the job
     /// was handed over before.
-    pub fn finish(self, backoff_max: Duration) -> BoxFuture<'a, bool> {
-        Box::pin(self.make_passes(backoff_max))
+    pub fn finish(mut self, backoff_max: Duration) -> BoxFuture<'a, bool> {
+        Box::pin(async move { self.make_passes(backoff_max).await })
     }
 
-    async fn make_passes(mut self, backoff_max: Duration) -> bool {
+    #[crate::boxed]
+    pub(super) async fn make_passes(&mut self, backoff_max: Duration) -> bool {
         let (mut passes, mut stops) = (0_u32, 0_u32);
         loop {
             let began = Instant::now();
+            let conditions = Conditions::of(self.runtime, self.job, &self.database);
             let (max, failures) = match self.pass().await {
                 Ok(()) if self.skipped == 0 => break,
                 Ok(()) => {
                     self.progress.lock().skipped = std::mem::take(&mut self.skipped);
                     self.position.iter_mut().for_each(Vec::clear);
-                    (backoff_max, &mut passes)
+                    let limit = self.repeat_within.take().unwrap_or(backoff_max);
+                    (limit.min(backoff_max), &mut passes)
                 }
                 Err(Stopped::HandedOver) => return false,
                 Err(Stopped::Waiting(what)) => {
@@ -100,7 +108,10 @@ impl<'a> Run<'a> {
                 }
             };
             self.checkpoint().await;
-            sleep(Backoff { min: POLL, max }.delay(*failures)).await;
+            let backoff = Backoff { min: POLL, max }.delay(*failures);
+            conditions
+                .changed(self.runtime, self.job, &self.database, backoff)
+                .await;
             *failures = failures.saturating_add(1);
         }
         if self.has_record
@@ -116,15 +127,26 @@ impl<'a> Run<'a> {
         self.check()?;
         self.batch_began = Instant::now();
         let job = self.job;
-        job.pass(self).await
+        let result = match self.runtime.jobs.probe(job.kind()) {
+            Some(probe) => probe.meter().measure(job.pass(self)).await,
+            None => job.pass(self).await,
+        };
+        if result.is_err() && job.peer().is_some() {
+            // The peer may return with less data than it had.
+            self.repeat_soon();
+        }
+        result
     }
 
     fn check(&self) -> Result<(), Stopped> {
-        let databases = &self.runtime.databases;
-        if !databases.is_open(&self.database) || !self.job.may_run(&self.database) {
+        let conditions = Conditions::of(self.runtime, self.job, &self.database);
+        if !conditions.may_run {
             return Err(Stopped::HandedOver);
         }
-        let error = databases.error_at(&self.database);
+        if !conditions.is_connected {
+            return Err(Stopped::Waiting("a connection"));
+        }
+        let error = self.runtime.databases.error_at(&self.database);
         let error = error.filter(|error| self.job.kind().waits_during(error));
         error.map_or(Ok(()), |report| Err(report.into()))
     }
@@ -149,6 +171,22 @@ impl<'a> Run<'a> {
         progress.late = progress.late.max(age.saturating_sub(progress.began.elapsed()));
     }
 
+    /// Returns how long the job has been unfinished.
+    pub fn age(&self) -> Duration {
+        self.progress.lock().age()
+    }
+
+    /// Makes the next run follow after a backoff, in place of the interval. Unlike a skipped item, this never
+    /// makes the job overdue, so it suits work that depends on another cluster.
+    pub fn repeat_soon(&mut self) {
+        self.repeat_within(Duration::MAX);
+    }
+
+    /// [`Self::repeat_soon`] with a limit on the backoff.
+    pub fn repeat_within(&mut self, limit: Duration) {
+        self.repeat_within = Some(self.repeat_within.map_or(limit, |earlier| earlier.min(limit)));
+    }
+
     /// Returns where this or another node has stopped. It is empty at the start of a pass.
     #[crate::boxed]
     pub async fn position(&mut self) -> Result<Vec<u8>, Report> {
@@ -159,13 +197,28 @@ impl<'a> Run<'a> {
                 self.skipped = record.skipped;
                 self.has_record = true;
                 self.position = Some(record.position);
+                // The work before that position may be old, or a restore may have undone it.
+                self.repeat_soon();
             }
         }
         Ok(self.position.get_or_insert_default().clone())
     }
 
+    /// Returns the value of the last [`Self::advance`], or `None` at the start of a pass.
+    pub async fn resume<P: DeserializeOwned>(&mut self) -> Result<Option<P>, Report> {
+        Ok(postcard::from_bytes(&self.position().await?).ok())
+    }
+
+    /// Sets the position to a value. Nodes of other versions read it, so its type is a stored format.
+    pub fn advance(&mut self, position: &impl Serialize) {
+        self.set_position(postcard::to_allocvec(position).unwrap_or_default());
+    }
+
     /// Sets the position, which must name no account or conversation.
     pub fn set_position(&mut self, position: Vec<u8>) {
+        if let Some(probe) = self.runtime.jobs.probe(self.job.kind()) {
+            probe.advanced(&position);
+        }
         self.position = Some(position);
     }
 
@@ -191,12 +244,12 @@ impl<'a> Run<'a> {
     /// Reports an item that has failed. The pass continues, and another follows it.
     pub fn skip(&mut self, item: &str, slot: Slot, error: &Report) {
         self.skipped += 1;
-        let problem = format!(
+        let problem = self.with_peer(format!(
             "skipped {item} in slot {}: {}: {}",
             slot.0,
             error.cause().code,
             error.observed()
-        );
+        ));
         let observed = format!("{} has {problem}", self.job.kind().name());
         self.runtime
             .jobs
@@ -207,10 +260,30 @@ impl<'a> Run<'a> {
         progress.problem = problem;
     }
 
+    /// Returns whether this pass has skipped an item, on this node or an earlier owner.
+    pub fn has_skipped(&self) -> bool {
+        self.skipped > 0
+    }
+
     /// Ends a batch: stores the position if that is due, and pauses for as long as the database's health requires.
     #[crate::boxed]
     pub async fn pace(&mut self) -> Result<(), Stopped> {
         self.pause(self.database(), PAUSE_MIN).await
+    }
+
+    /// [`Self::pace`] with a minimum pause.
+    #[crate::boxed]
+    pub async fn pace_for(&mut self, pause: Duration) -> Result<(), Stopped> {
+        self.pause(self.database(), pause).await
+    }
+
+    /// Ends a page of a scan over all databases, which has reached `slot`: sets the progress, and pauses for at
+    /// least `pause`.
+    #[crate::boxed]
+    pub async fn reached(&mut self, slot: Slot, pause: Duration) -> Result<(), Stopped> {
+        self.set_progress(slot.0 as usize, SLOT_COUNT as usize);
+        let (database, _) = self.runtime.databases.place_slot(Slot(slot.0.saturating_sub(1)));
+        self.pause(database, pause).await
     }
 
     /// [`Self::pace`] after a batch in the database that holds a slot.
@@ -225,7 +298,14 @@ impl<'a> Run<'a> {
             self.progress.lock().problem.clear();
         }
         let worked = self.batch_began.elapsed();
+        let probe = self.runtime.jobs.probe(self.job.kind());
+        if let Some(probe) = &probe {
+            sleep(probe.batch_delay()).await;
+        }
         self.checkpoint().await;
+        if let Some(probe) = &probe {
+            probe.batch_ended();
+        }
         if let Ok(database) = self.runtime.databases.store().database(&name) {
             pause = pause.max(
                 self.throttles
@@ -240,7 +320,15 @@ impl<'a> Run<'a> {
         self.check()
     }
 
+    fn with_peer(&self, problem: String) -> String {
+        match self.job.peer() {
+            Some(peer) => format!("{problem} (data centre {})", peer.name),
+            None => problem,
+        }
+    }
+
     fn set_problem(&self, problem: String) {
+        let problem = self.with_peer(problem);
         tracing::debug!(job = self.job.kind().name(), database = %self.database, problem, "a job continues later");
         self.progress.lock().problem = problem;
     }

@@ -9,8 +9,7 @@ use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::placement::SLOT_COUNT;
-use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
-use tokio::time::timeout;
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 
 const INTERVAL: Duration = Duration::from_mins(5);
 /// The steps that a request runs before it leaves the rest to the background.
@@ -46,12 +45,25 @@ impl AccountIndex {
     /// Runs until the process ends.
     #[crate::boxed]
     pub async fn run(self: Arc<Self>) {
+        let job = Backfill {
+            account_index: &self,
+            is_wanted: false,
+        };
+        let schedule = Schedule::per_cluster(INTERVAL).after(INTERVAL);
+        tokio::join!(
+            jobs::repeat(&self.runtime, &job, schedule),
+            self.run_when_wanted()
+        );
+    }
+
+    /// Completes the index whenever a request on this node has found it incomplete.
+    async fn run_when_wanted(&self) {
+        let job = Backfill {
+            account_index: self,
+            is_wanted: true,
+        };
         loop {
-            let is_wanted = timeout(INTERVAL, self.wanted.notified()).await.is_ok();
-            let job = Backfill {
-                account_index: &self,
-                is_wanted,
-            };
+            self.wanted.notified().await;
             let (first, _) = self.runtime.databases.place_slot(Slot(0));
             Run::new(&self.runtime, &job, first, &[]).finish(INTERVAL).await;
         }

@@ -13,7 +13,7 @@ use tim_core::id::{DatabaseName, Slot};
 use tim_core::name_search;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::clock;
-use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_store::account_index::names::{self, NameScan, Named, Source, Term};
 use tim_store::job;
 use tokio::time::sleep;
@@ -21,7 +21,7 @@ use tokio::time::sleep;
 const END: Slot = Slot(SLOT_COUNT);
 /// The subjects of one transaction. Each can have a profile of 64 KiB.
 const BATCH: usize = 100;
-/// How soon a node notices that it has the feature level or the duty.
+/// How soon a node notices that it has the feature level.
 const POLL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The interval while no tenant has the directory, and the job can only have terms to delete.
@@ -62,13 +62,7 @@ impl AccountIndex {
         } else {
             IDLE_INTERVAL
         };
-        let job = Indexing(&self);
-        loop {
-            let (first, _) = self.runtime.databases.place_slot(Slot(0));
-            let is_done =
-                job.may_run(&first) && Run::new(&self.runtime, &job, first, &[]).finish(interval).await;
-            sleep(if is_done { interval } else { POLL }).await;
-        }
+        jobs::repeat(&self.runtime, &Indexing(&self), Schedule::per_cluster(interval)).await;
     }
 
     /// Indexes recent changes, and returns whether the index then has every name. A database that takes no writes can still be searched.

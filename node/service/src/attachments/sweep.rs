@@ -18,7 +18,7 @@ use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Mid, Seq
 use tim_core::placement;
 use tim_federation::Address;
 use tim_node_runtime::clock;
-use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_node_runtime::session::Envelope;
 use tim_store::attachment::{Attachment, MessageState, ScanCursor};
 use tim_wire::extension::message::ATTACHMENT;
@@ -56,7 +56,11 @@ pub async fn run(attachments: Arc<Attachments>) {
         return std::future::pending().await;
     }
     let interval = Duration::from_secs(attachments.config().sweep_interval_seconds);
-    let scan = jobs::repeat(&attachments.runtime, &*attachments, interval);
+    let scan = jobs::repeat(
+        &attachments.runtime,
+        &*attachments,
+        Schedule::per_database(interval),
+    );
     let erasures = attachments.follow_erasures();
     let cancellations = attachments.follow_cancellations();
     let retries = attachments.retry_unswept();

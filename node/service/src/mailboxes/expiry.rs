@@ -1,11 +1,13 @@
 //! Deletes old entries, unused mailboxes and old tombstones. One node per database scans it, and writes only what has expired.
 
 use super::Mailboxes;
+use futures::TryFutureExt as _;
 use std::time::Duration;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_core::mailbox::Operation;
-use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_core::placement;
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_node_runtime::random;
 use tim_store::job::KeyCursor;
 
@@ -18,8 +20,9 @@ const PAGE_PAUSE: Duration = Duration::from_millis(100);
 const MAILBOXES_PER_TRANSACTION: usize = 4;
 
 pub(super) async fn run(mailboxes: &Mailboxes) {
-    tokio::time::sleep(Duration::from_millis(random::jittered_ms(FIRST_MS))).await;
-    jobs::repeat(&mailboxes.runtime, mailboxes, INTERVAL).await;
+    let first = Duration::from_millis(random::jittered_ms(FIRST_MS));
+    let schedule = Schedule::per_database(INTERVAL).after(first);
+    jobs::repeat(&mailboxes.runtime, mailboxes, schedule).await;
 }
 
 impl Job for Mailboxes {
@@ -58,9 +61,13 @@ async fn scan(mailboxes: &Mailboxes, run: &mut Run<'_>) -> Result<(), Stopped> {
             .filter(|(_, mailbox)| mailbox.needs_expiry(&context));
         let changes: Vec<_> = due.map(|(id, _)| (*id, Operation::Expire)).collect();
         for changes in changes.chunks(MAILBOXES_PER_TRANSACTION) {
-            if let Err(report) = databases.change_mailboxes(changes, &context, None).await {
-                run.skip("mailboxes", tim_core::placement::slot(&changes[0].0.0), &report);
-            }
+            run.batch(
+                "a mailbox",
+                changes,
+                |(id, _)| placement::slot(&id.0),
+                &|changes| Box::pin(databases.change_mailboxes(changes, &context, None).map_ok(drop)),
+            )
+            .await?;
             run.pace().await?;
         }
         let Some(next) = page.next else { return Ok(()) };

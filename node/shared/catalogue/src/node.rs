@@ -758,7 +758,7 @@ causes! {
         reason: "JobOverdue",
         what: "A background job has been unfinished for more than a day.",
         why: "Some of its items keep failing, a repartition holds it up, or its database is too busy.",
-        meaning: "Chat continues. Data that the job should delete or re-encrypt is still stored as it was.",
+        meaning: "Chat continues. Data that the job should delete, repair or re-encrypt is still stored as it was.",
         remedy: "run tim status for the job's progress and last error, and fix that error or reduce the database's load",
         severity: Retried,
     }
@@ -766,7 +766,7 @@ causes! {
     JOB_SKIPPED = "TIM-N223" {
         name: "job_skipped_item",
         reason: "JobSkippedItem",
-        what: "A background job has skipped a conversation or file.",
+        what: "A background job has skipped an item, such as a conversation, an account or a file.",
         why: "A statement timed out, a row is damaged, or a database or the attachment store is unavailable.",
         meaning: "The job continues with the other items, and tries this one again in its next pass.",
         remedy: "if it repeats, follow the remedy of the error that the message names",

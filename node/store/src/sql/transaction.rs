@@ -35,6 +35,7 @@ use crate::sql::error::{DriverError, StoreError};
 use crate::sql::fence::{Access, Fence};
 use crate::sql::invalidations::{Write, Written};
 use crate::sql::large_reads::LargeReads;
+use crate::sql::meter::RowMeter;
 use crate::sql::queue::Permit;
 use crate::sql::schema::{CHANGE, Table};
 use crate::sql::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
@@ -177,6 +178,11 @@ impl Transaction {
         let response = self.execute(statement).instrument(span).await;
         let response = response.map_err(|error| self.database.driver_error(error))?;
         self.database.count_rows(response.rows.len());
+        RowMeter::record(if summary.operation == "SELECT" {
+            response.rows.len() as u64
+        } else {
+            response.touched
+        });
         if response.touched > 0 || !response.rows.is_empty() {
             self.written.statement(summary);
         }

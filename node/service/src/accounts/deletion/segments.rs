@@ -6,7 +6,7 @@ use tim_core::duty::Duty;
 use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_store::job::KeyCursor;
 use tim_store::segment;
 
@@ -20,8 +20,8 @@ struct Indexing(Arc<Runtime>);
 /// Runs until the process ends.
 #[crate::boxed]
 pub async fn run(runtime: Arc<Runtime>) {
-    tokio::time::sleep(FIRST).await;
-    jobs::repeat(&runtime, &Indexing(Arc::clone(&runtime)), INTERVAL).await;
+    let schedule = Schedule::per_database(INTERVAL).after(FIRST);
+    jobs::repeat(&runtime, &Indexing(Arc::clone(&runtime)), schedule).await;
 }
 
 impl Job for Indexing {

@@ -11,7 +11,7 @@ metrics! {
 
     JOB_SKIPPED: Gauge = "tim.job.skipped" {
         unit: "{item}",
-        description: "conversations and files that this node's unfinished background jobs have skipped after an error",
+        description: "items that this node's unfinished background jobs have skipped after an error",
         attributes: [JOB_NAME],
     }
 
