@@ -20,6 +20,7 @@ forward! {
     pub fn begin_deletion(wanted: &Deletion, unknown_too: bool) -> Option<Deletion>
         => account::begin_deletion, write(wanted.account.as_bytes());
     pub fn deletions(name: &DatabaseName) -> Vec<Deletion> => deletion::list, read_database;
+    pub fn readable_deletions(name: &DatabaseName) -> Vec<Deletion> => deletion::list_readable, read_database;
     pub fn pending_deletion(account: &AccountId) -> Option<Deletion>
         => deletion::pending, read(account.as_bytes());
     pub fn detach_from_chat(conversation: &ConversationId) -> ()

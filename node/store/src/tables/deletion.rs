@@ -76,6 +76,22 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
 
 /// Returns up to [`MAX_LISTED_DELETIONS`] pending deletions of this database.
 pub async fn list(database: &Database) -> Result<Vec<Deletion>, StoreError> {
+    list_each(database).await?.into_iter().collect()
+}
+
+/// [`list`] without the rows that cannot be read, which it logs. They must not hold up the other deletions.
+pub async fn list_readable(database: &Database) -> Result<Vec<Deletion>, StoreError> {
+    let mut readable = Vec::new();
+    for deletion in list_each(database).await? {
+        match deletion {
+            Ok(deletion) => readable.push(deletion),
+            Err(error) => tracing::warn!(code = error.cause().code, "a deletion cannot run: {error}"),
+        }
+    }
+    Ok(readable)
+}
+
+async fn list_each(database: &Database) -> Result<Vec<Result<Deletion, StoreError>>, StoreError> {
     database
         .transact(Access::Read, async |transaction| list_in(transaction).await)
         .await
@@ -171,7 +187,7 @@ pub(crate) async fn write_task(
     transaction.upsert(vec![row]).await
 }
 
-async fn list_in(transaction: &Transaction) -> Result<Vec<Deletion>, StoreError> {
+async fn list_in(transaction: &Transaction) -> Result<Vec<Result<Deletion, StoreError>>, StoreError> {
     let mut values = Vec::new();
     let served = transaction.and_served(&mut values).await?;
     let text = format!(
@@ -181,9 +197,8 @@ async fn list_in(transaction: &Transaction) -> Result<Vec<Deletion>, StoreError>
     let rows = transaction
         .query(ACCOUNT_DELETION.select(), &text, values)
         .await?;
-    rows.into_iter()
-        .filter_map(|row| decode(&transaction.database, row).transpose())
-        .collect()
+    let decoded = rows.into_iter().map(|row| decode(&transaction.database, row));
+    Ok(decoded.filter_map(Result::transpose).collect())
 }
 
 pub(crate) async fn is_reserved(transaction: &Transaction, account: &AccountId) -> Result<bool, StoreError> {

@@ -183,7 +183,7 @@ async fn poll(
         if !may_have || error.is_some_and(|error| Kind::AccountDeletion.waits_during(&error)) {
             continue;
         }
-        match accounts.runtime.databases.deletions(&name).await {
+        match accounts.runtime.databases.readable_deletions(&name).await {
             Ok(deletions) => found.extend(deletions),
             Err(report) => tracing::debug!(database = %name, %report, "deletions are looked for later"),
         }
