@@ -34,6 +34,7 @@ mod recorded_settings;
 mod reload;
 mod repartition;
 mod rewind;
+mod row_expiry;
 mod saturation;
 mod start;
 mod status;

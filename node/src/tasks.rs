@@ -2,7 +2,8 @@
 
 use crate::layers::Layers;
 use crate::{
-    balance, gauges, journal_trim, migrations, reachability, recorded_settings, rewind, storage_key, watchers,
+    balance, gauges, journal_trim, migrations, reachability, recorded_settings, rewind, row_expiry,
+    storage_key, watchers,
 };
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -23,11 +24,16 @@ pub(crate) fn list() -> Vec<Task> {
         Task::job(Kind::Retention, "Deletes expired messages")
             .after(|node| may_change_data(&node.service))
             .runs(|node| retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans))),
-        Task::driver("tokens", "Deletes expired tokens")
-            .runs(|node| Box::pin(watchers::sweep(Arc::clone(node)))),
-        Task::driver("tenants", "Counts relations between tenants")
+        Task::job(Kind::RowExpiry, "Deletes expired rows and delivered events")
+            .runs(|node| row_expiry::run(Arc::clone(&node.runtime))),
+        Task::driver("recorded time", "Confirms each database's recorded time")
+            .runs(|node| Box::pin(watchers::confirm_time(Arc::clone(node)))),
+        Task::driver("tenant changes", "Evicts changed tenants from the caches")
             .only_if(|node| node.config.tenants.enabled)
-            .runs(watch_tenants),
+            .runs(|node| node.runtime.follow_tenant_changes()),
+        Task::job(Kind::TenantCrossings, "Counts relations between tenants")
+            .only_if(|node| node.config.tenants.enabled)
+            .runs(count_crossings),
         Task::periodic("health checks", "Checks the clock, latency and control group")
             .runs(|node| watchers::environment(node)),
         Task::periodic("leader handover", "Moves leadership off a cut-off node")
@@ -80,10 +86,10 @@ pub(crate) fn list() -> Vec<Task> {
     ]
 }
 
-fn watch_tenants(node: &Arc<Layers>) -> BoxFuture<'_, ()> {
+fn count_crossings(node: &Arc<Layers>) -> BoxFuture<'_, ()> {
     let crossings = tenants::CrossingCount::default();
     gauges::register_crossings(&crossings);
-    Box::pin(tenants::watch(Arc::clone(&node.service.tenants), crossings))
+    tenants::count_crossings(Arc::clone(&node.service.tenants), crossings)
 }
 
 /// Returns the background tasks of every part of the node, with the part's title.

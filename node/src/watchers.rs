@@ -10,7 +10,6 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::control::OutageDetector;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
-use tim_core::duty::Duty;
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::journal::Update;
 use tim_core::slots::Slots;
@@ -27,8 +26,8 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a clock jump is reported.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
-/// Interval between sweeps of expired login tokens and blocks. Jitter staggers the nodes.
-const SWEEP_INTERVAL_MS: u64 = 300_000;
+/// Interval between confirmations of the recorded time. Jitter staggers the nodes.
+const TIME_INTERVAL_MS: u64 = 300_000;
 /// How long gossip with an unknown key is reported after it was last seen. Nodes announce themselves more often than
 /// that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
@@ -262,15 +261,13 @@ fn expired(node: &Layers) -> Option<Report> {
     })
 }
 
-/// Periodically deletes expired login tokens and blocks in the databases that this node owns.
-pub(crate) async fn sweep(node: Arc<Layers>) {
+/// Confirms each database's recorded time. Every node does so, so that a wrong clock on the node that deletes
+/// expired rows is never believed.
+pub(crate) async fn confirm_time(node: Arc<Layers>) {
     loop {
-        tokio::time::sleep(Duration::from_millis(random::jittered_ms(SWEEP_INTERVAL_MS))).await;
+        tokio::time::sleep(Duration::from_millis(random::jittered_ms(TIME_INTERVAL_MS))).await;
         for name in node.databases.migrated() {
-            if node.owns(Duty::TokenExpiry(&name)) {
-                node.databases.sweep_expired(&name).await;
-            } else if node.databases.error_at(&name).is_none() {
-                // Each node confirms the recorded time, so that a wrong clock on the owner is never believed.
+            if node.databases.error_at(&name).is_none() {
                 let _ = node.databases.expiry_ms(&name).await;
             }
         }

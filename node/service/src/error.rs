@@ -192,7 +192,7 @@ impl Error {
     }
 
     /// Converts the error of a background job.
-    pub(crate) fn into_report(self) -> Report {
+    pub fn into_report(self) -> Report {
         Report::new(
             self.cause().unwrap_or(&tim_catalogue::command_line::UNEXPECTED),
             self.to_string(),

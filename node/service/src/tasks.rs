@@ -27,14 +27,20 @@ pub fn list() -> Vec<Task> {
             .runs(|service| Arc::clone(&service.account_index).maintain_names()),
         Task::job(Kind::FileCollection, "Deletes files that no message needs")
             .runs(|service| attachments::sweep::run(Arc::clone(&service.attachments))),
-        Task::driver("stale cursors", "Deletes the cursors of removed devices")
+        Task::job(Kind::StaleCursors, "Deletes the cursors of removed devices")
             .runs(|service| stale_cursors::run(Arc::clone(&service.accounts))),
-        Task::driver("rewind repair", "Repairs the data after a rewind")
+        Task::job(Kind::RewindRepair, "Repairs the data after a rewind")
             .after(may_change_data)
             .runs(|service| rewind::run(Arc::clone(&service.accounts))),
-        Task::driver("key epochs", "Finishes the key changes of addresses")
+        Task::job(Kind::KeyEpochs, "Finishes interrupted changes of key epochs")
             .after(may_change_data)
             .runs(|service| Arc::clone(&service.addresses).resume_rekeys()),
+        Task::job(Kind::LostAccounts, "Deletes the accounts that a rewind has lost")
+            .after(may_change_data)
+            .runs(|service| rewind::lost::delete(Arc::clone(&service.accounts))),
+        Task::driver("hidden accounts", "Hides the accounts that a rewind has lost")
+            .after(may_change_data)
+            .runs(|service| rewind::lost::follow(&service.accounts)),
         Task::periodic("blocks", "Closes the sessions of blocked accounts")
             .runs(|service| blocks::follow(&service.runtime)),
         Task::periodic("revocations", "Closes revoked sessions")
@@ -71,6 +77,7 @@ pub fn list() -> Vec<Task> {
             .runs(|service| push::run(&service.push)),
         // The node or a task above starts these.
         Task::job(Kind::MailboxExpiry, "Applies the mailboxes' limits on age"),
+        Task::job(Kind::StalePresence, "Reports the logouts that no node has seen"),
         Task::driver("presence events", "Reports logins and logouts"),
         Task::driver("send hook", "Batches the requests to the send hook"),
         Task::periodic("attachment store", "Probes the attachment store"),

@@ -6,7 +6,7 @@ pub(crate) mod settings;
 mod watch;
 
 pub use crossings::{Crossing, CrossingKind};
-pub use watch::{CrossingCount, watch};
+pub use watch::{CrossingCount, count_crossings};
 
 use limits::TenantLimits;
 use std::sync::Arc;

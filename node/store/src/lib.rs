@@ -27,7 +27,9 @@ mod sql;
 mod system;
 mod tables;
 
-pub use maintenance::{backup, expiry, import, probe, repartition, retention, rewind, rotation, sample};
+pub use maintenance::{
+    backup, expired_rows, expiry, import, probe, repartition, retention, rewind, rotation, sample,
+};
 pub use operations::{
     account, append, backlog, erase, gap, heads, history, inbox, load, replication, sent, skip,
 };

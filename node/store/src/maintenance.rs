@@ -2,6 +2,7 @@
 //! layer depends on it.
 
 pub mod backup;
+pub mod expired_rows;
 pub mod expiry;
 pub mod import;
 pub mod probe;

@@ -4,16 +4,21 @@
 //! exchange serves owed mailboxes and the sweep, which fills a new data centre and repairs a restored one.
 
 use crate::{Border, MESSAGE_BYTES_MAX};
+use futures::TryFutureExt as _;
 use std::collections::HashSet;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_core::mailbox::{Mailbox, MailboxId, Operation, Position, Shipment};
+use tim_core::placement;
 use tim_node_runtime::datacenters::Member;
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_node_runtime::peers::malformed;
 use tim_proto::border::v1::mailboxes_client::MailboxesClient;
 use tim_proto::border::v1::mailboxes_server::{self, MailboxesServer};
 use tim_proto::border::v1::{MergeMailboxesRequest, MergeMailboxesResponse};
+use tim_store::job::KeyCursor;
 use tim_store::owed::{Owed, OwedKind, OwedOrder, OwedQuery, Subject};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
@@ -37,18 +42,46 @@ pub(super) async fn ship(border: &Border, peer: &Member, database: &DatabaseName
     while !border.service.mailboxes.may_exist() {
         sleep(IDLE_INTERVAL).await;
     }
-    let sender = Sender {
-        border,
-        peer,
-        database,
+    Sender { border, peer }.ship_owed(database).await;
+}
+
+/// Offers all mailboxes to each peer: at the start, whenever the peer has been away, and hourly. Never
+/// returns.
+#[crate::boxed]
+pub(super) async fn sweep(border: Border) {
+    let border = &border;
+    let sweep = |peer| async move {
+        let job = Sender { border, peer: &peer };
+        jobs::repeat(&border.runtime, &job, Schedule::per_database(SWEEP_INTERVAL)).await;
     };
-    tokio::join!(sender.ship_owed(), sender.sweep());
+    border.data_centers.for_each_peer(sweep).await;
 }
 
 struct Sender<'a> {
     border: &'a Border,
     peer: &'a Member,
-    database: &'a DatabaseName,
+}
+
+impl Job for Sender<'_> {
+    fn kind(&self) -> Kind {
+        Kind::MailboxSweep
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.border.service.mailboxes.may_exist()
+            && self
+                .border
+                .runtime
+                .owns(Duty::BorderGateway(database, self.peer.number))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        self.offer_all(run)
+    }
+
+    fn peer(&self) -> Option<&Member> {
+        Some(self.peer)
+    }
 }
 
 /// `Databases` and the link report the errors.
@@ -58,11 +91,11 @@ fn note(report: &Report) {
 
 impl Sender<'_> {
     #[crate::boxed]
-    async fn ship_owed(&self) {
+    async fn ship_owed(&self, database: &DatabaseName) {
         let mut busy_until = Instant::now();
         loop {
             self.border.data_centers.connected(self.peer.number).await;
-            let count = self.ship_oldest().await.inspect_err(note);
+            let count = self.ship_oldest(database).await.inspect_err(note);
             if matches!(count, Ok(1..)) {
                 busy_until = Instant::now() + BUSY_FOR;
             }
@@ -76,7 +109,7 @@ impl Sender<'_> {
 
     /// Returns how many rows it has shipped completely.
     #[crate::boxed]
-    async fn ship_oldest(&self) -> Result<usize, Report> {
+    async fn ship_oldest(&self, database: &DatabaseName) -> Result<usize, Report> {
         let databases = &self.border.runtime.databases;
         let query = OwedQuery {
             peer: self.peer.number,
@@ -88,7 +121,7 @@ impl Sender<'_> {
             Subject::Mailbox(id) => Some(id),
             _ => None,
         };
-        let mut rows = databases.owed(self.database, query).await?;
+        let mut rows = databases.owed(database, query).await?;
         if rows.is_empty() {
             return Ok(0);
         }
@@ -102,39 +135,25 @@ impl Sender<'_> {
         let states: Vec<_> = states.collect();
         let unfinished = self.exchange(&states, OWED_PAGES_MAX).await?;
         rows.retain(|row| id_of(row).is_none_or(|id| !unfinished.contains(&id)));
-        databases.clear_owed(self.database, &rows).await?;
+        databases.clear_owed(database, &rows).await?;
         Ok(rows.len() + unfinished.len())
     }
 
-    /// Sweeps at the start, whenever the peer has been away, and periodically.
     #[crate::boxed]
-    async fn sweep(&self) {
-        let (data_centers, mut cursor) = (&self.border.data_centers, None);
-        let mut was_away = false;
+    async fn offer_all(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let databases = &self.border.runtime.databases;
         loop {
-            was_away |= cursor.is_some() && data_centers.channel(self.peer.number).is_none();
-            data_centers.connected(self.peer.number).await;
-            let page = async {
-                let page = (self.border.runtime.databases).scan_mailboxes(self.database, cursor.as_ref());
-                let page = page.await?;
-                for states in page.mailboxes.chunks(SHIPMENTS_MAX) {
-                    self.exchange(states, SWEPT_PAGES_MAX).await?;
-                    sleep(SWEEP_PAUSE).await;
-                }
-                Ok(page.next)
-            };
-            let Ok(next) = Box::pin(page).await.inspect_err(note) else {
-                was_away |= cursor.is_some();
-                sleep(IDLE_INTERVAL).await;
-                continue;
-            };
-            cursor = next;
-            if cursor.is_none() && !std::mem::take(&mut was_away) {
-                let until = Instant::now() + SWEEP_INTERVAL;
-                while Instant::now() < until && data_centers.channel(self.peer.number).is_some() {
-                    sleep(IDLE_INTERVAL).await;
-                }
+            let after = KeyCursor::decode(&run.position().await?);
+            let page = databases.scan_mailboxes(&run.database(), after.as_ref()).await?;
+            for states in page.mailboxes.chunks(SHIPMENTS_MAX) {
+                run.batch("a mailbox", states, |(id, _)| placement::slot(&id.0), &|states| {
+                    Box::pin(self.exchange(states, SWEPT_PAGES_MAX).map_ok(drop))
+                })
+                .await?;
+                run.pace_for(SWEEP_PAUSE).await?;
             }
+            let Some(next) = page.next else { return Ok(()) };
+            run.next_page(next.slot(), next.encode(), SWEEP_PAUSE).await?;
         }
     }
 

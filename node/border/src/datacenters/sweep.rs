@@ -2,6 +2,7 @@
 
 mod compare;
 mod convert;
+mod job;
 mod registers;
 mod server;
 
@@ -11,26 +12,23 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
-use tim_core::border::sweep::{Kind, PeerProgress, Step, Sweep, is_synced};
-use tim_core::duty::Duty;
+use tim_core::border::sweep::{Kind, PeerProgress, Range, Step, Sweep, is_synced};
 use tim_core::feature::Feature;
-use tim_core::id::DataCenterNumber;
-use tim_node_runtime::datacenters::{DataCenters, Link, Member, Phase};
-use tim_node_runtime::{Runtime, random};
+use tim_core::id::{DataCenterNumber, Slot};
+use tim_core::placement::SLOT_COUNT;
+use tim_node_runtime::Runtime;
+use tim_node_runtime::datacenters::{DataCenters, Link, Member};
 use tim_telemetry::{attribute, counter, names};
 use tokio::time::{Instant, sleep};
 use tracing::Instrument;
 
+pub(crate) use job::run;
 pub(crate) use server::service;
 
 /// The pause per compared item while this data centre is syncing: at most 100,000 items per second.
 const PACE_SYNCING: Duration = Duration::from_micros(10);
 /// The pause per item in a node's first pass, which may follow a restore: 20,000 per second.
 const PACE_FIRST: Duration = Duration::from_micros(50);
-/// The pause per item in all later passes: 1,000 per second.
-const PACE_STEADY: Duration = Duration::from_millis(1);
-/// The mean pause between two passes.
-const REST_MS: u64 = 10_000;
 
 const POLL: Duration = Duration::from_millis(100);
 const RETRY: Backoff = Backoff::from_millis(100, 5_000);
@@ -39,35 +37,6 @@ const FAILURES_BEFORE_REPORT: u32 = 3;
 /// A connected peer counts as unreachable after this long without progress, for example if only one direction works.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 const ERROR_SOURCE: &str = "sweep";
-
-/// Sweeps for as long as the node runs. One node of the data centre handles each peer.
-pub(crate) async fn run(runtime: Arc<Runtime>) {
-    let Some(data_centers) = runtime.data_centers.as_deref() else {
-        return std::future::pending().await;
-    };
-    let sweep = |peer| sweep_forever(&runtime, data_centers, peer);
-    data_centers.for_each_peer(sweep).await;
-}
-
-#[crate::boxed]
-async fn sweep_forever(runtime: &Runtime, data_centers: &DataCenters, peer: Member) {
-    let is_due = || data_centers.phase() == Phase::Active && runtime.owns(Duty::BorderSweep(peer.number));
-    let mut pace = PACE_FIRST;
-    loop {
-        if !is_due() {
-            sleep(POLL).await;
-            continue;
-        }
-        let mut pass = Pass::new(runtime, data_centers, &peer, Sweep::marking());
-        while is_due() && !pass.is_done() {
-            pass.advance(pace).await;
-        }
-        if pass.is_done() {
-            pace = PACE_STEADY;
-            sleep(Duration::from_millis(random::jittered_ms(REST_MS))).await;
-        }
-    }
-}
 
 /// Marks every account that a peer lacks as owed to it. Returns false if the peers change first.
 #[crate::boxed]
@@ -169,6 +138,8 @@ struct Pass<'a> {
     peer_was_active: bool,
     n_differences: u64,
     failures: u32,
+    /// The error of a slot that the job has skipped. The peer's status shows it until a pass skips none.
+    skipped: Option<Report>,
 }
 
 impl Drop for Pass<'_> {
@@ -188,6 +159,7 @@ impl<'a> Pass<'a> {
             peer_was_active: true,
             n_differences: 0,
             failures: 0,
+            skipped: None,
         }
     }
 
@@ -201,7 +173,8 @@ impl<'a> Pass<'a> {
             || level.is_some_and(|level| level.enables(Feature::Convergence))
     }
 
-    /// Takes one step and pauses. Returns whether the pass made progress.
+    /// Takes one step and pauses. Returns whether the pass made progress. It never skips a slot, because its
+    /// callers need all of them compared.
     async fn advance(&mut self, pace: Duration) -> bool {
         let number = self.peer.number;
         // The link reports this itself.
@@ -209,27 +182,34 @@ impl<'a> Pass<'a> {
             sleep(POLL).await;
             return false;
         }
-        let span = tracing::debug_span!("sweep", data_center = self.peer.name);
         let before = self.sweep.remaining();
-        match self.step(pace).instrument(span).await {
-            Ok(pause) => {
-                self.failures = 0;
-                self.data_centers.report_error(number, ERROR_SOURCE, None);
-                sleep(pause).await;
-            }
-            Err(report) => {
-                self.failures = self.failures.saturating_add(1);
-                let report = (self.failures >= FAILURES_BEFORE_REPORT).then_some(report);
-                self.data_centers.report_error(number, ERROR_SOURCE, report);
-                sleep(RETRY.delay(self.failures)).await;
-            }
-        }
+        let pause = self.try_step(pace, SLOT_COUNT).await;
+        sleep(pause.unwrap_or_else(|_| RETRY.delay(self.failures))).await;
         self.sweep.remaining() != before
+    }
+
+    /// Takes one step, and shows a lasting error in the peer's status.
+    async fn try_step(&mut self, pace: Duration, slots_max: u32) -> Result<Duration, Report> {
+        let span = tracing::debug_span!("sweep", data_center = self.peer.name);
+        let result = self.step(pace, slots_max).instrument(span).await;
+        self.failures = if result.is_ok() {
+            0
+        } else {
+            self.failures.saturating_add(1)
+        };
+        let error = result
+            .as_ref()
+            .err()
+            .filter(|_| self.failures >= FAILURES_BEFORE_REPORT);
+        let error = error.or(self.skipped.as_ref()).cloned();
+        self.data_centers
+            .report_error(self.peer.number, ERROR_SOURCE, error);
+        result
     }
 
     /// Returns the pause that follows.
     #[crate::boxed]
-    async fn step(&mut self, pace: Duration) -> Result<Duration, Report> {
+    async fn step(&mut self, pace: Duration, slots_max: u32) -> Result<Duration, Report> {
         let peer = [attribute(&names::BORDER_PEER, self.peer.name.clone())];
         let pause = match self.sweep.step() {
             Step::Compare(range) if !self.peer_compares(range.kind) => {
@@ -237,7 +217,8 @@ impl<'a> Pass<'a> {
                 Duration::ZERO
             }
             Step::Compare(range) => {
-                let found = compare::compare(self.runtime, self.peer, range).await?;
+                let until = range.until.min(Slot(range.from.0 + slots_max));
+                let found = compare::compare(self.runtime, self.peer, Range { until, ..range }).await?;
                 counter(&names::BORDER_SWEEP_DIFFERENCES).add(found.n_differences, &peer);
                 self.n_differences += found.n_differences;
                 self.peer_was_active &= found.peer_is_active;

@@ -1,8 +1,9 @@
 //! The background tasks of replication between data centres.
 
-use super::{Border, accounts, attachments, sessions, shipping, sweep};
+use super::{Border, accounts, attachments, mailboxes, sessions, shipping, sweep};
 use std::sync::Arc;
 use tim_node_runtime::datacenters::Phase;
+use tim_node_runtime::jobs::Kind;
 
 type Task = tim_node_runtime::task::Task<Border>;
 
@@ -11,9 +12,12 @@ pub fn list() -> Vec<Task> {
         Task::driver("border shipping", "Sends events to other data centres")
             .after(replicating)
             .runs(|border| shipping::run(Border::clone(border))),
-        Task::driver("border sweep", "Compares conversations with each peer")
+        Task::job(Kind::DataCenterSweep, "Compares conversations with each peer")
             .after(replicating)
-            .runs(|border| Box::pin(sweep::run(Arc::clone(&border.runtime)))),
+            .runs(|border| sweep::run(Arc::clone(&border.runtime))),
+        Task::job(Kind::MailboxSweep, "Offers all mailboxes to each peer")
+            .after(replicating)
+            .runs(|border| mailboxes::sweep(Border::clone(border))),
         Task::driver("border attachments", "Copies files from other data centres")
             .after(replicating)
             .runs(|border| attachments::run(Border::clone(border))),
@@ -26,6 +30,7 @@ pub fn list() -> Vec<Task> {
             .after(replicating)
             .runs(|border| accounts::duplicates::run(&border.runtime)),
         // The node or a task above starts these.
+        Task::job(Kind::AttachmentComparison, "Finds files that only a peer has"),
         Task::driver("border listener", "Serves other data centres"),
         Task::driver("border link", "Connects to peers, and advances the phase"),
         Task::periodic("retired backlog", "Drops the backlog of retired peers"),

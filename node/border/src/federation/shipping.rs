@@ -201,7 +201,6 @@ impl Gateway {
             self.run_workers(started),
             self.discover(),
             self.count_backlog(),
-            sweep::run(&self.federation, &self.database),
         );
     }
 

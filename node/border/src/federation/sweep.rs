@@ -4,34 +4,34 @@
 use super::Federation;
 use super::receiving::storage::charge_participants;
 use futures::StreamExt as _;
+use parking_lot::Mutex;
 use rand::seq::IndexedRandom as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::backoff::Backoff;
 use tim_core::conversation::EventRef;
+use tim_core::duty::Duty;
 use tim_core::id::{ConversationId, DatabaseName};
+use tim_core::placement;
 use tim_federation::{Address, ClusterId, Conversation, Holders, RoomName};
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_peer::shipments::{RECORDS_MAX, decode_heads, encode_address, encode_heads, encode_name};
 use tim_proto::federation::v1::comparison_result::Status as Outcome;
 use tim_proto::federation::v1::events_client::EventsClient;
 use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_proto::federation::v1::{CompareRequest, Comparison, ComparisonResult, RequestStatesRequest};
 use tim_store::Listed;
+use tim_store::job::KeyCursor;
 use tonic::{Code, Status};
 
 /// The most conversations in one call. It stays within a message's limits even if each has the maximum number of heads.
 const PAGE: usize = 100;
-const PAGE_PAUSE: Duration = Duration::from_secs(1);
+/// Comparisons count against this cluster's quota at the peer, so each peer gets at most 100 a second.
+const PEER_PACE: Duration = Duration::from_millis(10);
 const PEERS_AT_ONCE: usize = 8;
 const STATES_AT_ONCE: usize = 8;
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// The first pass begins at once. While passes are incomplete, the pause doubles up to [`SWEEP_INTERVAL`].
-const RETRY: Backoff = Backoff {
-    min: Duration::from_secs(2),
-    max: SWEEP_INTERVAL,
-};
 const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 const ROOM_INTERVAL: Duration = Duration::from_secs(30);
 /// The most addresses of one conversation that are looked up because their host has failed.
@@ -52,16 +52,30 @@ pub(super) enum Compared {
     },
 }
 
-/// Compares all conversations of a database, hourly.
+/// Compares all conversations hourly, and sooner while a peer does not answer. Never returns.
 #[crate::boxed]
-pub(super) async fn run(federation: &Federation, database: &DatabaseName) {
-    let mut doublings = 0;
-    loop {
-        // `Databases` reports the error.
-        let is_complete = pass(federation, database).await.unwrap_or(false);
-        doublings = if is_complete { u32::MAX } else { doublings };
-        tokio::time::sleep(RETRY.delay(doublings)).await;
-        doublings = doublings.saturating_add(1);
+pub(super) async fn run(federation: Federation) {
+    jobs::repeat(
+        &federation.runtime,
+        &Sweep(&federation),
+        Schedule::per_database(SWEEP_INTERVAL),
+    )
+    .await;
+}
+
+struct Sweep<'a>(&'a Federation);
+
+impl Job for Sweep<'_> {
+    fn kind(&self) -> Kind {
+        Kind::FederationSweep
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.0.runtime.owns(Duty::FederationGateway(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        sweep(self.0, run)
     }
 }
 
@@ -91,25 +105,62 @@ pub(super) async fn compare_rooms(federation: &Federation) {
     }
 }
 
-/// Returns whether every peer answered.
 #[crate::boxed]
-async fn pass(federation: &Federation, database: &DatabaseName) -> Result<bool, Report> {
-    let (databases, mut after, mut is_complete) = (&federation.runtime.databases, None, true);
+async fn sweep(federation: &Federation, run: &mut Run<'_>) -> Result<(), Stopped> {
+    let databases = &federation.runtime.databases;
     loop {
+        let after = KeyCursor::decode(&run.position().await?);
         let page = databases
-            .replicated_conversations(database, after, PAGE as u32)
+            .replicated_conversations(&run.database(), after, PAGE as u32)
             .await?;
-        if page.is_empty() {
-            return Ok(is_complete);
+        let Some(next) = page.last().map(|row| row.cursor) else {
+            return Ok(());
+        };
+        let mut ids = Vec::new();
+        for row in page {
+            ids.extend(run.item("a conversation", row.cursor.slot(), row.item)?);
         }
-        after = page.last().copied();
-        let logs = databases.signed_logs(&page).await?;
-        let names: Vec<Conversation> = logs.into_iter().flatten().map(|log| log.name).collect();
-        let holders = databases.holders(&names).await?;
-        is_complete &= compare_with_holders(federation, &holders).await;
-        is_complete &= fetch_states(federation, &holders).await;
-        tokio::time::sleep(PAGE_PAUSE).await;
+        let holders = Mutex::default();
+        run.batch("a conversation", &ids, |id| placement::slot(&id.0), &|ids| {
+            add_holders(federation, ids, &holders)
+        })
+        .await?;
+        let holders = holders.into_inner();
+        let has_compared = compare_with_holders(federation, &holders).await;
+        let has_fetched = fetch_states(federation, &holders).await;
+        if !has_compared || !has_fetched {
+            run.repeat_soon();
+        }
+        let pause = PEER_PACE * most_with_one_peer(federation.network.id(), &holders);
+        run.next_page(next.slot(), next.encode(), pause).await?;
     }
+}
+
+#[crate::boxed]
+async fn add_holders(
+    federation: &Federation,
+    ids: &[ConversationId],
+    all: &Mutex<Vec<Holders>>,
+) -> Result<(), Report> {
+    let databases = &federation.runtime.databases;
+    let logs = databases.signed_logs(ids).await?;
+    let names: Vec<Conversation> = logs.into_iter().flatten().map(|log| log.name).collect();
+    let holders = databases.holders(&names).await?;
+    all.lock().extend(holders);
+    Ok(())
+}
+
+/// Returns the largest number of the conversations that one other cluster holds.
+fn most_with_one_peer(local: ClusterId, all: &[Holders]) -> u32 {
+    let mut counts = BTreeMap::new();
+    for peer in all
+        .iter()
+        .flat_map(Holders::clusters)
+        .filter(|peer| *peer != local)
+    {
+        *counts.entry(peer).or_insert(0) += 1;
+    }
+    counts.into_values().max().unwrap_or(0)
 }
 
 /// Compares a direct conversation with each other holder, and a room with a random one. Returns whether all of them answered.

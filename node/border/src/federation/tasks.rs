@@ -1,11 +1,19 @@
 //! The background tasks of replication between federated clusters.
 
-use super::{Federation, attachments, hosting, shipping};
+use super::receiving::storage;
+use super::{Federation, attachments, hosting, shipping, sweep};
+use tim_node_runtime::jobs::Kind;
 
 type Task = tim_node_runtime::task::Task<Federation>;
 
 pub fn list() -> Vec<Task> {
     vec![
+        Task::job(Kind::FederationSweep, "Compares logs with other clusters")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| sweep::run(Federation::clone(federation))),
+        Task::job(Kind::RemoteStorageCount, "Charges older events to quotas")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| storage::count_older(Federation::clone(federation))),
         Task::driver("federation shipping", "Sends changes to other clusters")
             .after(|federation| federation.network.until_active())
             .runs(|federation| shipping::run(Federation::clone(federation))),

@@ -2,11 +2,14 @@
 
 use crate::Network;
 use std::sync::Arc;
+use tim_node_runtime::jobs::Kind;
 
 type Task = tim_node_runtime::task::Task<Network>;
 
 pub fn list() -> Vec<Task> {
     vec![
+        Task::job(Kind::AddressPublication, "Publishes all hosted addresses")
+            .runs(|network| Arc::clone(network).publish_hosted()),
         Task::driver("federation start", "Reports a long wait for the feature level")
             .runs(|network| Arc::clone(network).report_inactivity()),
         Task::driver("federation directory", "Runs the directory on the elected node")

@@ -7,6 +7,7 @@ use tim_catalogue::Report;
 use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate};
 use tim_core::conversation::MemberList;
 use tim_core::id::{AccountId, ConversationId, DatabaseName};
+use tim_store::job::{KeyCursor, Scanned};
 use tim_store::{Grant, PutKeys, account, grant, load};
 
 forward! {
@@ -20,8 +21,8 @@ forward! {
         -> Vec<Grant> => grant::list, read(&conversation.0);
     pub fn member_list(conversation: &ConversationId) -> Option<MemberList>
         => grant::member_list, read(&conversation.0);
-    pub fn pending_rekeys(name: &DatabaseName) -> Vec<(AccountId, KeyGeneration)>
-        => account::pending_rekeys, read_database;
+    pub fn pending_rekeys(name: &DatabaseName, after: Option<KeyCursor>)
+        -> Vec<Scanned<(AccountId, KeyGeneration)>> => account::pending_rekeys, read_database;
     pub fn finish_rekey(account: &AccountId, generation: KeyGeneration) -> ()
         => account::finish_rekey, write(account.as_bytes());
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_federation::{Address, ClusterId, ClusterRecord, HostRecord, Signed};
+use tim_store::job::{KeyCursor, Scanned};
 use tim_store::{
     ADDRESS_CREDENTIAL, Account, AccountRow, Claim, DIRECTORY_PEERS_ID, Host, HostChange, Peer, account,
     host, peer,
@@ -15,7 +16,7 @@ use tim_store::{
 const CLAIM_TIMEOUT_MS: i64 = 60_000;
 
 forward! {
-    pub fn hosted_addresses(name: &DatabaseName, after: Option<&Address>) -> Vec<Host>
+    pub fn hosted_addresses(name: &DatabaseName, after: Option<KeyCursor>) -> Vec<Scanned<Host>>
         => host::hosted_addresses, read_database;
     pub fn count_hosted(name: &DatabaseName) -> u64 => host::count_hosted, read_database;
     pub fn cache_key_record(account: &AccountId, record: &Bytes) -> ()

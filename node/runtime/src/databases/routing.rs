@@ -8,6 +8,7 @@ use tim_core::conversation::RoomMember;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_federation::{Address, ClusterId, Conversation, Holders, Participant};
 use tim_store::ids::CursorId;
+use tim_store::job::{KeyCursor, Scanned};
 use tim_store::owed::{self, Backlog, OwedPeer, Resend, Routed, Subject};
 use tim_store::{Listed, MemberStateId, PositionQuery, load, room};
 
@@ -17,8 +18,8 @@ forward! {
     pub fn route_owed(name: &DatabaseName, routed: &[Routed]) -> () => owed::route, write_database;
     pub fn owed_clusters(name: &DatabaseName) -> Vec<ClusterId> => owed::clusters, read_database;
     pub fn total_backlog(name: &DatabaseName) -> Backlog => owed::total_backlog, read_database;
-    pub fn replicated_conversations(name: &DatabaseName, after: Option<ConversationId>, limit: u32)
-        -> Vec<ConversationId> => owed::replicated_conversations, read_database;
+    pub fn replicated_conversations(name: &DatabaseName, after: Option<KeyCursor>, limit: u32)
+        -> Vec<Scanned<ConversationId>> => owed::replicated_conversations, read_database;
 }
 
 impl Databases {

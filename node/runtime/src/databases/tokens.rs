@@ -3,9 +3,8 @@
 use super::Databases;
 use super::token_record::TokenRecord;
 use tim_catalogue::Report;
-use tim_core::id::DatabaseName;
+use tim_store::TokenRow;
 use tim_store::token::{self, TokenChange};
-use tim_store::{TokenRow, expiry};
 use tim_wire::LoginToken;
 
 impl Databases {
@@ -71,19 +70,5 @@ impl Databases {
             token::take(&database, epoch, &bytes, crate::clock::wall_ms()).await
         })
         .await
-    }
-
-    /// Deletes a database's expired tokens and blocks. They have no effect, so a failure is only logged.
-    #[crate::boxed]
-    pub async fn sweep_expired(&self, name: &DatabaseName) {
-        if self.error_at(name).is_some() {
-            return;
-        }
-        if let Ok(database) = self.store.database(name)
-            && let Ok(now_ms) = self.expiry_ms(name).await
-            && let Err(error) = expiry::sweep_expired(&database, now_ms).await
-        {
-            tracing::debug!(database = %name, %error, "expired tokens and blocks are swept later");
-        }
     }
 }

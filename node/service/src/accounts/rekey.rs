@@ -15,20 +15,23 @@ use tim_catalogue::storage::DISK_FULL;
 use tim_core::account_keys::KeyGeneration;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::duty::Duty;
-use tim_core::id::{AccountId, ContentHash};
+use tim_core::id::{AccountId, ContentHash, DatabaseName};
 use tim_core::inbox::{Relationship, Summary};
 use tim_core::submit::Outcome;
 use tim_federation::Address;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::databases::Urgency;
-use tim_node_runtime::{Runtime, random};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_store::{Hosting, HostingState, Listed, ListedConversation, RareRows};
 
 /// Submissions in flight: enough for a group commit.
 const REKEYS_AT_ONCE: usize = 32;
 /// The time limit for one conversation.
 const REKEY_TIMEOUT: Duration = Duration::from_secs(10);
-const SCAN_INTERVAL_MS: u64 = 5_000;
+const SCAN_INTERVAL: Duration = Duration::from_secs(5);
+/// An account that has been pending for less time is probably being handled by its request.
+const GRACE: Duration = Duration::from_secs(5);
 
 /// Adds what the commit needs to sign a draft of an address.
 pub(crate) trait Originate: Sync {
@@ -115,44 +118,61 @@ async fn submit(runtime: &Runtime, signer: Option<&dyn Originate>, mut draft: Dr
     }
 }
 
-/// Finishes interrupted passes. Never returns.
+/// Finishes interrupted passes. It stores no position, because a finished account leaves the list.
+struct Resumption<'a> {
+    runtime: &'a Runtime,
+    signer: &'a dyn Originate,
+}
+
+/// Never returns.
 pub(crate) async fn resume(runtime: &Runtime, signer: &dyn Originate) {
-    let mut previous = Vec::new();
-    loop {
-        tokio::time::sleep(Duration::from_millis(random::jittered_ms(SCAN_INTERVAL_MS))).await;
-        let pending = pending_here(runtime).await;
-        // An account that has only just become pending is probably being handled by its request.
-        for (account, generation) in &pending {
-            if !previous.contains(&(account.clone(), *generation)) {
-                continue;
-            }
-            match rekey(runtime, Some(signer), account, *generation).await {
-                Ok(false) => {}
-                Ok(true) => tracing::info!("finished an interrupted change of key epochs"),
-                Err(error) => tracing::debug!(%error, "a change of key epochs will be retried"),
-            }
-        }
-        previous = pending;
+    let schedule = Schedule::per_database(SCAN_INTERVAL).after(SCAN_INTERVAL);
+    jobs::repeat(runtime, &Resumption { runtime, signer }, schedule).await;
+}
+
+impl Job for Resumption<'_> {
+    fn kind(&self) -> Kind {
+        Kind::KeyEpochs
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.runtime.databases.may_have(database, RareRows::PendingRekeys)
+            && self.runtime.owns(Duty::KeyEpochs(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        self.scan(run)
     }
 }
 
-/// Returns the pending accounts that this node is responsible for.
-#[crate::boxed]
-async fn pending_here(runtime: &Runtime) -> Vec<(AccountId, KeyGeneration)> {
-    let mut pending = Vec::new();
-    for name in runtime.databases.migrated() {
-        if !runtime.owns(Duty::KeyEpochs(&name))
-            || !runtime.databases.may_have(&name, RareRows::PendingRekeys)
-            || runtime.databases.error_at(&name).is_some()
-        {
-            continue;
-        }
-        match runtime.databases.pending_rekeys(&name).await {
-            Ok(found) => pending.extend(found),
-            Err(report) => {
-                tracing::debug!(database = %name, %report, "cannot list pending changes of key epochs")
+impl Resumption<'_> {
+    #[crate::boxed]
+    async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let databases = &self.runtime.databases;
+        let name = run.database();
+        let mut after = None;
+        loop {
+            let earlier = databases.pending_rekeys(&name, after).await?;
+            if earlier.is_empty() {
+                return Ok(());
+            }
+            let earlier = Vec::from_iter(earlier.into_iter().filter_map(|row| row.item.ok()));
+            run.pace_for(GRACE).await?;
+            for row in databases.pending_rekeys(&name, after).await? {
+                after = Some(row.cursor);
+                let slot = row.cursor.slot();
+                let pending = run.item("an account", slot, row.item)?;
+                let Some((account, generation)) = pending.filter(|pending| earlier.contains(pending)) else {
+                    continue;
+                };
+                match rekey(self.runtime, Some(self.signer), &account, generation).await {
+                    Ok(false) => {}
+                    Ok(true) => tracing::info!("finished an interrupted change of key epochs"),
+                    // Even in an outage: the next account's conversations may be in other databases.
+                    Err(error) => run.skip("an account", slot, &error.into_report()),
+                }
+                run.pace().await?;
             }
         }
     }
-    pending
 }

@@ -10,7 +10,7 @@ use tim_core::tenant::Tenant;
 use tim_store::{AccountPosition, Listed};
 
 /// A page ends after this many accounts, or with the account whose list exceeds this total of conversations.
-const PAGE_ACCOUNTS_MAX: usize = 128;
+pub(super) const PAGE_ACCOUNTS_MAX: usize = 128;
 const PAGE_CONVERSATIONS_MAX: usize = 2_000;
 
 /// How an account is related to a peer or room.
@@ -117,6 +117,12 @@ impl Tenants {
         } else {
             Ok(Vec::new())
         }
+    }
+
+    /// Returns an account's share of the number of all crossings.
+    pub(super) async fn count_crossings(&self, account: &AccountId) -> Result<u64, Error> {
+        let (found, _) = self.crossings_in_list(account).await?;
+        Ok(found.iter().filter(|crossing| !crossing.is_repeated()).count() as u64)
     }
 
     /// Also returns the length of the list.

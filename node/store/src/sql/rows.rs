@@ -7,7 +7,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::lookup::target_row;
 use crate::sql::model::Model;
-use crate::sql::param::{param, params};
+use crate::sql::param::params;
 use crate::sql::schema::{Column, Kind, Table};
 use crate::sql::statement::{Cell, Row, join, read_cell, row_source};
 use crate::sql::transaction::Transaction;
@@ -33,7 +33,7 @@ impl SlotRange {
 
 /// A position in a table's key order: after the row with this key, or at the start. The slot comes first, as in the
 /// table.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Behind(pub(crate) Option<Row>);
 
 impl Behind {
@@ -268,8 +268,19 @@ impl Transaction {
             return Ok(());
         }
         let (columns, keys) = versioned(table, rows);
-        let (keys, values) = row_source(self.engine(), &columns, keys);
-        let (name, equal) = (table.name, equality(&columns));
+        self.delete_matching(table, &columns, keys).await
+    }
+
+    /// Deletes the rows that have one of the given values in `columns`, which include the primary key.
+    pub(crate) async fn delete_matching(
+        &self,
+        table: &'static Table,
+        columns: &[Column],
+        keys: Vec<Row>,
+    ) -> Result<(), StoreError> {
+        let (keys, values) = row_source(self.engine(), columns, keys);
+        let name = table.name;
+        let equal = equality(columns);
         let text = match self.engine() {
             Engine::MySql => format!("DELETE t FROM {keys} STRAIGHT_JOIN {name} t ON {equal}"),
             Engine::Postgres => format!(
@@ -331,8 +342,7 @@ fn versioned(table: &Table, rows: &[Row]) -> (Vec<Column>, Vec<Row>) {
     (columns.copied().collect(), rows.iter().map(key).collect())
 }
 
-/// Returns the condition for the rows of a range after a position, in a form that can use the index. MySQL uses no
-/// index for a comparison of tuples, so there it is expanded.
+/// Returns the condition for the rows of a range after a position.
 pub(crate) fn condition(
     engine: Engine,
     table: &'static Table,
@@ -343,16 +353,22 @@ pub(crate) fn condition(
         return ("slot >= ? AND slot < ?".to_owned(), range.values());
     };
     let mut values = params![range.until];
-    let keys: Vec<(&str, Value)> = table
-        .key()
+    let after = after(engine, table.key(), row, &mut values);
+    (format!("slot < ? AND {after}"), values)
+}
+
+/// Returns the condition for the rows after `row` in the order of `columns`, and appends its parameters.
+/// MySQL uses no index for a comparison of tuples, so there it is expanded.
+pub(crate) fn after(engine: Engine, columns: &[Column], row: &[Cell], values: &mut Vec<Value>) -> String {
+    let keys: Vec<(&str, Value)> = columns
         .iter()
         .zip(row)
         .map(|(column, cell)| (column.name, cell.clone().into_value(column.kind)))
         .collect();
-    let text = match engine {
+    match engine {
         Engine::MySql => {
-            values.push(param(row.first().map_or(0, Cell::as_number) as i32));
-            let mut text = "slot >= ? AND ".to_owned();
+            values.push(keys[0].1.clone());
+            let mut text = format!("{} >= ? AND ", keys[0].0);
             for (place, (name, value)) in keys.iter().enumerate() {
                 values.push(value.clone());
                 if place + 1 < keys.len() {
@@ -371,8 +387,7 @@ pub(crate) fn condition(
             values.extend(keys.iter().map(|(_, value)| value.clone()));
             format!("({}) > ({})", names.join(", "), vec!["?"; names.len()].join(", "))
         }
-    };
-    (format!("slot < ? AND {text}"), values)
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The stored positions of background jobs. A row of `tim_job` exists only while its job is unfinished, and stays in its database.
 //! Losing it only makes the job repeat work.
 
+use tim_catalogue::Report;
 use tim_core::feature::Feature;
 use tim_core::id::Slot;
 
@@ -33,6 +34,11 @@ result_columns! {
 pub struct KeyCursor(pub(crate) (Slot, RowKey));
 
 impl KeyCursor {
+    /// Returns the slot and the key to continue after. Without a cursor, they precede every row.
+    pub(crate) fn bounds(cursor: Option<Self>) -> (Slot, Vec<u8>) {
+        cursor.map_or_else(Default::default, |Self((slot, key))| (slot, key.to_vec()))
+    }
+
     #[must_use]
     pub fn slot(&self) -> Slot {
         self.0.0
@@ -48,6 +54,22 @@ impl KeyCursor {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (slot, key) = bytes.split_first_chunk()?;
         Some(Self((Slot(u32::from_be_bytes(*slot)), key.try_into().ok()?)))
+    }
+}
+
+/// A row of a scan. One that cannot be read fails alone, and the scan can continue after it.
+#[derive(Debug)]
+pub struct Scanned<T> {
+    pub cursor: KeyCursor,
+    pub item: Result<T, Report>,
+}
+
+impl<T> Scanned<T> {
+    pub(crate) fn new(slot: Slot, key: RowKey, item: Result<T, StoreError>) -> Self {
+        Self {
+            cursor: KeyCursor((slot, key)),
+            item: item.map_err(|error| error.report()),
+        }
     }
 }
 

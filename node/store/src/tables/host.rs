@@ -18,6 +18,7 @@ use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::system::job::{KeyCursor, Scanned};
 use crate::tables::hosting_task::{self, Task, Work};
 
 /// The most addresses that [`hosted_addresses`] returns.
@@ -224,19 +225,24 @@ pub async fn replace_claim(
 }
 
 /// Returns the next [`HOSTED_PAGE`] addresses that this cluster hosts, in any state.
-pub async fn hosted_addresses(database: &Database, after: Option<&Address>) -> Result<Vec<Host>, StoreError> {
-    let after = after.map(|address| database.keys().account(&address.account()));
+pub async fn hosted_addresses(
+    database: &Database,
+    after: Option<KeyCursor>,
+) -> Result<Vec<Scanned<Host>>, StoreError> {
     database
         .transact(Access::Read, async |transaction| {
-            let mut values = params![after.map_or_else(Vec::new, |key| key.to_vec())];
+            let (_, key) = KeyCursor::bounds(after);
+            let mut values = params![key];
             let served = transaction.and_served(&mut values).await?;
             let text = format!(
-                "SELECT account, sealed FROM tim_host WHERE hosted = 1 AND account > ?{served} \
+                "SELECT slot, account, sealed FROM tim_host WHERE hosted = 1 AND account > ?{served} \
                  ORDER BY hosted, account LIMIT {HOSTED_PAGE}"
             );
             let mut hosts = Vec::new();
-            for (key, sealed) in transaction.query(HOST.select(), &text, values).await? {
-                hosts.extend(host_of(database, host_contents(database, &key, sealed)?)?);
+            for (slot, key, sealed) in transaction.query(HOST.select(), &text, values).await? {
+                let host =
+                    host_contents(database, &key, sealed).and_then(|contents| host_of(database, contents));
+                hosts.extend(host.transpose().map(|host| Scanned::new(slot, key, host)));
             }
             Ok(hosts)
         })

@@ -32,7 +32,6 @@ use crate::system::poll::{self, Poll, PollPosition};
 use copies::{copy_rows, insert_copies};
 
 pub use crate::sql::announce::{Announce, MessageChanges};
-pub(crate) use copies::sent_events_condition;
 pub(crate) use departure::{Departure, events_of_departure};
 pub use presence::{put_presence_events, reported_online};
 

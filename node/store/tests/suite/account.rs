@@ -1,11 +1,12 @@
 //! Accounts and login tokens.
 
 use tim_store::{
-    Account, AccountRow, Block, BlockCursor, BlockQuery, Created, TokenRow, account, block, expiry, token,
+    Account, AccountRow, Block, BlockCursor, BlockQuery, Created, TokenRow, account, block, token,
 };
 
 use futures::StreamExt;
 
+use crate::jobs::expire;
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
 
 on_every_engine!(
@@ -263,7 +264,7 @@ async fn expired_tokens_are_swept(engine: Engine) {
     token::put(&database, EPOCH, b"new", b"alice", 3_000)
         .await
         .unwrap();
-    assert_eq!(expiry::sweep_expired(&database, 2_000).await.unwrap(), 1);
+    assert_eq!(expire(&database, 2_000).await, 1);
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_token").await, "1");
     assert!(token::take(&database, EPOCH, b"new", 2_000).await.unwrap());
 }
@@ -318,7 +319,7 @@ async fn account_is_blocked_until_the_block_expires(engine: Engine) {
         block::list(&database, at(1_200, None)).await.unwrap(),
         (vec![], None)
     );
-    assert_eq!(expiry::sweep_expired(&database, 1_200).await.unwrap(), 1);
+    assert_eq!(expire(&database, 1_200).await, 1);
     account::block(&database, EPOCH, &block(7_000), 1_300)
         .await
         .unwrap();

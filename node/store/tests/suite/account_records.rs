@@ -20,6 +20,7 @@ use tim_store::{
     account, block, deletion, device, erase, migration, roster,
 };
 
+use crate::jobs::items;
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine, whole};
 
 on_every_engine!(
@@ -472,7 +473,7 @@ impl Site {
 
     /// Completes the pending passes, and returns how many there were.
     async fn finish_rekeys(&self) -> usize {
-        let pending = account::pending_rekeys(&self.database).await.unwrap();
+        let pending = items(account::pending_rekeys(&self.database, None).await);
         for (id, generation) in &pending {
             account::finish_rekey(&self.database, EPOCH, id, *generation)
                 .await

@@ -12,6 +12,7 @@ use tim_store::{
     peer,
 };
 
+use crate::jobs::items;
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
 
 on_every_engine!(
@@ -94,13 +95,14 @@ async fn host_record_never_goes_back_and_only_hosted_addresses_are_listed(engine
         expected.map(Ok)
     );
 
-    let hosted = host::hosted_addresses(&database, None).await.unwrap();
+    let hosted = items(host::hosted_addresses(&database, None).await);
     assert_eq!(
         (hosted.len(), host::count_hosted(&database).await.unwrap()),
         (2, 2)
     );
-    let rest = host::hosted_addresses(&database, Some(&hosted[0].record.address)).await;
-    assert_eq!(rest.unwrap(), hosted[1..]);
+    let first = host::hosted_addresses(&database, None).await.unwrap()[0].cursor;
+    let rest = host::hosted_addresses(&database, Some(first)).await;
+    assert_eq!(items(rest), hosted[1..]);
 }
 
 async fn claim_changes_only_from_the_expected_value(engine: Engine) {

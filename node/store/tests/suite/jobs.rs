@@ -8,10 +8,10 @@ use tim_core::feature::FeatureLevel;
 use tim_core::id::{ConversationId, DeviceClass, Mid, Seq};
 use tim_core::push::Provider;
 use tim_store::attachment::{self, Carrier};
-use tim_store::job::{self, JobRecord};
+use tim_store::job::{self, JobRecord, Scanned};
 use tim_store::{
-    CursorAdvance, Database, Deletion, Keep, PollPosition, Recipient, Retention, append, cursor, erase,
-    outbox, retention, segment,
+    CursorAdvance, Database, Deletion, Keep, PollPosition, Recipient, Retention, StoreError, append, cursor,
+    erase, expired_rows, outbox, retention, segment, token,
 };
 
 use crate::outbox::announcing;
@@ -30,6 +30,8 @@ on_every_engine!(
     retention_shares_its_statements_between_conversations,
     messages_of_files_are_looked_up_together,
     removed_devices_leave_only_the_furthest_cursor,
+    expiry_pages_through_equal_times_and_every_queue,
+    expiry_spares_a_row_that_was_created_again,
     record_is_kept_until_its_job_finishes,
     late_event_is_never_overtaken,
     late_notices_and_wakes_are_reported_to_their_queues,
@@ -39,6 +41,59 @@ async fn statements(database: &Database, work: impl Future) -> u64 {
     let before = database.statements_sent();
     Box::pin(work).await;
     database.statements_sent() - before
+}
+
+/// Returns the items of a page without damaged rows.
+pub(crate) fn items<T>(page: Result<Vec<Scanned<T>>, StoreError>) -> Vec<T> {
+    page.unwrap().into_iter().map(|row| row.item.unwrap()).collect()
+}
+
+/// Deletes all expired rows, and returns their number.
+pub(crate) async fn expire(database: &Database, now_ms: i64) -> usize {
+    let mut next = Some(expired_rows::Position::default());
+    let mut count = 0;
+    while let Some(position) = next {
+        let page = expired_rows::find(database, &position, now_ms).await.unwrap();
+        expired_rows::delete(database, &page.rows).await.unwrap();
+        let again = expired_rows::find(database, &position, now_ms).await.unwrap();
+        assert!(again.rows.iter().all(|row| !page.rows.contains(row)));
+        count += page.rows.len();
+        next = page.next;
+    }
+    count
+}
+
+async fn expiry_pages_through_equal_times_and_every_queue(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let mut raw = Raw::open(&fresh).await;
+    for (target, sent, count) in [(1, 1, 1_100), (1, 0, 7), (9, 1, 1), (i16::MAX, 1, 1)] {
+        let row = |number: u32| {
+            let id = format!("{target:08}{sent}{number:023}");
+            let id = if matches!(engine, Engine::Postgres) {
+                format!("'\\x{id}'")
+            } else {
+                format!("X'{id}'")
+            };
+            format!("(5, {id}, {target}, {sent}, 1, {id}, 1)")
+        };
+        let rows = Vec::from_iter((0..count).map(row)).join(", ");
+        raw.run(&format!("INSERT INTO tim_outbox VALUES {rows}")).await;
+    }
+    assert_eq!(expire(&database, 0).await, 1_102);
+    assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_outbox").await, "7");
+}
+
+async fn expiry_spares_a_row_that_was_created_again(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = &fresh.node().await;
+    token::put(database, EPOCH, b"token", b"owner", 10).await.unwrap();
+    let start = expired_rows::Position::default();
+    let late = expired_rows::find(database, &start, 10).await.unwrap();
+    assert_eq!((late.rows.len(), expire(database, 10).await), (1, 1));
+    token::put(database, EPOCH, b"token", b"owner", 20).await.unwrap();
+    expired_rows::delete(database, &late.rows).await.unwrap();
+    assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_token").await, "1");
 }
 
 fn by_alice(room: &Room, target: &str, operation: RoomOperation, body: Bytes) -> Submission {

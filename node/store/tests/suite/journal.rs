@@ -8,11 +8,11 @@ use tim_core::mailbox::MailboxId;
 use tim_core::time::Moment;
 use tim_store::rotation::{self, RotationStep};
 use tim_store::{
-    Block, Database, JournalTrimmer, Limits, StoreError, account, append, expiry, journal, mailbox,
-    migration, rewind,
+    Block, Database, JournalTrimmer, Limits, StoreError, account, append, journal, mailbox, migration, rewind,
 };
 
 use crate::database::{self, Server};
+use crate::jobs::expire;
 use crate::mailbox::{CONTEXT, INVITATION};
 use crate::replication::site::Site;
 use crate::room::Room;
@@ -78,7 +78,7 @@ async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
     account::block(&writer, EPOCH, &block, 1).await.unwrap();
     let creation = [((MailboxId([7; 32]), INVITATION), EPOCH)];
     mailbox::change(&writer, &creation, &CONTEXT, None).await.unwrap();
-    expiry::sweep_expired(&writer, 1).await.unwrap();
+    expire(&writer, 1).await;
     let mut expected = Record::default();
     expected.deliveries.push(delivery(pair.id, 4, &["alice", "bob"]));
     expected.invalidate(Kind::Account, b"carol");

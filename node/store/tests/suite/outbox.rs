@@ -4,10 +4,11 @@ use tim_core::conversation::{ConversationOutcome, Operation, RoomOperation};
 use tim_core::placement;
 use tim_core::repartition::{Done, Step};
 use tim_store::{
-    Announce, Database, Event, EventBody, Recipient, RoomEvent, StorageKeys, Store, StoreConfig, expiry,
-    migration, outbox,
+    Announce, Database, Event, EventBody, Recipient, RoomEvent, StorageKeys, Store, StoreConfig, migration,
+    outbox,
 };
 
+use crate::jobs::expire;
 use crate::repartition::{HALF, Split};
 use crate::room::Room;
 use crate::support::{
@@ -123,7 +124,7 @@ async fn moved_event_has_one_copy_per_recipient(engine: Engine) {
     let mut raw = Raw::open(&fresh).await;
     raw.run("UPDATE tim_outbox SET sent = 1 WHERE target = 32767")
         .await;
-    assert_eq!(expiry::sweep_expired(&database, 0).await.unwrap(), 1);
+    assert_eq!(expire(&database, 0).await, 1);
     for to in &recipients[..2] {
         let queued = outbox::waiting_events(&database, *to, 10).await.unwrap();
         assert_eq!((queued.len(), queued[0].at_ns), (1, NOW_NS));
@@ -247,7 +248,9 @@ async fn presence_change_is_reported_once_and_online_accounts_are_listed(engine:
         [false, true]
     );
     let first = outbox::reported_online(&database, None, 2).await.unwrap();
-    let rest = outbox::reported_online(&database, first.last(), 2).await.unwrap();
+    let rest = outbox::reported_online(&database, first.last().map(Event::position), 2)
+        .await
+        .unwrap();
     assert_eq!((first.len(), rest.len(), rest[0].at_ns), (2, 1, NOW_NS + 1));
     assert_eq!(
         put(&database, &["bob", "carol"], false, NOW_NS + 2).await,
@@ -260,7 +263,7 @@ async fn presence_change_is_reported_once_and_online_accounts_are_listed(engine:
     );
     // The change is reported whether or not the old marker has been swept.
     assert_eq!(put(&database, &["carol"], true, NOW_NS + 4).await, [true]);
-    expiry::sweep_expired(&database, 0).await.unwrap();
+    expire(&database, 0).await;
     assert_eq!(put(&database, &["bob"], true, NOW_NS + 4).await, [true]);
     assert_eq!(
         outbox::reported_online(&database, None, 10).await.unwrap().len(),

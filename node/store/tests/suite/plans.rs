@@ -51,8 +51,8 @@ const SMALL: [&str; 9] = [
 /// Intended scans: of conversations after a rewind, of tokens, which live for minutes, and of account blocks.
 const WALKS: [&str; 4] = [
     "SELECT slot, conversation, head, last_timestamp_ns, relations, version FROM tim_conversation WHERE slot ",
-    "DELETE FROM tim_token WHERE slot >=",
-    "DELETE FROM tim_account_block WHERE slot >=",
+    "FROM tim_token WHERE 1 = 1 ORDER BY slot, token LIMIT",
+    "FROM tim_account_block WHERE 1 = 1 ORDER BY slot, account LIMIT",
     "until_ms > ? AND version > ?",
 ];
 /// Lookups that must use these indexes. With any other, they would scan a conversation from its start.

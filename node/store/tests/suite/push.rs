@@ -9,9 +9,10 @@ use tim_core::push::{Change, LIFETIME_MS, MessageRef, Missed, Provider, Registra
 use tim_store::push::{self, Checked, DeviceId, QueuedNotice};
 use tim_store::{
     Account, Announce, Database, DeletedId, Deletion, StorageKeys, Store, StoreConfig, account, erase,
-    expiry, migration,
+    migration,
 };
 
+use crate::jobs::expire;
 use crate::repartition::{HALF, Split};
 use crate::support::{
     CLUSTER, EPOCH, Engine, Fresh, KEY, NOW_NS, Pair, account, append_one, database_name, on_every_engine,
@@ -201,8 +202,8 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
 
     let end_ms = NOW_MS + LIFETIME_MS;
     assert_eq!(classes(&database, "bob", EPOCH, end_ms).await, [0; 0]);
-    assert_eq!(expiry::sweep_expired(&database, end_ms - 1).await.unwrap(), 0);
-    assert_eq!(expiry::sweep_expired(&database, end_ms).await.unwrap(), 1);
+    assert_eq!(expire(&database, end_ms - 1).await, 0);
+    assert_eq!(expire(&database, end_ms).await, 1);
 
     register(&database, "bob", DeviceClass(2)).await.unwrap();
     let deletion = Deletion {
@@ -255,5 +256,5 @@ async fn changes_during_a_copy_reach_the_target(engine: Engine) {
             .0,
         kept
     );
-    assert_eq!(expiry::sweep_expired(&target, NOW_MS).await.unwrap(), 1);
+    assert_eq!(expire(&target, NOW_MS).await, 1);
 }

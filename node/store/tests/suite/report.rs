@@ -3,8 +3,9 @@
 use tim_core::id::{AccountId, Epoch, Mid, RoomId, Slot};
 use tim_core::placement;
 use tim_store::report::{self, AbuseReport, Details, Evidence, Filed, Filing, Query, Resolution, Terms};
-use tim_store::{Database, DeletedId, Recipient, Removal, erase, expiry, outbox};
+use tim_store::{Database, DeletedId, Recipient, Removal, erase, outbox};
 
+use crate::jobs::expire;
 use crate::repartition::{HALF, Split};
 use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
 
@@ -125,7 +126,7 @@ async fn reports_are_limited_per_day_and_expire(engine: Engine) {
             resolved.first()
         );
     }
-    expiry::sweep_expired(&database, end_ms).await.unwrap();
+    expire(&database, end_ms).await;
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_report").await, "2");
 }
 

@@ -486,7 +486,7 @@ async fn interrupted_rekey_is_finished(cluster: &TestCluster, user: &mut User) {
     let (database, fence) = Databases::of(cluster).await.at(id.as_bytes());
     account::put_keys(&database, fence, &id, &update).await.unwrap();
     eventually("no pending account", async || {
-        account::pending_rekeys(&database).await.unwrap().is_empty()
+        account::pending_rekeys(&database, None).await.unwrap().is_empty()
     })
     .await;
     assert_ne!(user.epoch().await, epoch);

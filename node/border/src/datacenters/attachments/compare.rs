@@ -3,21 +3,24 @@
 //! One node does this for all peers, so that a file which several of them have is copied once.
 
 use crate::Border;
-use bytes::Bytes;
+use parking_lot::Mutex;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::{ATTACHMENT_COPY_STALLED, DATA_CENTER_RETIRING};
-use tim_core::backoff::Backoff;
 use tim_core::duty::Duty;
 use tim_core::feature::Feature;
-use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, ViewHash};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Mid, ViewHash};
+use tim_core::placement;
 use tim_node_runtime::datacenters::{Link, Member, Retirement};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
+use tim_node_runtime::peers::malformed;
+use tim_node_service::Error;
 use tim_node_service::attachments::{SentFile, Standing, file_name};
 use tim_proto::border::v1::attachments_client::AttachmentsClient;
 use tim_proto::border::v1::{ListAttachmentsRequest, ListedAttachment};
 use tim_store::attachment::Obstacle;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::Channel;
+use tonic::Status;
 
 /// How often the link and the retirement are checked, and the shortest pause between two comparisons.
 const TICK: Duration = Duration::from_secs(1);
@@ -41,6 +44,15 @@ struct Tally {
 }
 
 impl Tally {
+    fn add(&mut self, message: MessageKey, standing: Standing) {
+        match standing {
+            Standing::Held | Standing::Unneeded => return,
+            Standing::NoMessage => self.without_message += 1,
+            Standing::Missing(obstacle) => self.stalled = self.stalled.or(obstacle.zip(Some(message))),
+        }
+        self.missing += 1;
+    }
+
     fn cause(&self, peer: &str, is_retiring: bool) -> Option<Report> {
         let missing = self.missing;
         let Some((obstacle, message)) = self.stalled else {
@@ -69,33 +81,61 @@ impl Tally {
 struct Comparisons<'a> {
     border: &'a Border,
     peer: Member,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
     last: Tally,
-    /// When the next one begins. `None` means at once.
-    due: Option<Instant>,
-    /// Doubles while files are missing and none arrives.
-    backoff: Duration,
+    /// The tally of the current pass. It is `None` if the pass cannot show that no file is missing: it began
+    /// on another node, before the retirement, or before the peer was away.
+    current: Option<Tally>,
     unreachable_since: Option<Instant>,
     is_retiring: bool,
     /// The nodes of this data centre at the last tick.
     view: Option<ViewHash>,
+    /// Counts the changes of `is_retiring` and `view`.
+    changes: u64,
 }
 
 /// Never returns.
 #[crate::boxed]
 pub(super) async fn repeatedly(border: &Border, peer: Member) {
-    let mut comparisons = Comparisons {
+    let job = Comparisons {
         border,
         peer,
-        last: Tally::default(),
-        due: None,
-        backoff: TICK,
-        unreachable_since: None,
-        is_retiring: false,
-        view: None,
+        state: Mutex::default(),
     };
-    loop {
-        comparisons.tick().await;
-        sleep(TICK).await;
+    let interval = Duration::from_secs(border.runtime.config.attachments.sweep_interval_seconds);
+    tokio::join!(
+        job.follow_peer(),
+        jobs::repeat(&border.runtime, &job, Schedule::per_cluster(interval))
+    );
+}
+
+impl Job for Comparisons<'_> {
+    fn kind(&self) -> Kind {
+        Kind::AttachmentComparison
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        self.is_responsible()
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        self.compare_and_report(run)
+    }
+
+    fn peer(&self) -> Option<&Member> {
+        Some(&self.peer)
+    }
+
+    fn trigger(&self) -> u64 {
+        self.state.lock().changes
+    }
+
+    fn handed_over(&self) {
+        self.state.lock().current = None;
     }
 }
 
@@ -120,153 +160,160 @@ impl Comparisons<'_> {
             && runtime.owns(Duty::AttachmentCopies)
     }
 
+    /// Follows the peer's link and retirement, whose deadlines must not wait for a comparison.
     #[crate::boxed]
-    async fn tick(&mut self) {
-        let (data_centers, number) = (&self.border.data_centers, self.peer.number);
-        if !self.is_responsible() {
-            self.last = Tally::default();
-            self.due = None;
-            self.unreachable_since = None;
-            self.is_retiring = false;
-            return self.report(None);
-        }
-        // A node that stops or restarts loses its queue of copies.
-        let view = Some(self.border.runtime.view.load().hash());
-        if view != self.view {
-            self.view = view;
-            self.due = None;
-        }
-        let is_retiring = data_centers.retirement(number) != Retirement::NotRequested;
-        if is_retiring != self.is_retiring {
-            self.is_retiring = is_retiring;
-            self.due = None;
-            self.backoff = TICK;
-            self.report(self.retiring("its attachments are being compared"));
-        }
-        match data_centers.channel(number) {
-            Some(channel) => {
-                self.unreachable_since = None;
-                if self.due.is_none_or(|due| due <= Instant::now()) {
-                    self.compare_and_report(channel).await;
-                }
-            }
-            None if matches!(data_centers.link(number), Link::Connecting) => {}
-            None => self.while_unreachable(),
+    async fn follow_peer(&self) {
+        loop {
+            self.tick(&mut self.state.lock());
+            sleep(TICK).await;
         }
     }
 
-    fn while_unreachable(&mut self) {
-        self.due = None;
-        self.backoff = TICK;
-        let elapsed = self.unreachable_since.get_or_insert_with(Instant::now).elapsed();
-        let grace = match self.last.missing {
+    fn tick(&self, state: &mut State) {
+        let data_centers = &self.border.data_centers;
+        let number = self.peer.number;
+        if !self.is_responsible() {
+            *state = State::default();
+            return self.report(state, None);
+        }
+        // A node that stops or restarts loses its queue of copies.
+        let view = Some(self.border.runtime.view.load().hash());
+        if view != state.view {
+            state.view = view;
+            state.changes += 1;
+        }
+        let is_retiring = data_centers.retirement(number) != Retirement::NotRequested;
+        if is_retiring != state.is_retiring {
+            state.is_retiring = is_retiring;
+            state.current = None;
+            state.changes += 1;
+            self.report_retirement(state, "its attachments are being compared");
+        }
+        match data_centers.channel(number) {
+            Some(_) => state.unreachable_since = None,
+            None if matches!(data_centers.link(number), Link::Connecting) => {}
+            None => self.while_unreachable(state),
+        }
+    }
+
+    fn while_unreachable(&self, state: &mut State) {
+        state.current = None;
+        let elapsed = state.unreachable_since.get_or_insert_with(Instant::now).elapsed();
+        let grace = match state.last.missing {
             _ if !self.border.runtime.config.attachments.is_enabled() => Duration::ZERO,
             0 => GRACE,
             _ => GRACE_WITH_FILES,
         };
-        if self.is_retiring && elapsed >= grace {
-            self.release();
+        if state.is_retiring && elapsed >= grace {
+            self.release(state);
         } else {
             let seconds = grace.saturating_sub(elapsed).as_secs();
-            self.report(self.retiring(&format!("it is unreachable, and is given up in {seconds} s")));
+            self.report_retirement(
+                state,
+                &format!("it is unreachable, and is given up in {seconds} s"),
+            );
         }
     }
 
     #[crate::boxed]
-    async fn compare_and_report(&mut self, channel: Channel) {
-        let (started, before) = (Instant::now(), self.last);
-        let result = self.compare(channel).await;
-        match &result {
-            Ok(tally) => {
-                self.last = *tally;
-                self.report(tally.cause(&self.peer.name, self.is_retiring));
-                if self.is_retiring && *tally == Tally::default() {
-                    self.release();
-                }
-            }
-            Err(reason) => {
-                tracing::debug!(
-                    data_center = self.peer.name.as_str(),
-                    reason,
-                    "cannot compare attachments"
-                );
-                self.report(self.retiring(&format!("its attachments cannot be compared: {reason}")));
-            }
+    async fn compare_and_report(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let result = self.compare(run).await;
+        let mut state = self.state.lock();
+        if let Err(Stopped::Failed(report)) = &result {
+            let detail = format!("its attachments cannot be compared: {}", report.observed());
+            self.report_retirement(&state, &detail);
         }
-        let interval = Duration::from_secs(self.border.runtime.config.attachments.sweep_interval_seconds);
-        let longest = if self.is_retiring {
-            RETIRING_PAUSE_MAX
-        } else {
-            interval
+        result?;
+        let Some(tally) = state.current.take() else {
+            run.repeat_within(TICK);
+            return Ok(());
         };
-        // It grows from its last value, because the maximum changes.
-        let growth = Backoff {
-            min: self.backoff,
-            max: longest,
-        };
-        self.backoff = if self.last.missing == before.missing {
-            growth.delay(1)
-        } else {
-            TICK
-        };
-        let is_settled = result.is_ok() && self.last.missing == 0 && !self.is_retiring;
-        let pause = if is_settled { interval } else { self.backoff };
-        self.due = Some(Instant::now() + pause.max(started.elapsed()));
+        let before = std::mem::replace(&mut state.last, tally);
+        self.report(&state, tally.cause(&self.peer.name, state.is_retiring));
+        if state.is_retiring {
+            run.repeat_within(RETIRING_PAUSE_MAX);
+        }
+        match tally.missing {
+            0 if state.is_retiring => self.release(&state),
+            0 => {}
+            missing if missing == before.missing => run.repeat_soon(),
+            _ => run.repeat_within(TICK),
+        }
+        Ok(())
     }
 
-    async fn compare(&self, channel: Channel) -> Result<Tally, String> {
-        let (mut client, mut tally, mut after) =
-            (AttachmentsClient::new(channel), Tally::default(), Bytes::new());
-        while self.is_responsible() {
-            let page = Box::pin(client.list_attachments(ListAttachmentsRequest { after }));
-            let page = timeout(PAGE_TIMEOUT, page)
-                .await
-                .map_err(|error| error.to_string())?;
-            let page = page.map_err(|status| status.message().to_owned())?.into_inner();
-            for listed in page.attachments {
-                let file = decode(listed).ok_or("the list is malformed")?;
+    async fn compare(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        loop {
+            let after = run.position().await?;
+            if after.is_empty() {
+                self.state.lock().current = Some(Tally::default());
+            }
+            let page = self.list(after).await;
+            let (files, next) = page.map_err(|status| crate::report(&self.peer.name, &status))?;
+            let mut tally = self.state.lock().current.unwrap_or_default();
+            for file in files {
                 let message = file.message;
+                let slot = placement::slot(file.sender.as_bytes());
                 let standing = self
                     .border
                     .service
                     .attachments
-                    .want_listed(file, Some(self.peer.number));
-                match standing.await.map_err(|error| error.to_string())? {
-                    Standing::Held | Standing::Unneeded => {}
-                    Standing::NoMessage => {
-                        tally.missing += 1;
-                        tally.without_message += 1;
-                    }
-                    Standing::Missing(obstacle) => {
-                        tally.missing += 1;
-                        tally.stalled = tally.stalled.or(obstacle.zip(Some(message)));
-                    }
-                }
+                    .want_listed(file, Some(self.peer.number))
+                    .await;
+                let standing = run.item("a file", slot, standing.map_err(Error::into_report))?;
+                // A skipped file counts as missing, so the peer is not retired without it.
+                tally.add(
+                    message,
+                    standing.unwrap_or(Standing::Missing(Some(Obstacle::StoreFailed))),
+                );
             }
-            if page.next.is_empty() {
-                return Ok(tally);
+            if let Some(current) = &mut self.state.lock().current {
+                *current = tally;
             }
-            after = page.next;
-            sleep(PAGE_PAUSE).await;
+            if next.is_empty() {
+                return Ok(());
+            }
+            run.set_position(next);
+            run.pace_for(PAGE_PAUSE).await?;
         }
-        Err("another node has taken over".to_owned())
     }
 
-    fn retiring(&self, detail: &str) -> Option<Report> {
-        let observed = || format!("the retirement of {} waits: {detail}", self.peer.name);
-        self.is_retiring
-            .then(|| Report::new(&DATA_CENTER_RETIRING, observed()))
+    /// Returns a page of the peer's files, and the position of the next, which is empty after the last.
+    #[crate::boxed]
+    async fn list(&self, after: Vec<u8>) -> Result<(Vec<SentFile>, Vec<u8>), Status> {
+        let channel = self.border.data_centers.channel(self.peer.number);
+        let mut client = AttachmentsClient::new(channel.ok_or_else(|| Status::unavailable("not connected"))?);
+        let page = client.list_attachments(ListAttachmentsRequest { after: after.into() });
+        let page = timeout(PAGE_TIMEOUT, page).await;
+        let page = page
+            .map_err(|_| Status::deadline_exceeded("the peer did not answer"))??
+            .into_inner();
+        let files: Option<Vec<_>> = page.attachments.into_iter().map(decode).collect();
+        Ok((files.ok_or_else(malformed)?, page.next.into()))
     }
 
-    fn report(&self, cause: Option<Report>) {
+    /// Reports why the retirement waits, or no cause if there is no retirement.
+    fn report_retirement(&self, state: &State, detail: &str) {
+        let observed = format!("the retirement of {} waits: {detail}", self.peer.name);
+        self.report(
+            state,
+            state
+                .is_retiring
+                .then(|| Report::new(&DATA_CENTER_RETIRING, observed)),
+        );
+    }
+
+    fn report(&self, state: &State, cause: Option<Report>) {
         let data_centers = &self.border.data_centers;
-        data_centers.report_files(self.peer.number, self.last.missing, cause);
+        data_centers.report_files(self.peer.number, state.last.missing, cause);
     }
 
-    fn release(&self) {
-        let (data_centers, number) = (&self.border.data_centers, self.peer.number);
-        if self.last.missing > 0 && data_centers.retirement(number) == Retirement::Waiting {
-            let (data_center, missing) = (self.peer.name.as_str(), self.last.missing);
+    fn release(&self, state: &State) {
+        let data_centers = &self.border.data_centers;
+        let number = self.peer.number;
+        let missing = state.last.missing;
+        if missing > 0 && data_centers.retirement(number) == Retirement::Waiting {
+            let data_center = self.peer.name.as_str();
             tracing::warn!(
                 data_center,
                 missing,

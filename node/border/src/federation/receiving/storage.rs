@@ -6,11 +6,13 @@ use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::shipping::Answer;
 use tim_core::duty::Duty;
-use tim_core::id::{ConversationId, Slot};
-use tim_core::placement::SLOT_COUNT;
+use tim_core::id::{ConversationId, DatabaseName, Slot};
+use tim_core::placement::{self, SLOT_COUNT};
 use tim_federation::{Address, Body, ClusterId, Event, Full, OWED_FOR_NS, Payer, StorageLimits};
+use tim_node_runtime::Runtime;
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::{Consumer, Databases, RemoteUsage, Reservation};
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_store::remote_usage::RemoteRecord;
 use tim_telemetry::{attribute, counter, names, observe_u64};
 use tokio::time::{Instant, sleep};
@@ -20,10 +22,8 @@ const PARTICIPANT_BYTES: u64 = 4 << 10;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 /// Measuring takes at most this fraction of the time.
 const MEASURING_SHARE: u32 = 50;
-/// Counting older events takes at most this fraction of the time.
-const COUNTING_SHARE: u32 = 5;
-/// Poll interval for counting older events. It also gives the other nodes time to learn of a new feature level.
-const COUNT_POLL: Duration = Duration::from_secs(30);
+/// Time for every node to learn of the feature level, and to stop storing uncounted events.
+const COUNT_DELAY: Duration = Duration::from_secs(30);
 const COUNT_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The events of a shipment that may be stored.
@@ -145,7 +145,7 @@ pub(super) fn answer(report: &Report) -> Answer {
 #[crate::boxed]
 pub(in crate::federation) async fn run(federation: &Federation) {
     register_metrics(&federation.runtime.databases);
-    tokio::join!(measure(federation), count_older(federation));
+    measure(federation).await;
 }
 
 fn register_metrics(databases: &Databases) {
@@ -186,45 +186,60 @@ async fn measure(federation: &Federation) {
     }
 }
 
-/// One node charges the events that were stored below feature level 3.
+/// One node charges the events that were stored below feature level 3. Never returns.
 #[crate::boxed]
-async fn count_older(federation: &Federation) {
+pub(in crate::federation) async fn count_older(federation: Federation) {
     let runtime = &federation.runtime;
-    loop {
-        let was_counting = runtime.databases.counts_remote_storage();
-        sleep(COUNT_POLL).await;
-        // `Databases` reports the error.
-        if was_counting
-            && runtime.owns(Duty::RemoteStorageCount)
-            && count_all(&runtime.databases).await.is_ok()
-        {
-            sleep(COUNT_INTERVAL).await;
-        }
+    while !runtime.databases.counts_remote_storage() {
+        sleep(COUNT_DELAY).await;
+    }
+    let schedule = Schedule::per_cluster(COUNT_INTERVAL).after(COUNT_DELAY);
+    jobs::repeat(runtime, &Counting(runtime), schedule).await;
+}
+
+struct Counting<'a>(&'a Runtime);
+
+impl Job for Counting<'_> {
+    fn kind(&self) -> Kind {
+        Kind::RemoteStorageCount
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        self.0.owns(Duty::RemoteStorageCount)
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        count_all(&self.0.databases, run)
     }
 }
 
-/// A damaged conversation does not keep the others from being counted.
 #[crate::boxed]
-async fn count_all(databases: &Databases) -> Result<(), Report> {
-    let (mut from, mut result) = (Slot(0), Ok(()));
-    while from.0 < SLOT_COUNT {
+async fn count_all(databases: &Databases, run: &mut Run<'_>) -> Result<(), Stopped> {
+    loop {
+        let from: Slot = run.resume().await?.unwrap_or_default();
         let (conversations, until) = databases.uncounted_conversations(from).await?;
         for conversation in &conversations {
-            let counted = count_one(databases, conversation).await;
-            result = result.and(counted);
+            count_one(databases, run, conversation).await?;
         }
-        from = until;
+        if until.0 >= SLOT_COUNT {
+            return Ok(());
+        }
+        run.advance(&until);
+        run.reached(until, Duration::ZERO).await?;
     }
-    result
 }
 
-async fn count_one(databases: &Databases, conversation: &ConversationId) -> Result<(), Report> {
+async fn count_one(
+    databases: &Databases,
+    run: &mut Run<'_>,
+    conversation: &ConversationId,
+) -> Result<(), Stopped> {
+    let slot = placement::slot(&conversation.0);
     let mut after = None;
     loop {
-        let begun = Instant::now();
         let counted = databases.count_older_events(conversation, after).await;
-        sleep(begun.elapsed() * (COUNTING_SHARE - 1)).await;
-        after = counted?;
+        after = run.item("a conversation", slot, counted)?.flatten();
+        run.pace_at(slot).await?;
         if after.is_none() {
             return Ok(());
         }

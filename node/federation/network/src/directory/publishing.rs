@@ -4,14 +4,16 @@ use super::{FORWARD_TIMEOUT, Key};
 use crate::{Error, Hosts, Network};
 use futures::FutureExt as _;
 use futures::future::join_all;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_core::backoff::Backoff;
 use tim_core::id::DatabaseName;
+use tim_core::placement;
 use tim_directory::Directory;
 use tim_federation::Address;
+use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_proto::peer::v1::DirectoryRecord;
 use tokio::time::{sleep, timeout};
 
@@ -20,10 +22,6 @@ const PENDING_MAX: usize = 16_384;
 const FORWARD_BACKOFF: Duration = Duration::from_secs(1);
 /// The interval between scans, which find the records whose queued publication was lost when a node restarted.
 const SCAN_INTERVAL: Duration = Duration::from_mins(10);
-const SCAN_BACKOFF: Backoff = Backoff {
-    min: Duration::from_secs(2),
-    max: SCAN_INTERVAL,
-};
 const SCAN_LOOKUPS_AT_ONCE: usize = 4;
 const COUNT_INTERVAL: Duration = Duration::from_secs(10);
 const COUNT_GAP: Duration = Duration::from_millis(250);
@@ -140,66 +138,24 @@ impl Network {
             .warn(&report.with_remedy("move users to another cluster"));
     }
 
-    /// Publishes every hosted address after a start of the directory. Never returns.
-    pub(super) async fn scan_hosted(&self, directory: &Directory) {
-        let (mut checked, mut failures) = (HashMap::new(), 0);
-        self.figures.lock().scanned = Some(0);
+    /// Publishes every hosted address after each start of this node's directory. Never returns.
+    #[crate::boxed]
+    pub(crate) async fn publish_hosted(self: Arc<Self>) {
+        let mut running = self.directory.running.subscribe();
         loop {
-            let mut is_complete = true;
-            for database in self.database_names() {
-                let result = self
-                    .scan_database(directory, &database, &mut checked)
-                    .boxed()
-                    .await;
-                is_complete &= result.unwrap_or(false);
-            }
-            self.figures.lock().scanned = None;
-            let backoff = SCAN_BACKOFF.delay(failures);
-            sleep(if is_complete { SCAN_INTERVAL } else { backoff }).await;
-            failures = if is_complete {
-                0
-            } else {
-                failures.saturating_add(1)
+            let directory = running.borrow_and_update().clone();
+            let Some(directory) = directory else {
+                let _ = running.changed().await;
+                continue;
             };
-        }
-    }
-
-    /// Republishes one database's hosted records. Returns whether every record could be compared with the directory's.
-    /// `checked` has the versions that already were.
-    async fn scan_database(
-        &self,
-        directory: &Directory,
-        database: &DatabaseName,
-        checked: &mut HashMap<Address, u64>,
-    ) -> Result<bool, Error> {
-        let (mut after, mut is_complete) = (None, true);
-        loop {
-            let page = self
-                .runtime
-                .databases
-                .hosted_addresses(database, after.as_ref())
-                .await?;
-            let Some(last) = page.last() else {
-                return Ok(is_complete);
+            let job = Publication {
+                network: &self,
+                directory,
+                checked: Mutex::default(),
             };
-            after = Some(last.record.address);
-            let mut records: Vec<Hosts> = page.into_iter().map(|host| host.record).collect();
-            records.retain(|record| checked.get(&record.address) != Some(&record.version));
-            for chunk in records.chunks(SCAN_LOOKUPS_AT_ONCE) {
-                let mut restorations = Vec::new();
-                for record in chunk {
-                    restorations.push(self.restore(directory, record).boxed());
-                }
-                for (record, result) in chunk.iter().zip(join_all(restorations).await) {
-                    if result? {
-                        checked.insert(record.address, record.version);
-                    } else {
-                        is_complete = false;
-                    }
-                }
-                if let Some(scanned) = &mut self.figures.lock().scanned {
-                    *scanned += chunk.len() as u64;
-                }
+            tokio::select! {
+                () = jobs::repeat(&self.runtime, &job, Schedule::per_cluster(SCAN_INTERVAL)) => {}
+                _ = running.changed() => {}
             }
         }
     }
@@ -245,5 +201,90 @@ impl Network {
             .into_iter()
             .cloned()
             .collect()
+    }
+}
+
+/// Fills one running directory. It stores no position, because the next directory starts empty.
+struct Publication<'a> {
+    network: &'a Network,
+    directory: Directory,
+    /// The versions that have been compared with the directory's, which later passes leave out.
+    checked: Mutex<HashMap<Address, u64>>,
+}
+
+impl Job for Publication<'_> {
+    fn kind(&self) -> Kind {
+        Kind::AddressPublication
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        true
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        self.scan(run)
+    }
+}
+
+impl Publication<'_> {
+    #[crate::boxed]
+    async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let mut result = Ok(());
+        // The outage of one database does not keep the others' addresses from being published.
+        for database in self.network.database_names() {
+            result = result.and(self.scan_database(run, &database).await);
+        }
+        self.network.figures.lock().scanned = None;
+        result
+    }
+
+    #[crate::boxed]
+    async fn scan_database(&self, run: &mut Run<'_>, database: &DatabaseName) -> Result<(), Stopped> {
+        let mut after = None;
+        loop {
+            let page = self
+                .network
+                .runtime
+                .databases
+                .hosted_addresses(database, after)
+                .await?;
+            let Some(last) = page.last().map(|row| row.cursor) else {
+                return Ok(());
+            };
+            after = Some(last);
+            let mut records = Vec::new();
+            for row in page {
+                let host = run.item("an address", row.cursor.slot(), row.item)?;
+                records.extend(host.map(|host| host.record));
+            }
+            records.retain(|record| self.checked.lock().get(&record.address) != Some(&record.version));
+            for records in records.chunks(SCAN_LOOKUPS_AT_ONCE) {
+                self.publish(run, records).await?;
+            }
+            run.pace_at(last.slot()).await?;
+        }
+    }
+
+    async fn publish(&self, run: &mut Run<'_>, records: &[Hosts]) -> Result<(), Stopped> {
+        let mut restorations = Vec::new();
+        for record in records {
+            restorations.push(self.network.restore(&self.directory, record).boxed());
+        }
+        for (record, result) in records.iter().zip(join_all(restorations).await) {
+            match result {
+                Ok(true) => {
+                    self.checked.lock().insert(record.address, record.version);
+                }
+                Err(Error::Storage(report)) => {
+                    let slot = placement::slot(record.address.account().as_bytes());
+                    run.item::<()>("an address", slot, Err(report))?;
+                }
+                Ok(false) | Err(_) => run.repeat_soon(),
+            }
+        }
+        if let Some(scanned) = &mut self.network.figures.lock().scanned {
+            *scanned += records.len() as u64;
+        }
+        Ok(())
     }
 }

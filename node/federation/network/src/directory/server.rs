@@ -93,7 +93,6 @@ impl Network {
         self.directory.running.send_replace(Some(directory.clone()));
         let outcome = tokio::select! {
             outcome = self.maintain(&directory, listen, applied).boxed() => outcome,
-            () = self.scan_hosted(&directory).boxed() => Ok(()),
             () = self.until_elected_is(false) => Ok(()),
         };
         self.directory.running.send_replace(None);

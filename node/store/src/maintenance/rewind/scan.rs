@@ -29,7 +29,7 @@ const ENTRIES_MAX: usize = 64;
 const ENTRIES_PER_QUERY: usize = 2;
 
 /// Where the next page of a scan begins.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ScanPosition {
     slot: Slot,
     behind: Behind,

@@ -12,9 +12,11 @@ use crate::sql::entity::{self, ACCOUNT_KEYS};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::system::job::{KeyCursor, Scanned};
 use crate::tables::account_row;
 
 /// The most accounts that [`pending_rekeys`] returns.
@@ -134,21 +136,25 @@ pub async fn cache_key_record(
         .await
 }
 
-/// Returns up to 1,000 accounts whose encrypted conversations still need new key epochs.
-pub async fn pending_rekeys(database: &Database) -> Result<Vec<(AccountId, KeyGeneration)>, StoreError> {
+/// Returns the next 1,000 accounts whose encrypted conversations still need new key epochs.
+pub async fn pending_rekeys(
+    database: &Database,
+    after: Option<KeyCursor>,
+) -> Result<Vec<Scanned<(AccountId, KeyGeneration)>>, StoreError> {
     database
         .transact(Access::Read, async |transaction| {
-            let mut values = Vec::new();
+            let (slot, key) = KeyCursor::bounds(after);
+            let mut values = params![slot, slot, key];
             let served = transaction.and_served(&mut values).await?;
             let text = format!(
-                "SELECT account, sealed FROM tim_account_keys WHERE pending = 1{served} \
-                 ORDER BY pending, slot, account LIMIT {PENDING_MAX}"
+                "SELECT slot, account, sealed FROM tim_account_keys WHERE pending = 1 AND slot >= ? \
+                 AND (slot > ? OR account > ?){served} ORDER BY pending, slot, account LIMIT {PENDING_MAX}"
             );
-            let rows: Vec<(RowKey, Sealed)> = transaction.query(ACCOUNT_KEYS.select(), &text, values).await?;
-            let mut pending = Vec::with_capacity(rows.len());
-            for (key, sealed) in rows {
-                let (id, version) = keys_version(database, &key, sealed)?;
-                pending.push((id, version.generation()));
+            let mut pending = Vec::new();
+            for (slot, key, sealed) in transaction.query(ACCOUNT_KEYS.select(), &text, values).await? {
+                let item =
+                    keys_version(database, &key, sealed).map(|(id, version)| (id, version.generation()));
+                pending.push(Scanned::new(slot, key, item));
             }
             Ok(pending)
         })

@@ -3,10 +3,9 @@
 use tim_core::id::Slot;
 
 use super::{Event, Recipient, event_row};
-use crate::sql::entity::{self, OUTBOX};
+use crate::sql::entity;
 use crate::sql::error::StoreError;
 use crate::sql::fence::FenceState;
-use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
@@ -42,21 +41,4 @@ pub(super) async fn insert_copies(
         transaction.insert_absent(open).await?;
     }
     Ok(())
-}
-
-/// Returns the condition for the rows of all queues whose `sent` equals a parameter. It names each `target`, so that it
-/// matches the index: many events may be queued.
-pub(crate) async fn sent_events_condition(transaction: &Transaction) -> Result<String, StoreError> {
-    let (mut targets, mut last) = (String::from("1, 2, 3, 4"), 4_i64);
-    loop {
-        let text = "SELECT target FROM tim_outbox WHERE target > ? ORDER BY target LIMIT 1";
-        let Some(target) = transaction
-            .first::<i16>(OUTBOX.select(), text, params![last])
-            .await?
-        else {
-            return Ok(format!("target IN ({targets}) AND sent = ?"));
-        };
-        last = i64::from(target);
-        targets = format!("{targets}, {last}");
-    }
 }

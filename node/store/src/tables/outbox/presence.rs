@@ -60,13 +60,14 @@ pub async fn put_presence_events(
         .await
 }
 
-/// Returns the markers of the accounts that were last reported as online, oldest first, starting after `after`.
+/// Returns the markers of the accounts that were last reported as online, oldest first, after an
+/// [`Event::position`].
 pub async fn reported_online(
     database: &Database,
-    after: Option<&Event>,
+    after: Option<(i64, [u8; 16])>,
     limit: u32,
 ) -> Result<Vec<Event>, StoreError> {
-    events_of(database, ONLINE_MARKER, after.map(Event::position), limit, None).await
+    events_of(database, ONLINE_MARKER, after, limit, None).await
 }
 
 fn presence_rows(

@@ -1,7 +1,7 @@
 //! The owed rows of a cluster in a network: from the router's rows to one row per recipient cluster.
 
 use sea_orm::QueryResult;
-use tim_core::id::{ConversationId, Epoch, Seq, Slot};
+use tim_core::id::{ConversationId, Epoch, Seq};
 use tim_core::placement;
 use tim_federation::ClusterId;
 
@@ -18,6 +18,7 @@ use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
+use crate::system::job::{KeyCursor, Scanned};
 use crate::tables::replica;
 
 /// A listed row of [`OwedPeer::Router`], and the clusters that it is owed to.
@@ -131,27 +132,33 @@ pub async fn total_backlog(database: &Database) -> Result<Backlog, StoreError> {
     Ok(Backlog { rows, oldest_ns })
 }
 
-/// Lists the replicated conversations in the served ranges, in key order after `after`. Damaged rows are left out, and the
-/// list ends with an empty page.
+/// Lists the replicated conversations in the served ranges, in key order. The list ends with an empty page.
 pub async fn replicated_conversations(
     database: &Database,
-    after: Option<ConversationId>,
+    after: Option<KeyCursor>,
     limit: u32,
-) -> Result<Vec<ConversationId>, StoreError> {
-    let slot = after.map_or(Slot(0), |id| placement::slot(&id.0));
-    let key = &after.map_or_else(Vec::new, |id| database.keys().conversation(&id).to_vec());
-    let rows = database
+) -> Result<Vec<Scanned<ConversationId>>, StoreError> {
+    database
         .transact(Access::Read, async |transaction| {
-                let mut values = params![slot, slot, key.clone()];
-                let text = format!(
-                    "SELECT conversation, sealed, version FROM tim_replica \
-                     WHERE slot >= ? AND (slot > ? OR conversation > ?){} ORDER BY slot, conversation LIMIT {limit}",
-                    transaction.and_served(&mut values).await?
-                );
-                transaction.rows(REPLICA.select(), &text, values).await
-})
-        .await?;
-    Ok(replica::readable_conversations(database, &rows))
+            let (slot, key) = KeyCursor::bounds(after);
+            let mut values = params![slot, slot, key];
+            let served = transaction.and_served(&mut values).await?;
+            let text = format!(
+                "SELECT slot, conversation, sealed, version FROM tim_replica WHERE slot >= ? \
+                 AND (slot > ? OR conversation > ?){served} ORDER BY slot, conversation LIMIT {limit}"
+            );
+            let mut page = Vec::new();
+            for (slot, key, sealed, version) in transaction.query(REPLICA.select(), &text, values).await? {
+                let replica = replica::decode(database, &key, sealed, version);
+                page.push(Scanned::new(
+                    slot,
+                    key,
+                    replica.map(|replica| replica.conversation),
+                ));
+            }
+            Ok(page)
+        })
+        .await
 }
 
 /// Decodes the columns `subject`, `peer` and `sealed` of a row of the router or a cluster.

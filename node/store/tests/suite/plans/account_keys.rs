@@ -1,5 +1,6 @@
 //! Accounts' encryption keys.
 
+use crate::jobs::items;
 use crate::support::{EPOCH, Pair};
 use tim_core::account_keys::KeysUpdate;
 use tim_store::{Database, account};
@@ -27,7 +28,7 @@ pub(crate) async fn remove_device(database: &Database, pair: &Pair) {
     account::put_keys(database, EPOCH, &pair.one, &update)
         .await
         .unwrap();
-    let (account, generation) = account::pending_rekeys(database).await.unwrap().remove(0);
+    let (account, generation) = items(account::pending_rekeys(database, None).await).remove(0);
     account::finish_rekey(database, EPOCH, &account, generation)
         .await
         .unwrap();

@@ -1,8 +1,9 @@
 //! The outbox, and the periodic scans.
 
+use crate::jobs::expire;
 use crate::support::{EPOCH, Fresh, NOW_NS, Pair, Raw};
 use tim_core::placement::SLOT_COUNT;
-use tim_store::{Block, BlockQuery, Database, Recipient, account, block, expiry, outbox};
+use tim_store::{Block, BlockQuery, Database, Recipient, account, block, outbox};
 
 const RECIPIENTS: [Recipient; 2] = [Recipient::Webhook, Recipient::LoginStates];
 
@@ -37,13 +38,15 @@ pub(crate) async fn hand_over(database: &Database, pair: &Pair) {
         11
     );
     let held = outbox::reported_online(database, None, 20).await.unwrap();
-    let more = outbox::reported_online(database, held.last(), 20).await.unwrap();
+    let more = outbox::reported_online(database, held.last().map(outbox::Event::position), 20)
+        .await
+        .unwrap();
     assert_eq!((held.len(), more.len()), (20, 20));
 }
 
 /// Sweeps expired rows and lists the blocks.
 pub(crate) async fn look_through(database: &Database) {
-    expiry::sweep_expired(database, 1).await.unwrap();
+    expire(database, 1).await;
     let query = BlockQuery {
         now_ms: 1,
         set_after_ms: 0,
@@ -58,7 +61,7 @@ pub(crate) async fn hand_over_a_half(fresh: &Fresh, database: &Database) {
     let mut raw = Raw::open(fresh).await;
     raw.run(&format!("UPDATE tim_fence SET to_slot = {half}")).await;
     let events = outbox::waiting_events(database, RECIPIENTS[0], 20).await.unwrap();
-    let held = outbox::reported_online(database, events.last(), 20)
+    let held = outbox::reported_online(database, events.last().map(outbox::Event::position), 20)
         .await
         .unwrap();
     assert_eq!((events.len(), held.len()), (20, 20));

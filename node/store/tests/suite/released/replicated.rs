@@ -13,6 +13,7 @@ use tim_store::{Database, Store, host, hosting_task, migration, owed};
 use tim_test_support::fixture;
 
 use super::{copy_sqlite, key_ring, replicated_level_3};
+use crate::jobs::items;
 use crate::support::{Engine, Fresh, node_with};
 
 /// The tables that a standalone cluster leaves empty.
@@ -113,7 +114,7 @@ async fn released_replicated_data_decrypts_and_keeps_its_backlog() {
                 network: "fixture".to_owned(),
                 key: Arc::new(Ed25519Key::from_seed(&[1; 32])),
             });
-            let hosted = host::hosted_addresses(&database, None).await.unwrap();
+            let hosted = items(host::hosted_addresses(&database, None).await);
             let hosted: Vec<_> = hosted
                 .iter()
                 .map(|host| host.record.address.to_string())

@@ -7,10 +7,11 @@ use tim_core::placement;
 use tim_core::repartition::{Direction, Done, Step};
 use tim_store::{
     Database, DeletedId, Deletion, FenceState, Recipient, Removal, Store, StoreError, account, deletion,
-    erase, expiry, figures, outbox, owed, repartition, token,
+    erase, figures, outbox, owed, repartition, token,
 };
 
 use super::fixture::*;
+use crate::jobs::expire;
 use crate::replication::site::Site;
 use crate::support::{EPOCH, Engine, NOW_NS, Pair, database_name, on_every_engine};
 
@@ -131,7 +132,7 @@ async fn rollback_returns_every_write_and_deletion(engine: Engine) {
         .unwrap();
     let removal = erase::finish_deletion(target, SWITCHED, &deletion.account, DeletedId::Taken);
     assert_eq!(removal.await.unwrap(), Removal::Copying);
-    assert_eq!(expiry::sweep_expired(target, NOW_NS).await.unwrap(), 0);
+    assert_eq!(expire(target, NOW_NS).await, 0);
     window.assert_refused_forward(Step::CleanSource).await;
 
     // Any node ends a stalled rollback, and the coordinator's late steps change nothing.
@@ -273,7 +274,7 @@ async fn retained_rows_are_not_processed(engine: Engine) {
     assert_eq!(deletion::list(source).await.unwrap(), []);
     assert_eq!(deletion::list(target).await.unwrap(), [deletion]);
     let retained = upper_rows(&window.split.source).await;
-    assert!(expiry::sweep_expired(source, i64::MAX).await.unwrap() > 0);
+    assert!(expire(source, i64::MAX).await > 0);
     assert_eq!(upper_rows(&window.split.source).await, retained);
 }
 

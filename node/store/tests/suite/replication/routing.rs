@@ -4,6 +4,7 @@ use tim_federation::ClusterId;
 use tim_store::owed::{self, Owed, OwedOrder, OwedPeer, OwedQuery, Resend, Routed, Subject};
 
 use super::*;
+use crate::jobs::items;
 
 on_every_engine!(routing_replaces_only_what_was_listed);
 
@@ -62,10 +63,11 @@ async fn routing_replaces_only_what_was_listed(engine: Engine) {
     owed::drop_peer(database, OwedPeer::Cluster(one)).await.unwrap();
     let peers = owed::peers(database, &pair.id, EPOCH).await.unwrap();
     assert_eq!(peers, [OwedPeer::Cluster(other)]);
-    for (after, expected) in [(None, vec![pair.id]), (Some(pair.id), Vec::new())] {
-        assert_eq!(
-            owed::replicated_conversations(database, after, 10).await.unwrap(),
-            expected
-        );
-    }
+    let page = owed::replicated_conversations(database, None, 10).await;
+    let after = Some(page.as_ref().unwrap()[0].cursor);
+    assert_eq!(items(page), [pair.id]);
+    assert_eq!(
+        items(owed::replicated_conversations(database, after, 10).await),
+        []
+    );
 }

@@ -4,6 +4,7 @@ use tim_core::account_keys::KeysUpdate;
 use tim_store::account;
 
 use super::*;
+use crate::jobs::items;
 use crate::replication::site::Site;
 
 fn update() -> KeysUpdate {
@@ -38,7 +39,7 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     assert_eq!(Ok(keys.version), update().apply(None));
     assert_eq!((keys.record, keys.vault), (update().record, update().vault));
     assert_eq!(
-        account::pending_rekeys(&database).await.unwrap(),
+        items(account::pending_rekeys(&database, None).await),
         [(owner, keys.version.generation())]
     );
 }

@@ -6,6 +6,7 @@ use tim_store::{Host, Hosting, HostingState, Peer, host, hosting_task, peer};
 
 use super::*;
 use crate::federation::cluster::{Cluster, NETWORK, Request, User, cluster_id, key, user};
+use crate::jobs::items;
 
 const OWN: u8 = 1;
 const OTHER: u8 = 2;
@@ -76,7 +77,7 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     own.ship(&other, chat, &[&alice, &bob]).await;
     assert_eq!(other.site.texts(chat.id()).await, ["new", "kept"]);
     let database = &own.site.database;
-    assert_eq!(host::hosted_addresses(database, None).await.unwrap(), [host()]);
+    assert_eq!(items(host::hosted_addresses(database, None).await), [host()]);
     assert_eq!(peer::find(database, EPOCH, &other.id).await.unwrap(), peer());
     let tasks = hosting_task::next(database, 10).await.unwrap();
     assert!(!tasks.is_empty() && tasks.iter().all(|queued| queued.task.is_some()));
