@@ -154,21 +154,13 @@ async fn full_each_kind_has_its_own_retention_on_mariadb() {
 }
 
 #[tim_macros::scenario]
-async fn failing_conversation_is_reported_and_the_others_are_trimmed() {
+async fn skipped_conversation_shows_in_the_status_and_the_metrics() {
     let retention = "[storage.retention]\nentries_per_conversation_max = 1\ninterval_seconds = 1\n";
     let cluster = TestCluster::start_with(1, &["d0"], retention).await;
     let sql = |text| sqlite::query(&cluster.directory.path().join("data").join("d0.db"), text);
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let (_, dave) = cluster.friends("carol", "dave").await;
-    sql(
-        "CREATE TRIGGER broken BEFORE DELETE ON tim_message WHEN OLD.slot = (SELECT MIN(slot) FROM tim_conversation) \
-         BEGIN SELECT RAISE(ABORT, 'broken'); END",
-    );
-    for (name, peer) in [("alice", bob), ("carol", dave)] {
-        cluster.login(0, name).await.send_text(&peer, "kept").await;
-    }
-    let trimmed = || sql("SELECT slot FROM tim_trimmed").len();
-    eventually("the later conversation is trimmed", async || trimmed() == 1).await;
+    sql("CREATE TRIGGER broken BEFORE DELETE ON tim_message BEGIN SELECT RAISE(ABORT, 'broken'); END");
+    cluster.login(0, "alice").await.send_text(&bob, "kept").await;
     cluster.until_text(0, "/status", "skipped a conversation").await;
     let status = cluster.status(0).await;
     assert_eq!(
@@ -178,9 +170,4 @@ async fn failing_conversation_is_reported_and_the_others_are_trimmed() {
     cluster
         .until_text(0, "/metrics", "tim_job_skipped{tim_job_name=\"retention\"} 1")
         .await;
-    sql("DROP TRIGGER broken");
-    eventually("both are trimmed", async || {
-        trimmed() == 2 && cluster.status(0).await["jobs"] == json!([])
-    })
-    .await;
 }

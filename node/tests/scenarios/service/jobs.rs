@@ -1,4 +1,8 @@
-//! The job runner, and what the jobs do when an item fails.
+//! The job runner, and the rule that every job follows.
+
+mod check;
+mod table;
+mod world;
 
 use super::{direct, roster, send, start, start_with, user};
 use crate::support::{eventually, sqlite};
@@ -83,53 +87,6 @@ async fn next_owner_inherits_the_position_the_age_and_the_skipped_items() {
     assert!(is_finished && (15..=25).contains(&visited[0]), "{visited:?}");
     assert_eq!(visited, Vec::from_iter((visited[0]..30).chain(0..30)));
     assert_eq!(sql(&service, "SELECT due_ms FROM tim_job"), None);
-}
-
-#[tim_macros::scenario]
-async fn damaged_conversation_holds_up_only_the_end_of_its_own_deletion() {
-    let (service, _node) = start().await;
-    let alice = user(&service, "alice").await;
-    for name in ["bob", "carol", "dave"] {
-        roster(
-            &service,
-            &alice,
-            &user(&service, name).await,
-            Operation::AddFriend,
-        )
-        .await;
-    }
-    let first = "conversation = (SELECT MIN(conversation) FROM tim_message)";
-    sql(
-        &service,
-        &format!("UPDATE tim_message SET kind = kind + 900 WHERE {first}"),
-    );
-    deletion::begin(&service.accounts, &alice.account, SentMessages::Erased)
-        .await
-        .unwrap();
-    tokio::time::sleep(Duration::from_secs(
-        service.runtime.config.accounts.deletion.settle_seconds,
-    ))
-    .await;
-    let tombstones = format!(
-        "SELECT COUNT(*) FROM tim_message WHERE kind = {}",
-        EntryKind::Tombstone.to_code()
-    );
-    eventually("the others are erased", async || {
-        sql(&service, &tombstones).unwrap() == "2"
-    })
-    .await;
-    let job = service.runtime.jobs.status().remove(0);
-    assert_eq!((job.name, job.skipped), ("account deletion", 1), "{job:?}");
-
-    sql(
-        &service,
-        &format!("UPDATE tim_message SET kind = kind - 900 WHERE {first}"),
-    );
-    eventually("the end", async || {
-        deletion::list(&service.runtime).await.unwrap().is_empty()
-    })
-    .await;
-    assert_eq!(sql(&service, &tombstones).unwrap(), "3");
 }
 
 #[tim_macros::scenario]

@@ -27,13 +27,22 @@ use tim_wire::{IdScheme, Tid, TimMessage};
 /// Starts a node on the test's own runtime. Its account IDs are names.
 async fn start_with(change: impl FnOnce(&mut NodeConfig)) -> (Arc<Service>, (Node, TestCluster)) {
     let cluster = TestCluster::prepare(1, &["d0"]);
+    let mut node = launch(&cluster, |config| {
+        config.accounts.ids = AccountIds::Names;
+        change(config);
+    })
+    .await;
+    (node.ready().await.unwrap(), (node, cluster))
+}
+
+/// Starts a cluster's first node on the test's own runtime.
+async fn launch(cluster: &TestCluster, change: impl FnOnce(&mut NodeConfig)) -> Node {
     cluster.write_configs();
     let source = ConfigSource {
         files: vec![cluster.nodes[0].directory.join("node.toml")],
         environment: [].into(),
     };
     let mut config = tim_config::load(&source.files, &source.environment).unwrap();
-    config.accounts.ids = AccountIds::Names;
     change(&mut config);
     let environment = Environment {
         clock: None,
@@ -42,8 +51,7 @@ async fn start_with(change: impl FnOnce(&mut NodeConfig)) -> (Arc<Service>, (Nod
         source,
         system: tim_node::SystemLimits::default(),
     };
-    let mut node = Node::start(config, environment).await.unwrap();
-    (node.ready().await.unwrap(), (node, cluster))
+    Node::start(config, environment).await.unwrap()
 }
 
 async fn start() -> (Arc<Service>, (Node, TestCluster)) {
