@@ -26,8 +26,8 @@ pub(crate) fn list() -> Vec<Task> {
             .runs(|node| retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans))),
         Task::job(Kind::RowExpiry, "Deletes expired rows and delivered events")
             .runs(|node| row_expiry::run(Arc::clone(&node.runtime))),
-        Task::driver("recorded time", "Confirms each database's recorded time")
-            .runs(|node| Box::pin(watchers::confirm_time(Arc::clone(node)))),
+        Task::periodic("recorded time", "Confirms each database's recorded time")
+            .runs(|node| watchers::confirm_time(node)),
         Task::driver("tenant changes", "Evicts changed tenants from the caches")
             .only_if(|node| node.config.tenants.enabled)
             .runs(|node| node.runtime.follow_tenant_changes()),
@@ -67,6 +67,7 @@ pub(crate) fn list() -> Vec<Task> {
         }),
         // These take their resources from the node's start.
         Task::job(Kind::KeyRotation, "Re-encrypts rows with the newest storage key"),
+        Task::periodic("storage key choice", "Chooses the key that every node has"),
         Task::periodic("slow start", "Repeats the warning about an unfinished start"),
         Task::periodic("trust files", "Reloads the node's certificate and key ring"),
         Task::periodic("configuration", "Reloads the configuration and credentials"),

@@ -13,11 +13,11 @@ use tim_cluster::membership::{MemberState, Members, MembershipEvent};
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::journal::Update;
 use tim_core::slots::Slots;
+use tim_node_runtime::clock;
 use tim_node_runtime::clock::JumpDetector;
 use tim_node_runtime::engine::Input;
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::periodic::Periodic;
-use tim_node_runtime::{clock, random};
 use tokio::sync::mpsc;
 
 /// How often the clock, the certificate and the control group are checked.
@@ -27,7 +27,7 @@ const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a clock jump is reported.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
 /// Interval between confirmations of the recorded time. Jitter staggers the nodes.
-const TIME_INTERVAL_MS: u64 = 300_000;
+const TIME_INTERVAL: Duration = Duration::from_mins(5);
 /// How long gossip with an unknown key is reported after it was last seen. Nodes announce themselves more often than
 /// that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
@@ -263,13 +263,20 @@ fn expired(node: &Layers) -> Option<Report> {
 
 /// Confirms each database's recorded time. Every node does so, so that a wrong clock on the node that deletes
 /// expired rows is never believed.
-pub(crate) async fn confirm_time(node: Arc<Layers>) {
-    loop {
-        tokio::time::sleep(Duration::from_millis(random::jittered_ms(TIME_INTERVAL_MS))).await;
+#[tim_macros::boxed]
+pub(crate) async fn confirm_time(node: &Layers) {
+    let step = || async {
+        let mut result = Ok(());
         for name in node.databases.migrated() {
             if node.databases.error_at(&name).is_none() {
-                let _ = node.databases.expiry_ms(&name).await;
+                result = result.and(node.databases.expiry_ms(&name).await.map(drop));
             }
         }
-    }
+        result
+    };
+    Periodic::new(&node.health, "recorded time", TIME_INTERVAL)
+        .delayed()
+        .jittered()
+        .run(step)
+        .await;
 }

@@ -38,7 +38,7 @@ pub fn list() -> Vec<Task> {
         Task::job(Kind::LostAccounts, "Deletes the accounts that a rewind has lost")
             .after(may_change_data)
             .runs(|service| rewind::lost::delete(Arc::clone(&service.accounts))),
-        Task::driver("hidden accounts", "Hides the accounts that a rewind has lost")
+        Task::periodic("hidden accounts", "Hides the accounts that a rewind has lost")
             .after(may_change_data)
             .runs(|service| rewind::lost::follow(&service.accounts)),
         Task::periodic("blocks", "Closes the sessions of blocked accounts")
@@ -80,6 +80,7 @@ pub fn list() -> Vec<Task> {
         Task::job(Kind::StalePresence, "Reports the logouts that no node has seen"),
         Task::driver("presence events", "Reports logins and logouts"),
         Task::driver("send hook", "Batches the requests to the send hook"),
+        Task::periodic("pending deletions", "Finds account deletions, and starts them"),
         Task::periodic("attachment store", "Probes the attachment store"),
         Task::periodic("mailbox owners", "Registers subscribers with new owners"),
         Task::periodic("bot webhook owners", "Starts and stops the bots' feeds"),

@@ -15,6 +15,7 @@ use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
+use tim_node_runtime::periodic::Periodic;
 use tim_store::StoreError;
 use tim_store::keys::KeyTag;
 use tim_store::rotation::{self, RotationStep};
@@ -84,7 +85,7 @@ impl Reencryption {
 
     /// Chooses the generation and publishes the activity, until the process ends.
     async fn follow_keys(&self) {
-        loop {
+        let step = || async {
             let mut activities = Vec::new();
             if self.coordinator.control.borrow().is_leader {
                 let (generation, obstacle) = self.coordinator.target().await;
@@ -94,8 +95,15 @@ impl Reencryption {
             }
             self.activities.lock().retain(|name, _| self.may_run(name));
             self.coordinator.publish(activities.join("; "));
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+            Ok(())
+        };
+        Periodic::new(
+            &self.coordinator.runtime.health,
+            "storage key choice",
+            POLL_INTERVAL,
+        )
+        .run(step)
+        .await;
     }
 }
 

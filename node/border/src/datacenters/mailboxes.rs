@@ -15,12 +15,13 @@ use tim_core::placement;
 use tim_node_runtime::datacenters::Member;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_node_runtime::peers::malformed;
+use tim_node_runtime::periodic::Periodic;
 use tim_proto::border::v1::mailboxes_client::MailboxesClient;
 use tim_proto::border::v1::mailboxes_server::{self, MailboxesServer};
 use tim_proto::border::v1::{MergeMailboxesRequest, MergeMailboxesResponse};
 use tim_store::job::KeyCursor;
 use tim_store::owed::{Owed, OwedKind, OwedOrder, OwedQuery, Subject};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 const SHIPMENTS_MAX: usize = 64;
@@ -39,10 +40,14 @@ const SWEEP_PAUSE: Duration = Duration::from_millis(20);
 /// Ships one database's mailboxes to one peer, until it is dropped.
 #[crate::boxed]
 pub(super) async fn ship(border: &Border, peer: &Member, database: &DatabaseName) {
-    while !border.service.mailboxes.may_exist() {
-        sleep(IDLE_INTERVAL).await;
-    }
-    Sender { border, peer }.ship_owed(database).await;
+    let sender = Sender { border, peer };
+    Periodic::new(&border.runtime.health, "border mailboxes", IDLE_INTERVAL)
+        .subject(format!("{database} to {}", peer.name))
+        .when(|| border.service.mailboxes.may_exist())
+        .run_with(Instant::now(), |busy_until, task| {
+            sender.ship_owed(database, busy_until, task)
+        })
+        .await;
 }
 
 /// Offers all mailboxes to each peer: at the start, whenever the peer has been away, and hourly. Never
@@ -84,27 +89,25 @@ impl Job for Sender<'_> {
     }
 }
 
-/// `Databases` and the link report the errors.
-fn note(report: &Report) {
-    tracing::debug!(code = report.cause().code, "{report}");
-}
-
 impl Sender<'_> {
     #[crate::boxed]
-    async fn ship_owed(&self, database: &DatabaseName) {
-        let mut busy_until = Instant::now();
-        loop {
-            self.border.data_centers.connected(self.peer.number).await;
-            let count = self.ship_oldest(database).await.inspect_err(note);
-            if matches!(count, Ok(1..)) {
-                busy_until = Instant::now() + BUSY_FOR;
-            }
-            match count {
-                Ok(SHIPMENTS_MAX) => {}
-                Ok(_) if Instant::now() < busy_until => sleep(BUSY_INTERVAL).await,
-                _ => sleep(IDLE_INTERVAL).await,
-            }
+    async fn ship_owed(
+        &self,
+        database: &DatabaseName,
+        busy_until: &mut Instant,
+        task: &mut Periodic<'_>,
+    ) -> Result<(), Report> {
+        self.border.data_centers.connected(self.peer.number).await;
+        let count = self.ship_oldest(database).await;
+        if matches!(count, Ok(1..)) {
+            *busy_until = Instant::now() + BUSY_FOR;
         }
+        task.set_interval(match count {
+            Ok(SHIPMENTS_MAX) => Duration::ZERO,
+            Ok(_) if Instant::now() < *busy_until => BUSY_INTERVAL,
+            _ => IDLE_INTERVAL,
+        });
+        count.map(drop)
     }
 
     /// Returns how many rows it has shipped completely.

@@ -33,11 +33,13 @@ pub fn list() -> Vec<Task> {
         Task::job(Kind::AttachmentComparison, "Finds files that only a peer has"),
         Task::driver("border listener", "Serves other data centres"),
         Task::driver("border link", "Connects to peers, and advances the phase"),
+        Task::periodic("attachment peer", "Follows a peer's link and retirement"),
         Task::periodic("retired backlog", "Drops the backlog of retired peers"),
         Task::periodic("border gateways", "Starts and stops this node's gateways"),
         // Each gateway has these.
         Task::periodic("border cursors", "Sends changed delivery cursors"),
         Task::periodic("border member states", "Sends changed member states"),
+        Task::periodic("border mailboxes", "Sends changed mailboxes"),
         Task::periodic("border backlog", "Counts the unsent changes"),
         Task::periodic("border purge", "Deletes what was sent during a repartition"),
     ]

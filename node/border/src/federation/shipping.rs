@@ -8,8 +8,7 @@ mod router;
 mod routes;
 mod worker;
 
-use super::receiving::storage;
-use super::{Federation, sweep};
+use super::Federation;
 use crate::shared::driver::{Queue, age, resume_panic};
 use parking_lot::Mutex;
 use routes::Routes;
@@ -61,8 +60,6 @@ pub(super) async fn run(federation: Federation) {
         serve_databases(&federation),
         collect_moves(&federation, &moved),
         follow_moves(&federation, &moved),
-        sweep::compare_rooms(&federation),
-        storage::run(&federation),
     );
 }
 

@@ -16,6 +16,7 @@ use tim_core::placement;
 use tim_federation::{Address, ClusterId, Conversation, Holders, RoomName};
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
+use tim_node_runtime::periodic::Periodic;
 use tim_peer::shipments::{RECORDS_MAX, decode_heads, encode_address, encode_heads, encode_name};
 use tim_proto::federation::v1::comparison_result::Status as Outcome;
 use tim_proto::federation::v1::events_client::EventsClient;
@@ -83,26 +84,36 @@ impl Job for Sweep<'_> {
 #[crate::boxed]
 pub(super) async fn compare_rooms(federation: &Federation) {
     let runtime = &federation.runtime;
-    loop {
-        tokio::time::sleep(ROOM_INTERVAL).await;
-        let mut rooms = BTreeSet::new();
-        for account in runtime
-            .local_accounts
-            .matching(|account| Address::of(account).is_some())
-        {
-            // `Databases` reports the errors.
-            for listed in runtime.databases.listed(&account).await.unwrap_or_default() {
-                if let Listed::Room(room) = listed.what {
-                    rooms.extend(RoomName::of(&room));
-                }
+    Periodic::new(&runtime.health, "federation rooms", ROOM_INTERVAL)
+        .delayed()
+        .run(|| compare_online_rooms(federation))
+        .await;
+}
+
+#[crate::boxed]
+async fn compare_online_rooms(federation: &Federation) -> Result<(), Report> {
+    let runtime = &federation.runtime;
+    let mut result = Ok(());
+    let mut rooms = BTreeSet::new();
+    for account in runtime
+        .local_accounts
+        .matching(|account| Address::of(account).is_some())
+    {
+        let list = runtime.databases.listed(&account).await;
+        for listed in list.map_err(|report| result = Err(report)).unwrap_or_default() {
+            if let Listed::Room(room) = listed.what {
+                rooms.extend(RoomName::of(&room));
             }
         }
-        let rooms: Vec<Conversation> = rooms.into_iter().map(Conversation::Room).collect();
-        for page in rooms.chunks(PAGE) {
-            let holders = runtime.databases.holders(page).await.unwrap_or_default();
-            compare_with_holders(federation, &holders).await;
+    }
+    let rooms: Vec<Conversation> = rooms.into_iter().map(Conversation::Room).collect();
+    for page in rooms.chunks(PAGE) {
+        match runtime.databases.holders(page).await {
+            Ok(holders) => _ = compare_with_holders(federation, &holders).await,
+            Err(report) => result = Err(report),
         }
     }
+    result
 }
 
 #[crate::boxed]

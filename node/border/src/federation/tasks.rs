@@ -23,6 +23,12 @@ pub fn list() -> Vec<Task> {
         Task::driver("federation attachments", "Copies files from other clusters")
             .after(|federation| federation.network.until_active())
             .runs(|federation| attachments::run(Federation::clone(federation))),
+        Task::periodic("remote storage", "Measures what other clusters store here")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| storage::run(federation)),
+        Task::periodic("federation rooms", "Compares the rooms of online addresses")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| sweep::compare_rooms(federation)),
         // The node or a task above starts these.
         Task::driver("federation listener", "Serves other clusters"),
         Task::periodic("federation shedding", "Disconnects clusters from a cut-off node"),

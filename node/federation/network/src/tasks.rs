@@ -28,6 +28,7 @@ pub fn list() -> Vec<Task> {
             .after(|network| network.until_active())
             .runs(|network| network.close_idle_links()),
         // The directory's task starts these.
+        Task::periodic("hosted addresses", "Counts the hosted addresses"),
         Task::periodic("federation record", "Reads this cluster's published record"),
     ]
 }

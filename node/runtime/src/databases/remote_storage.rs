@@ -210,19 +210,23 @@ impl Databases {
 
     /// Sums the usage in all databases. `nodes` share the free space until the next call.
     #[crate::boxed]
-    pub async fn measure_remote_storage(&self, limits: StorageLimits, nodes: usize) {
+    pub async fn measure_remote_storage(&self, limits: StorageLimits, nodes: usize) -> Result<(), Report> {
         let storage = &self.remote_storage;
         storage.ledger.lock().begin_measurement(limits, nodes);
-        let (mut from, mut usage, mut is_complete) = (Slot(0), StorageUsage::default(), true);
+        let mut from = Slot(0);
+        let mut usage = StorageUsage::default();
+        let mut result = Ok(());
         while from.0 < SLOT_COUNT {
             let page = self.at_slot(from, false, move |database, epoch| async move {
                 remote_usage::page(&database, epoch, from).await
             });
-            // `at_slot` reports the error.
-            let Ok(page) = page.await else {
-                from = self.map().end_of(from);
-                is_complete = false;
-                continue;
+            let page = match page.await {
+                Ok(page) => page,
+                Err(report) => {
+                    from = self.map().end_of(from);
+                    result = Err(report);
+                    continue;
+                }
             };
             for (payer, bytes) in page.usage {
                 usage.add(payer, bytes);
@@ -237,10 +241,11 @@ impl Databases {
             peers: largest("peer"),
             accounts: largest("account"),
         };
-        storage.ledger.lock().finish_measurement(usage, is_complete);
-        if is_complete || storage.usage.borrow().is_none() {
+        storage.ledger.lock().finish_measurement(usage, result.is_ok());
+        if result.is_ok() || storage.usage.borrow().is_none() {
             storage.usage.send_replace(Some(summary));
         }
+        result
     }
 
     /// See [`tim_store::remote_usage::count_older_events`].

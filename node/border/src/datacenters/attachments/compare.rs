@@ -14,12 +14,13 @@ use tim_core::placement;
 use tim_node_runtime::datacenters::{Link, Member, Retirement};
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_node_runtime::peers::malformed;
+use tim_node_runtime::periodic::Periodic;
 use tim_node_service::Error;
 use tim_node_service::attachments::{SentFile, Standing, file_name};
 use tim_proto::border::v1::attachments_client::AttachmentsClient;
 use tim_proto::border::v1::{ListAttachmentsRequest, ListedAttachment};
 use tim_store::attachment::Obstacle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 /// How often the link and the retirement are checked, and the shortest pause between two comparisons.
@@ -163,10 +164,9 @@ impl Comparisons<'_> {
     /// Follows the peer's link and retirement, whose deadlines must not wait for a comparison.
     #[crate::boxed]
     async fn follow_peer(&self) {
-        loop {
-            self.tick(&mut self.state.lock());
-            sleep(TICK).await;
-        }
+        Periodic::new(&self.border.runtime.health, "attachment peer", TICK)
+            .run_sync(|| self.tick(&mut self.state.lock()))
+            .await;
     }
 
     fn tick(&self, state: &mut State) {

@@ -9,13 +9,13 @@ use tim_core::duty::Duty;
 use tim_core::id::{ConversationId, DatabaseName, Slot};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_federation::{Address, Body, ClusterId, Event, Full, OWED_FOR_NS, Payer, StorageLimits};
-use tim_node_runtime::Runtime;
-use tim_node_runtime::clock;
 use tim_node_runtime::databases::{Consumer, Databases, RemoteUsage, Reservation};
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
+use tim_node_runtime::periodic::Periodic;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::remote_usage::RemoteRecord;
 use tim_telemetry::{attribute, counter, names, observe_u64};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The charge for a [`RemoteRecord::Participant`].
 const PARTICIPANT_BYTES: u64 = 4 << 10;
@@ -178,12 +178,12 @@ async fn measure(federation: &Federation) {
         peer: configured.stored_bytes_per_peer,
         total: configured.stored_bytes_total,
     };
-    loop {
-        let (begun, nodes) = (Instant::now(), runtime.view.load().nodes().len());
-        runtime.databases.measure_remote_storage(limits, nodes).await;
-        let pause = begun.elapsed() * MEASURING_SHARE;
-        sleep(pause.clamp(MEASURE_INTERVAL, 30 * MEASURE_INTERVAL)).await;
-    }
+    let nodes = || runtime.view.load().nodes().len();
+    Periodic::new(&runtime.health, "remote storage", MEASURE_INTERVAL)
+        .pause_factor(MEASURING_SHARE)
+        .pause_max(30 * MEASURE_INTERVAL)
+        .run(|| runtime.databases.measure_remote_storage(limits, nodes()))
+        .await;
 }
 
 /// One node charges the events that were stored below feature level 3. Never returns.

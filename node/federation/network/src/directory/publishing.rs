@@ -14,6 +14,7 @@ use tim_core::placement;
 use tim_directory::Directory;
 use tim_federation::Address;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
+use tim_node_runtime::periodic::Periodic;
 use tim_proto::peer::v1::DirectoryRecord;
 use tokio::time::{sleep, timeout};
 
@@ -179,18 +180,19 @@ impl Network {
 
     /// Keeps the number of hosted addresses current. Never returns.
     pub(super) async fn count_hosted(&self) {
-        loop {
-            let mut total = Some(0_u64);
+        let count = || async {
+            let mut total = 0;
             for database in self.database_names() {
-                let count = self.runtime.databases.count_hosted(&database).boxed().await;
-                total = total.zip(count.ok()).map(|(total, count)| total + count);
+                total += self.runtime.databases.count_hosted(&database).boxed().await?;
             }
-            if let Some(total) = total {
-                self.figures.lock().hosted = total;
-            }
-            sleep(COUNT_GAP).await;
-            let _ = timeout(COUNT_INTERVAL, self.directory.hosted_changed.notified()).await;
-        }
+            self.figures.lock().hosted = total;
+            Ok(())
+        };
+        Periodic::new(&self.runtime.health, "hosted addresses", COUNT_INTERVAL)
+            .woken_by(&self.directory.hosted_changed)
+            .pause_min(COUNT_GAP)
+            .run(count)
+            .await;
     }
 
     fn database_names(&self) -> Vec<DatabaseName> {

@@ -24,7 +24,8 @@ use tim_catalogue::Report;
 use tim_core::conversation::SentMessages;
 use tim_core::duty::Duty;
 use tim_core::id::{AccountId, NodeName};
-use tim_node_runtime::jobs::Kind;
+use tim_node_runtime::jobs::{Kind, Stopped};
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Deletion, RareRows};
 use tokio::sync::{Notify, Semaphore};
@@ -145,34 +146,46 @@ pub async fn run(accounts: Arc<Accounts>) {
     let _ = members
         .wait_for(|members| members.view().contains(&accounts.runtime.name))
         .await;
-    let (mut detached, mut is_signalled) = (HashSet::new(), true);
-    let mut erasures = Erasures {
+    let erasures = Erasures {
         tasks: JoinSet::new(),
         running: HashMap::new(),
         turns: Arc::new(Semaphore::new(ERASURES_MAX)),
     };
-    loop {
-        erasures.remove_finished();
-        let own = poll(&accounts, &mut detached, &erasures, is_signalled).await;
-        let wait_ms = match erasures.start(&accounts, own) {
-            Some(erasable_in_ms) => random::jittered_ms(POLL_INTERVAL_MS).min(erasable_in_ms),
-            None => random::jittered_ms(POLL_INTERVAL_MS),
-        };
-        let signal = accounts.deletion_signal.begun.notified();
-        is_signalled = tokio::time::timeout(Duration::from_millis(wait_ms.max(1)), signal)
-            .await
-            .is_ok();
-    }
+    let pending = Pending {
+        detached: HashSet::new(),
+        erasures,
+        has_polled: false,
+    };
+    Periodic::new(
+        &accounts.runtime.health,
+        "pending deletions",
+        Duration::from_millis(POLL_INTERVAL_MS),
+    )
+    .woken_by(&accounts.deletion_signal.begun)
+    .run_with(pending, |pending, task| poll(&accounts, pending, task))
+    .await;
 }
 
-/// Polls all databases once. Detaches the accounts of this node's deletions, and returns those deletions.
+/// This node's unfinished deletions.
+struct Pending {
+    detached: HashSet<AccountId>,
+    erasures: Erasures,
+    has_polled: bool,
+}
+
+/// Polls all databases once. Detaches the accounts of this node's deletions, and starts their erasures.
 #[crate::boxed]
 async fn poll(
     accounts: &Arc<Accounts>,
-    detached: &mut HashSet<AccountId>,
-    erasures: &Erasures,
-    is_signalled: bool,
-) -> Vec<Deletion> {
+    pending: &mut Pending,
+    task: &mut Periodic<'_>,
+) -> Result<(), Report> {
+    let is_signalled = !std::mem::replace(&mut pending.has_polled, true) || task.was_woken();
+    let Pending {
+        detached, erasures, ..
+    } = pending;
+    erasures.remove_finished();
+    let mut result = Ok(());
     let mut found = Vec::new();
     for name in accounts.runtime.databases.migrated() {
         // The last probe may be older than a deletion that this node knows of.
@@ -185,7 +198,7 @@ async fn poll(
         }
         match accounts.runtime.databases.readable_deletions(&name).await {
             Ok(deletions) => found.extend(deletions),
-            Err(report) => tracing::debug!(database = %name, %report, "deletions are looked for later"),
+            Err(report) => result = Err(report),
         }
     }
     let known: HashSet<AccountId> = found.iter().map(|one| one.account.clone()).collect();
@@ -206,11 +219,15 @@ async fn poll(
                 Ok(()) => {
                     detached.insert(deletion.account.clone());
                 }
+                Err(Stopped::Failed(report)) => result = Err(report),
                 Err(stopped) => tracing::debug!(?stopped, "a deleted account is detached later"),
             }
         }
     }
-    found
+    let erasable_in_ms = erasures.start(accounts, found).unwrap_or(u64::MAX);
+    let wait_ms = random::jittered_ms(POLL_INTERVAL_MS).min(erasable_in_ms);
+    task.set_interval(Duration::from_millis(wait_ms));
+    result
 }
 
 /// This node's erasures. They are tasks, so that new deletions are detached meanwhile.

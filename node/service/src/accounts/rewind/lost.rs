@@ -10,6 +10,7 @@ use tim_core::id::{AccountId, DatabaseName};
 use tim_core::placement;
 use tim_node_runtime::clock;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
+use tim_node_runtime::periodic::Periodic;
 use tim_store::RareRows;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,12 +22,9 @@ const DELETIONS_MAX: usize = 200;
 pub(crate) async fn follow(accounts: &Accounts) {
     let mut rewinds = accounts.runtime.databases.store().rewinds();
     let _ = rewinds.wait_for(|epoch| *epoch > 0).await;
-    loop {
-        if let Err(report) = poll(accounts).await {
-            tracing::debug!(%report, "lost accounts are looked for later");
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    Periodic::new(&accounts.runtime.health, "hidden accounts", POLL_INTERVAL)
+        .run(|| poll(accounts))
+        .await;
 }
 
 async fn poll(accounts: &Accounts) -> Result<(), Report> {
