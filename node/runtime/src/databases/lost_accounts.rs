@@ -7,15 +7,15 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
-use tim_store::token::{self, Witness};
+use tim_store::token::{self, CreationRecord};
 use tim_store::{Account, RareRows, erase, rewind};
 
 /// The most lost accounts of one database that are listed and hidden. All are reserved and counted.
 const LISTED_MAX: usize = 100_000;
-/// How long a witness is kept: 90 days.
-const WITNESS_LIFETIME_MS: i64 = 90 * 86_400_000;
+/// How long a creation record is kept: 90 days.
+const CREATION_RECORD_LIFETIME_MS: i64 = 90 * 86_400_000;
 /// The keys that are tried to find one in another database.
-const WITNESS_KEYS: u16 = 1_024;
+const CREATION_RECORD_KEYS: u16 = 1_024;
 
 /// A node's copy of the reservations.
 #[derive(Debug, Default)]
@@ -95,46 +95,46 @@ impl Databases {
         ledger.unconfirmed().any(|record| record.database == name)
     }
 
-    /// Returns whether a new account needs [`Self::put_witness`]. One without a password does not, because an issuer gives an ID to
+    /// Returns whether a new account needs [`Self::put_creation_record`]. One without a password does not, because an issuer gives an ID to
     /// the same person again.
-    pub fn needs_witness(&self, account: &Account) -> bool {
+    pub fn needs_creation_record(&self, account: &Account) -> bool {
         !account.password_hash.is_empty()
             && self.is_in_doubt(account.id.as_bytes())
-            && self.witness_key(&account.id).is_some()
+            && self.creation_record_key(&account.id).is_some()
     }
 
     /// Records an account's creation time in another database than its own.
     #[crate::boxed]
-    pub async fn put_witness(&self, account: &Account) -> Result<(), Report> {
-        let Some(key) = &self.witness_key(&account.id) else {
+    pub async fn put_creation_record(&self, account: &Account) -> Result<(), Report> {
+        let Some(key) = &self.creation_record_key(&account.id) else {
             return Ok(());
         };
-        let witness = Witness {
+        let creation_record = CreationRecord {
             created_ns: account.created_ns,
-            expires_ms: clock::wall_ms() + WITNESS_LIFETIME_MS,
+            expires_ms: clock::wall_ms() + CREATION_RECORD_LIFETIME_MS,
         };
         self.at(key, true, move |database, epoch| async move {
-            token::put_witness(&database, epoch, key, witness).await
+            token::put_creation_record(&database, epoch, key, creation_record).await
         })
         .await
     }
 
-    /// Returns the creation time that [`Self::put_witness`] has recorded, in Unix nanoseconds.
+    /// Returns the creation time that [`Self::put_creation_record`] has recorded, in Unix nanoseconds.
     #[crate::boxed]
-    pub async fn witness(&self, account: &AccountId) -> Result<Option<i64>, Report> {
-        let Some(key) = &self.witness_key(account) else {
+    pub async fn creation_record(&self, account: &AccountId) -> Result<Option<i64>, Report> {
+        let Some(key) = &self.creation_record_key(account) else {
             return Ok(None);
         };
         let found = self.at(key, false, move |database, epoch| async move {
-            token::witness(&database, epoch, key, clock::wall_ms()).await
+            token::creation_record(&database, epoch, key, clock::wall_ms()).await
         });
         found.await
     }
 
-    /// Makes [`Self::witness`] find nothing.
+    /// Makes [`Self::creation_record`] find nothing.
     #[crate::boxed]
-    pub async fn dismiss_witness(&self, account: &AccountId) -> Result<(), Report> {
-        let Some(key) = &self.witness_key(account) else {
+    pub async fn dismiss_creation_record(&self, account: &AccountId) -> Result<(), Report> {
+        let Some(key) = &self.creation_record_key(account) else {
             return Ok(());
         };
         let taken = self.at(key, true, move |database, epoch| async move {
@@ -144,10 +144,12 @@ impl Databases {
     }
 
     /// The key is stable, because a database with an unconfirmed rewind is not repartitioned.
-    fn witness_key(&self, account: &AccountId) -> Option<Vec<u8>> {
+    fn creation_record_key(&self, account: &AccountId) -> Option<Vec<u8>> {
         let own = self.place(account.as_bytes()).0;
         let key = |number: u16| [&b"witness\0"[..], &number.to_be_bytes()[..], account.as_bytes()].concat();
         self.map().databases().into_iter().nth(1)?;
-        (0..WITNESS_KEYS).map(key).find(|key| self.place(key).0 != own)
+        (0..CREATION_RECORD_KEYS)
+            .map(key)
+            .find(|key| self.place(key).0 != own)
     }
 }

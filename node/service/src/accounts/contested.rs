@@ -17,18 +17,18 @@ use tim_store::{ADDRESS_CREDENTIAL, Account, Block, ChangedConversation, Created
 /// The end of the block, in the year 9999. It tells the block from all others.
 const BLOCKED_UNTIL_MS: i64 = DUPLICATE_BLOCKED_UNTIL_MS - 1;
 
-/// Creates an account here. If its database may be a copy, another one witnesses that first.
+/// Creates an account here. If its database may be a copy, another one records that first.
 #[crate::boxed]
-pub(super) async fn create_witnessed(runtime: &Runtime, account: &Account) -> Result<Created, Report> {
+pub(super) async fn create_recorded(runtime: &Runtime, account: &Account) -> Result<Created, Report> {
     let databases = &runtime.databases;
-    if databases.needs_witness(account) {
-        // The witness of a refused attempt would block the only owner.
+    if databases.needs_creation_record(account) {
+        // The creation record of a refused attempt would block the only owner.
         let is_reserved =
             account.password_hash != ADDRESS_CREDENTIAL && databases.has_reservation(&account.id).await?;
         if is_reserved || databases.find_account(&account.id).await?.is_some() {
             return Ok(Created::Exists);
         }
-        databases.put_witness(account).await?;
+        databases.put_creation_record(account).await?;
     }
     databases.create_account(account).await
 }
@@ -46,8 +46,9 @@ async fn had_second_owner(runtime: &Runtime, account: &AccountId) -> Result<bool
     if !(summary.repair.is_pending() && has_returned) {
         return Ok(false);
     }
-    let witness = databases.witness(account).await?;
-    let Some(second_ns) = witness.filter(|time_ns| time_ns / 1_000_000 >= summary.repair.since_ms) else {
+    let creation_record = databases.creation_record(account).await?;
+    let Some(second_ns) = creation_record.filter(|time_ns| time_ns / 1_000_000 >= summary.repair.since_ms)
+    else {
         return Ok(false);
     };
     let first = databases.find_account(account).await?;
@@ -86,7 +87,7 @@ pub(super) async fn block_among(
             };
             databases.block_account(&block).await?;
             blocks::notify_all(accounts, account, BLOCKED_UNTIL_MS).await;
-            databases.dismiss_witness(account).await?;
+            databases.dismiss_creation_record(account).await?;
             tracing::warn!(
                 code = REWOUND.code,
                 "an account is blocked, because its name had another owner on the copy; GET /api/v1/cluster/rewind/accounts lists it"

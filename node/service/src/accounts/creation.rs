@@ -51,7 +51,7 @@ impl Accounts {
             account.domain.as_deref().unwrap_or_default(),
         )?;
         let created = match self.runtime.data_centers.as_deref() {
-            None => contested::create_witnessed(&self.runtime, account).await,
+            None => contested::create_recorded(&self.runtime, account).await,
             Some(data_centers) if is_proposer(data_centers) => self.propose(data_centers, account).await,
             Some(data_centers) => self.create_at_registrar(data_centers, account).await,
         };
@@ -89,7 +89,7 @@ impl Accounts {
                 decided => return decided,
             }
         }
-        Ok(contested::create_witnessed(&self.runtime, account).await?)
+        Ok(contested::create_recorded(&self.runtime, account).await?)
     }
 
     /// Creates an account in a data centre for which [`is_proposer`] holds.
@@ -101,7 +101,7 @@ impl Accounts {
     ) -> Result<Created, Report> {
         let databases = &self.runtime.databases;
         if !data_centers.quorum().needs_votes() {
-            return contested::create_witnessed(&self.runtime, account).await;
+            return contested::create_recorded(&self.runtime, account).await;
         }
         // Checked first, because any data centre may complete a claim.
         if !account.password_hash.is_empty() && databases.has_reservation(&account.id).await? {

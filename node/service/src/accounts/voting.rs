@@ -65,7 +65,7 @@ impl Accounts {
                 Step::Chosen(claim) => {
                     let account =
                         creation::account_of(&replication::decode(&claim.record, &claim.additions)?)?;
-                    return contested::create_witnessed(&self.runtime, &account)
+                    return contested::create_recorded(&self.runtime, &account)
                         .await
                         .map(drop);
                 }

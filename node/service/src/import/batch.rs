@@ -526,9 +526,9 @@ fn list_entries(groups: &BTreeMap<ConversationId, Group>) -> Vec<ListEntry> {
     entries
 }
 
-/// Refuses accounts that would need a witness, because an imported creation time cannot tell two owners apart.
+/// Refuses accounts that would need a creation record, because an imported creation time cannot tell two owners apart.
 async fn create_accounts(databases: &Databases, new: &[Account], blocks: &[Block]) -> Result<(), Report> {
-    if new.iter().any(|account| databases.needs_witness(account)) {
+    if new.iter().any(|account| databases.needs_creation_record(account)) {
         return Err(Report::new(
             &storage::REWIND_UNCONFIRMED,
             "accounts cannot be imported into a database whose rewind is unconfirmed",

@@ -159,11 +159,11 @@ async fn redeeming_a_replaced_token_raises_its_version(engine: Engine) {
     let database = fresh.node().await;
     let replace_and_take = async || {
         for _ in 0..3 {
-            let witness = token::Witness {
+            let creation_record = token::CreationRecord {
                 created_ns: 1,
                 expires_ms: 1_000,
             };
-            let replaced = token::put_witness(&database, EPOCH, b"secret", witness);
+            let replaced = token::put_creation_record(&database, EPOCH, b"secret", creation_record);
             replaced.await.unwrap();
         }
         assert!(token::take(&database, EPOCH, b"secret", 0).await.unwrap());

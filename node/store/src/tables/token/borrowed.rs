@@ -17,7 +17,7 @@ pub struct Counter<'a> {
 
 /// An account's creation time, kept in another database than the account while a rewind is unconfirmed.
 #[derive(Debug, Clone, Copy)]
-pub struct Witness {
+pub struct CreationRecord {
     pub created_ns: i64,
     pub expires_ms: i64,
 }
@@ -44,25 +44,28 @@ pub async fn count_up(
         .await
 }
 
-/// Stores or replaces a witness. [`crate::token::take`] dismisses it.
-pub async fn put_witness(
+/// Stores or replaces a creation record. [`crate::token::take`] dismisses it.
+pub async fn put_creation_record(
     database: &Database,
     epoch: Epoch,
     id: &[u8],
-    witness: Witness,
+    creation_record: CreationRecord,
 ) -> Result<(), StoreError> {
     database
         .transact(Access::Write, async |transaction| {
             transaction.admit_one(id, epoch, Access::Write).await?;
             let version = lock_token(transaction, id).await?.map_or(0, |(_, held)| held);
-            let row = TokenRow::unused(&witness.created_ns.to_be_bytes(), witness.expires_ms);
+            let row = TokenRow::unused(
+                &creation_record.created_ns.to_be_bytes(),
+                creation_record.expires_ms,
+            );
             write_token(transaction, id, row, version).await
         })
         .await
 }
 
-/// Returns [`Witness::created_ns`], unless the witness has expired or was dismissed.
-pub async fn witness(
+/// Returns [`CreationRecord::created_ns`], unless the creation record has expired or was dismissed.
+pub async fn creation_record(
     database: &Database,
     epoch: Epoch,
     id: &[u8],

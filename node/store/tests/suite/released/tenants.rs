@@ -38,7 +38,7 @@ async fn released_tenants_and_rewinds_are_read_whole(engine: Engine) {
         released.read_bot_webhooks().await;
         released.read_invitation_codes().await;
         released.read_rewinds().await;
-        released.read_witnesses().await;
+        released.read_creation_recordes().await;
         released.read_settings().await;
         released.check_tenant_lists().await;
         released.check_erasures().await;
@@ -209,7 +209,7 @@ impl Released {
     }
 
     /// d0 has the creation time of each account that d1 has got since its rewind.
-    async fn read_witnesses(&mut self) {
+    async fn read_creation_recordes(&mut self) {
         let late = Vec::from_iter(self.facts["late"].split(' ').map(account));
         for id in late.iter().filter(|id| placement::slot(id.as_bytes()) >= HALF) {
             let mut keys =
