@@ -2,7 +2,7 @@
 //! the audit log and the collector's output.
 //!
 //! ```text
-//! e2e/kubernetes/run ──▶ builds images, brings the test cluster up ──▶ the test binary, inside the cluster's network
+//! e2e/kubernetes/run ──▶ builds images, brings the test cluster up ──▶ the test binary, in its network
 //!                                                                          TestCluster ─▶ Sandbox ─▶ Chat, …
 //! ```
 

@@ -1,7 +1,8 @@
 //! The instant-messaging node: starts, drains and reconfigures the layers, and reports on them.
 //!
 //! ```text
-//! tim-node → tim-node-edge, tim-node-admin → tim-node-service → tim-node-runtime → tim-core, tim-store, tim-cluster
+//! tim-node → tim-node-edge, tim-node-admin → tim-node-service → tim-node-runtime
+//!          → tim-core, tim-store, tim-cluster
 //! ```
 
 #![allow(missing_docs, reason = "internal crate")]

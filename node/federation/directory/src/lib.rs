@@ -4,7 +4,8 @@
 //!
 //! ```no_run
 //! # use tim_directory::*;
-//! # async fn run(validator: Validator, filter: AddressFilter, peer: Multiaddr, signed: Vec<u8>) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn run(validator: Validator, filter: AddressFilter, peer: Multiaddr, signed: Vec<u8>)
+//! # -> Result<(), Box<dyn std::error::Error>> {
 //! let mut config = Config::new("example", Keypair::generate_ed25519(), validator, filter);
 //! config.bootstrap = vec![peer];
 //! let directory = Directory::start(config)?;
@@ -56,7 +57,8 @@
 //! CPU time with the command below, and several times that unoptimised.
 //!
 //! ```sh
-//! crates="tim-directory libp2p-kad libp2p-swarm libp2p-identify libp2p-core multiaddr multistream-select yamux"
+//! crates="tim-directory libp2p-kad libp2p-swarm libp2p-identify libp2p-core
+//!     multiaddr multistream-select yamux"
 //! cargo test $(printf -- '--config profile.dev.package.%s.opt-level=2 ' $crates) \
 //!     -p tim-directory --lib full_ -- --ignored --nocapture
 //! ```

@@ -4,7 +4,7 @@
 //! account::begin_deletion stores the task in the account's partition, and disables logins
 //! detach_from_chat,       removes relations, membership and rank in each listed conversation
 //!   detach_from_room
-//! entries                 erases its messages, edits and reactions page by page, and changes the erasure marker
+//! entries                 erases its messages, edits and reactions in pages, and changes the erasure marker
 //! grant::remove           removes its key material
 //! remove_traces           removes its cursors, its member state and its row in the room
 //! hide_history            if the ID becomes free, hides received messages from the next owner

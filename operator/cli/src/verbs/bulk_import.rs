@@ -1,8 +1,8 @@
 //! `tim bulk-import`: sorts a source's records, sends them to the admin API, and then compares both sides.
 //!
 //! ```text
-//! input -> load (names, line) -> spool (a temporary file) -> window -> sender (checkpoint) -> tally -> document
-//!                                  '-> audit ---------------------------------------------------^
+//! input -> load (names, line) -> spool (on disk) -> window -> sender (checkpoint) -> tally -> document
+//!                                  '-> audit ------------------------------------------^
 //! ```
 
 mod audit;

@@ -215,7 +215,7 @@ mod tests {
             search.start(rooms.into()).unwrap();
             let fetch = |request: TimRequest| {
                 requests.set(requests.get() + 1);
-                let page = (requests.get() % 13 != 0).then(|| respond(&request));
+                let page = (!usize::is_multiple_of(requests.get(), 13)).then(|| respond(&request));
                 std::future::ready(page.ok_or(()))
             };
             while !search.is_finished() {

@@ -138,7 +138,9 @@ fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Resul
     let time = |claim: &str| claims.get(claim).map(|time| time.as_f64().unwrap_or(f64::NAN));
     // Whole seconds are exact in an `f64`. A claim that is not a number is NaN and fails its comparison.
     #[allow(clippy::cast_precision_loss, reason = "seconds since 1970 have 31 bits")]
-    let (latest, earliest) = ((now - leeway) as f64, (now + leeway) as f64);
+    let seconds = |time: i64| time as f64;
+    let latest = seconds(now - leeway);
+    let earliest = seconds(now + leeway);
     let checks = [
         (issued, "iss does not match accounts.jwt.issuer"),
         (for_us, "aud does not include accounts.jwt.audience"),
