@@ -180,7 +180,8 @@ impl BackupCommand {
                         .add(name, &dsn, limits(config))
                         .map_err(|error| error.report())?;
                 }
-                let (cluster, progress) = (cluster(config)?, Progress::default());
+                let cluster = cluster(config)?;
+                let progress = Progress::default();
                 let manifest = tim_backup::create(&cluster, &store, &place, &progress).await?;
                 Ok(Some(Output::of(&place, &manifest)))
             }
@@ -215,7 +216,8 @@ async fn restore(
     if_empty: bool,
     skip: Skip,
 ) -> anyhow::Result<Option<Manifest>> {
-    let (store, source) = (store_config(config)?, place.to_string());
+    let store = store_config(config)?;
+    let source = place.to_string();
     let rule = id_scheme(config, store.keys.login_names()).rule();
     let databases = Restore::new(store, &rule, dsns(config)?, limits(config), &source);
     let target = Target {

@@ -103,10 +103,8 @@ async fn measure(node: &Runtime) -> Result<Option<SlotUsage>, StoreError> {
         return Ok(None);
     }
     let now_ns = clock::wall_ms().saturating_mul(1_000_000);
-    let (direct, room) = (
-        node.config.storage.retention.direct_seconds,
-        node.config.storage.retention.room_seconds,
-    );
+    let direct = node.config.storage.retention.direct_seconds;
+    let room = node.config.storage.retention.room_seconds;
     // Only the longer period applies to every message. Counting too few deletions makes the forecast early.
     let kept_seconds = if direct == 0 || room == 0 {
         u64::MAX

@@ -95,7 +95,8 @@ pub(crate) fn reports(budget: &DescriptorBudget, admission: &Admission) -> Vec<R
 }
 
 fn memory_report(cap: MemoryCap) -> Report {
-    let (used, limit) = (cap.usage.used_bytes >> 20, cap.usage.limit_bytes >> 20);
+    let used = cap.usage.used_bytes >> 20;
+    let limit = cap.usage.limit_bytes >> 20;
     let connections = cap.connections;
     let observed =
         format!("memory use reached {used} of {limit} MiB, which limits connections to {connections}");

@@ -296,7 +296,8 @@ impl Shell {
     }
 
     fn leave_view(&mut self) {
-        let (parts, sender) = (Arc::clone(&self.parts), self.sender.clone());
+        let parts = Arc::clone(&self.parts);
+        let sender = self.sender.clone();
         let settle = if self.asked.at_once {
             Duration::ZERO
         } else {
@@ -321,7 +322,8 @@ impl Shell {
     }
 
     fn effect(&mut self, effect: Effect) {
-        let (parts, sender) = (Arc::clone(&self.parts), self.sender.clone());
+        let parts = Arc::clone(&self.parts);
+        let sender = self.sender.clone();
         match effect {
             Effect::LeaveView => self.leave_view(),
             Effect::JoinView => self.tell(async move {

@@ -114,7 +114,8 @@ impl LevelCoordinator {
         if self.support.limit() <= active {
             return vec![(self.name.clone(), Some(self.support))];
         }
-        let (members, control) = (self.members.borrow().clone(), self.control.borrow().clone());
+        let members = self.members.borrow().clone();
+        let control = self.control.borrow().clone();
         let names = members
             .nodes()
             .keys()
@@ -160,7 +161,8 @@ impl LevelCoordinator {
                 // Another leader has written since, so the decision is outdated.
                 break;
             }
-            let (active, required) = (wanted.active.0, wanted.required.0);
+            let active = wanted.active.0;
+            let required = wanted.required.0;
             tracing::info!(database = %database.name(), active, required, "feature level recorded");
         }
         Ok(())

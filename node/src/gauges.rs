@@ -218,7 +218,8 @@ fn database_queues(node: &Arc<Layers>) {
 }
 
 fn by_priority(node: &Layers, read: fn(Counts) -> u64) -> Readings {
-    let (store, mut readings) = (node.databases.store(), Vec::new());
+    let store = node.databases.store();
+    let mut readings = Vec::new();
     for database in store
         .databases()
         .iter()

@@ -20,7 +20,8 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
         .wait_for(|members| members.view().contains(&runtime.name))
         .await;
     let mut opened = runtime.databases.opened();
-    let (mut begun, mut tasks) = (BTreeMap::<DatabaseName, AbortHandle>::new(), JoinSet::new());
+    let mut begun = BTreeMap::<DatabaseName, AbortHandle>::new();
+    let mut tasks = JoinSet::new();
     loop {
         let open = opened.borrow_and_update().clone();
         for (_, task) in begun.extract_if(.., |name, _| !open.contains(name)) {
@@ -63,8 +64,10 @@ impl Job for Migration {
 
 #[tim_macros::boxed]
 async fn migrate(run: &Run<'_>) -> Result<(), Stopped> {
-    let (name, database) = (run.database(), run.store()?);
-    let (pending, rows) = (gauge(&names::MIGRATION_PENDING), counter(&names::MIGRATION_ROWS));
+    let name = run.database();
+    let database = run.store()?;
+    let pending = gauge(&names::MIGRATION_PENDING);
+    let rows = counter(&names::MIGRATION_ROWS);
     let labels = [attribute(&names::DATABASE_NAME, name.as_str().to_owned())];
     let observe = |event| match event {
         Event::Pending(steps) => pending.record(steps as f64, &labels),

@@ -70,7 +70,8 @@ impl Home for Services {
     ) -> Result<Response<Self::AppendStream>, Status> {
         let from = caller(&request)?;
         let answers = self.peers.opened_stream(&from);
-        let (engine, mut requests) = (self.engine.clone(), request.into_inner());
+        let engine = self.engine.clone();
+        let mut requests = request.into_inner();
         tokio::spawn(async move {
             while let Some(Ok(request)) = requests.next().await {
                 match convert::append_request(request) {
@@ -94,7 +95,8 @@ impl Exchange for Services {
         &self,
         request: Request<Streaming<peer::ExchangeRequest>>,
     ) -> Result<Response<Self::CarryStream>, Status> {
-        let (from, services) = (caller(&request)?, self.clone());
+        let from = caller(&request)?;
+        let services = self.clone();
         let requests = request.into_inner().map_while(Result::ok);
         let lookups = requests.filter_map(move |request| services.receive(&from, request));
         // One more than the peer sends, so that reading never waits for a lookup.
@@ -120,7 +122,8 @@ impl Services {
                 true
             }
             Some(Exchanged::Lookup(request)) => {
-                let (engine, from) = (self.engine.clone(), from.clone());
+                let engine = self.engine.clone();
+                let from = from.clone();
                 return Some(Box::pin(async move {
                     let lookup = look_up(&engine, from, request).await.ok();
                     peer::ExchangeReply { id, lookup }

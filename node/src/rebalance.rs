@@ -134,7 +134,8 @@ impl Rebalancing {
 
     /// Also logs the start and the end of a run.
     fn plan(&self, loads: &[Load]) -> Vec<u64> {
-        let (mut machine, now) = (self.machine.lock(), clock::now());
+        let mut machine = self.machine.lock();
+        let now = clock::now();
         let was_moving = *machine.state() == State::Moving;
         let plan = machine.plan(now, loads);
         if was_moving != (*machine.state() == State::Moving) {
@@ -171,10 +172,8 @@ impl Rebalancing {
         if *name == self.runtime.name {
             return self.shedder.shed(n_sessions).await;
         }
-        let (request, limit) = (
-            ShedRequest { n_sessions },
-            self.shedder.duration_max() + PEER_TIMEOUT,
-        );
+        let request = ShedRequest { n_sessions };
+        let limit = self.shedder.duration_max() + PEER_TIMEOUT;
         let reply = self.call(name, limit, |mut peer| async move { peer.shed(request).await });
         reply.await.map_or(n_sessions, |reply| reply.n_closed)
     }

@@ -53,7 +53,8 @@ pub(crate) fn expect(databases: &Databases, state: &ControlState) {
 /// Adopts the control group's high-water marks and records, and saves its own there. Never returns.
 #[tim_macros::boxed]
 pub(crate) async fn exchange_high_water_marks(node: Arc<Layers>) {
-    let (mut view, mut interval) = (node.control.view(), tokio::time::interval(SAVE_INTERVAL));
+    let mut view = node.control.view();
+    let mut interval = tokio::time::interval(SAVE_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut ledger = node.databases.store().rewind_ledger();
     loop {
@@ -87,17 +88,16 @@ async fn save(node: &Layers) -> Result<(), ProposeError> {
     };
     for database in node.databases.declared() {
         let name = format!("{RECORDS_SETTING}{database}");
-        let (known, held) = (store.rewind_summary().ledger, Ledger::parse(&saved(&name)));
+        let known = store.rewind_summary().ledger;
+        let held = Ledger::parse(&saved(&name));
         let records: Ledger = known.of(&database).chain(held.records()).cloned().collect();
         let value = records.to_string();
         // Otherwise only the databases hold them.
         if records != held && value.len() <= MAX_SETTING_BYTES {
             node.control.propose(Command::Set { name, value }).await?;
         }
-        let (name, mark) = (
-            format!("{MARK_SETTING}{database}"),
-            store.high_water_mark_of(&database).0,
-        );
+        let name = format!("{MARK_SETTING}{database}");
+        let mark = store.high_water_mark_of(&database).0;
         let is_leader = node.control.status().borrow().is_leader;
         if is_leader && saved(&name).parse().unwrap_or(0_u64) < mark {
             let value = mark.to_string();
@@ -128,13 +128,15 @@ async fn confirm_due(
     at_start: u64,
     first_seen: &mut BTreeMap<u64, Instant>,
 ) -> Result<(), Report> {
-    let (map, ledger) = (databases.map(), databases.store().rewind_summary().ledger);
+    let map = databases.map();
+    let ledger = databases.store().rewind_summary().ledger;
     first_seen.retain(|epoch, _| ledger.unconfirmed().any(|record| record.rewind.epoch == *epoch));
     for record in ledger.records() {
         let Some(end) = record.confirms_at(grace_days) else {
             continue;
         };
-        let (code, epoch) = (REWOUND.code, record.rewind.epoch);
+        let code = REWOUND.code;
+        let epoch = record.rewind.epoch;
         let waited = first_seen.entry(epoch).or_insert_with(Instant::now).elapsed();
         if epoch > at_start && waited.as_secs() < end - epoch {
             continue;

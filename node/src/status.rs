@@ -359,7 +359,8 @@ fn feature_levels(node: &Layers) -> FeatureLevels {
 }
 
 fn partitions(node: &Layers) -> Partitions {
-    let (map, missing) = (node.databases.map(), node.databases.missing_ranges());
+    let map = node.databases.map();
+    let missing = node.databases.missing_ranges();
     Partitions {
         version: map.version(),
         missing_from: missing.into_iter().map(|slot| slot.0).collect(),

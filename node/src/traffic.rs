@@ -32,7 +32,8 @@ pub(crate) async fn collect(node: &Layers, peer_timeout: Duration) -> Traffic {
         queries.push(timeout(peer_timeout, query(node, name)));
     }
     let results = join_all(queries).await;
-    let (mut replies, mut missing_nodes) = (Vec::new(), Vec::new());
+    let mut replies = Vec::new();
+    let mut missing_nodes = Vec::new();
     for (name, result) in names.into_iter().zip(results) {
         match result {
             Ok(Some(reply)) => replies.push(reply),

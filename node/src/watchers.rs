@@ -83,7 +83,8 @@ fn view_of(node: &Layers, members: &Members, level: FeatureLevel) {
 
 /// Passes the journals' updates to the repair of lost deliveries.
 pub(crate) fn journals(node: &Layers) {
-    let (sessions, databases) = (Arc::clone(&node.sessions), Arc::clone(&node.databases));
+    let sessions = Arc::clone(&node.sessions);
+    let databases = Arc::clone(&node.databases);
     node.journal.listen(move |database, update| {
         let mut dispatcher = sessions.dispatcher.lock();
         match update {

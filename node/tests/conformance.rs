@@ -68,7 +68,8 @@ fn main() -> ExitCode {
             let prefix = if is_default { "" } else { "full_" };
             let is_ignored = (deployment.title, encoding_name) != DEFAULT_MATRIX[0];
             for statement in statements::all() {
-                let (deployment, runtime) = (Arc::clone(&deployment), Arc::clone(&runtime));
+                let deployment = Arc::clone(&deployment);
+                let runtime = Arc::clone(&runtime);
                 let name = format!(
                     "{}::{prefix}{encoding_name} {} {}",
                     deployment.title, statement.topic, statement.says

@@ -37,7 +37,8 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) fn new(client: Client, settings: &Settings) -> Self {
-        let (failures, retries) = (Arc::<Failures>::default(), Arc::<ClusterRetries>::default());
+        let failures = Arc::<Failures>::default();
+        let retries = Arc::<ClusterRetries>::default();
         let counted = (Arc::clone(&failures), Arc::clone(&retries));
         tim_telemetry::observe_u64(&names::OPERATOR_BACKOFF_OBJECT_COUNT, move || {
             vec![(objects_in_backoff(&counted.0, &counted.1), Vec::new())]

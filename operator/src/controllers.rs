@@ -62,7 +62,8 @@ pub(crate) async fn run(context: Arc<Context>, settings: &Settings, stop: Cancel
         some => some.iter().map(|namespace| Some(namespace.trim())).collect(),
     };
     let concurrency = settings.concurrency;
-    let (context, stop) = (&context, &stop);
+    let context = &context;
+    let stop = &stop;
     let all = namespaces.into_iter().map(|namespace| async move {
         let scope = Scope {
             client: context.client.clone(),
@@ -165,8 +166,9 @@ fn clusters(
         controller = backup::watch(controller, scope, &context);
     }
     let known = controller.store();
-    let (on_secret, on_repartition, on_error) =
-        (Arc::clone(&context), Arc::clone(&context), Arc::clone(&context));
+    let on_secret = Arc::clone(&context);
+    let on_repartition = Arc::clone(&context);
+    let on_error = Arc::clone(&context);
     let (controller, queue) = Queue::attach(controller, concurrency, stop);
     controller
         .watches(
@@ -230,7 +232,8 @@ fn watch_neighbours(
     scope: &Scope,
     context: &Arc<Context>,
 ) -> Controller<TimCluster> {
-    let (known, context) = (controller.store(), Arc::clone(context));
+    let known = controller.store();
+    let context = Arc::clone(context);
     let api = scope.api::<PartialObjectMeta<TimCluster>>();
     controller.watches(api, watch_config(), move |neighbour| {
         let name = neighbour.name_any();

@@ -164,7 +164,9 @@ fn code_of(message: &str) -> Option<&str> {
 /// Logs a problem Event under its error code.
 fn log(object: &ObjectReference, note: &str) {
     let Some(code) = code_of(note) else { return };
-    let (kind, name, namespace) = (&object.kind, &object.name, &object.namespace);
+    let kind = &object.kind;
+    let name = &object.name;
+    let namespace = &object.namespace;
     tracing::warn!(
         code,
         kind = kind.as_deref(),

@@ -85,7 +85,8 @@ impl NodeLinks {
         let Ok(opened) = trust.open() else {
             return HashMap::new();
         };
-        let (opened, cluster_id) = (&opened, trust.cluster_id.as_str());
+        let opened = &opened;
+        let cluster_id = trust.cluster_id.as_str();
         let ask = move |node: NodeAddress| async move { self.status(opened, cluster_id, &node).await };
         self.poll(nodes, ask).await
     }
@@ -101,8 +102,10 @@ impl NodeLinks {
         Asked: Future<Output = Option<StatusReply>>,
     {
         let ask = &ask;
-        let (began, turns) = (Timestamp::now(), Semaphore::new(ASKED_AT_ONCE));
-        let (mut replies, mut missed) = (HashMap::new(), Vec::new());
+        let began = Timestamp::now();
+        let turns = Semaphore::new(ASKED_AT_ONCE);
+        let mut replies = HashMap::new();
+        let mut missed = Vec::new();
         for round in nodes.chunks(ASKED_AT_ONCE) {
             let asked = round.iter().map(|node| async move {
                 let is_expected = self.is_expected(node);

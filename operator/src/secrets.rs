@@ -48,7 +48,8 @@ impl ClusterSecrets {
         let api = Api::<Secret>::namespaced(context.client.clone(), &namespace);
         let mut found = BTreeMap::new();
         let mut foreign = BTreeSet::new();
-        let (mut storage_key, mut federation_id) = (None, None);
+        let mut storage_key = None;
+        let mut federation_id = None;
         // Without `spec.federation`, a Secret of that name may be unrelated.
         let is_used =
             |kind: &SecretKind| *kind != SecretKind::Federation || cluster.spec.federation.is_some();
@@ -118,7 +119,8 @@ impl ClusterSecrets {
         cluster: &TimCluster,
         previous: &StorageKeySecret,
     ) -> Result<(), Failure> {
-        let (api, wanted) = (self.api(context), provided_key::location(cluster));
+        let api = self.api(context);
+        let wanted = provided_key::location(cluster);
         if let (Ok(new), Ok(used)) = (read_key(&api, &wanted).await?, read_key(&api, previous).await?) {
             self.provided_key_problem = provided_key::check_continues(&wanted, &new, &used).err();
         }
@@ -259,10 +261,8 @@ impl ClusterSecrets {
         cluster: &TimCluster,
         generation: u32,
     ) -> Result<(), Failure> {
-        let (api, name) = (
-            self.api(context),
-            names::secret(&self.cluster, SecretKind::Storage),
-        );
+        let api = self.api(context);
+        let name = names::secret(&self.cluster, SecretKind::Storage);
         let read = api.get(&name).await;
         let mut secret = read.map_err(Failure::api(format!("read Secret {name}")))?;
         let is_ours = Ownership::of(&secret.metadata, cluster).is_ours();
@@ -332,7 +332,8 @@ impl ClusterSecrets {
             let leaf = authority
                 .issue(&self.cluster_id, &self.holder(node), now)
                 .map_err(trust)?;
-            let (certificate, key) = (certificate_file(node), key_file(node));
+            let certificate = certificate_file(node);
+            let key = key_file(node);
             data.extend(texts([
                 (certificate.as_str(), leaf.certificate.as_str()),
                 (key.as_str(), &leaf.key),

@@ -65,7 +65,9 @@ pub(super) fn render() -> String {
             Bots::BotAccounts => "of a bot account",
             Bots::NoBots => "no",
         };
-        let (method, path, role) = (route.method, route.path, route.role.as_str());
+        let method = route.method;
+        let path = route.path;
+        let role = route.role.as_str();
         let _ = writeln!(page, "| `{method} {path}` | {role} | {tenants} | {bots} |");
     }
     page

@@ -127,8 +127,10 @@ fn example(encoding: Encoding) -> Vec<Shown> {
         from_tid: Some(Tid::of("DAVE")),
         ..written.clone()
     };
-    let (login, answer) = (login.encode_payload(encoding), answer.encode_payload(encoding));
-    let (written, stored) = (written.encode_payload(encoding), stored.encode_payload(encoding));
+    let login = login.encode_payload(encoding);
+    let answer = answer.encode_payload(encoding);
+    let written = written.encode_payload(encoding);
+    let stored = stored.encode_payload(encoding);
     vec![
         Shown::new(
             "Dave to server: login",

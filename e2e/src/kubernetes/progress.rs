@@ -25,7 +25,8 @@ pub const NO_TIMEOUT: &str = "--timeout=86400s";
 /// The cluster has stalled; see [`Progress::observe`].
 pub fn while_progressing<T>(work: impl Future<Output = T>) -> impl Future<Output = anyhow::Result<T>> {
     // Boxed, because every wait and command of a scenario would otherwise add both to the size of its future.
-    let (work, stalled) = (Box::pin(work), Box::pin(until_stalled()));
+    let work = Box::pin(work);
+    let stalled = Box::pin(until_stalled());
     async move {
         tokio::select! {
             done = work => Ok(done),

@@ -178,7 +178,8 @@ impl Server {
     /// The DSN of a database through the server's Unix socket.
     #[must_use]
     pub fn socket_dsn(&self, database: &str) -> String {
-        let (directory, port) = (self.directory.display(), self.port);
+        let directory = self.directory.display();
+        let port = self.port;
         match self.kind {
             Kind::Postgres => format!("postgres://postgres@/{database}?host={directory}&port={port}"),
             Kind::MariaDb => format!("mysql://root@localhost/{database}?socket={directory}/sock"),

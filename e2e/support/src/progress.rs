@@ -69,7 +69,8 @@ mod tests {
 
     /// Observes one state per `interval`, and returns the index of the one that ends the wait.
     fn ends_at(interval: Duration, states: impl IntoIterator<Item = usize>) -> Option<usize> {
-        let (mut progress, mut now) = (Progress::start(), Instant::now());
+        let mut progress = Progress::start();
+        let mut now = Instant::now();
         states.into_iter().position(|state| {
             now += interval;
             progress.observe_at(state, now).is_err()

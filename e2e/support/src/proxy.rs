@@ -58,7 +58,8 @@ impl Proxy {
     ) -> Result<(Self, JoinHandle<()>)> {
         let targets = Targets::new(ports);
         let (listener, task) = Listener::on_socket(socket, {
-            let (link, targets) = (link.clone(), Arc::clone(&targets));
+            let link = link.clone();
+            let targets = Arc::clone(&targets);
             move |client| link.forward(client, Arc::clone(&targets).connect())
         })?;
         let proxy = Self {

@@ -113,10 +113,12 @@ async fn version_with_build_metadata_gives_valid_labels() -> anyhow::Result<()> 
         "1.2.3+0123456789ab".to_owned(),
         format!("1.2.3+{}b", "a.".repeat(40)),
     ] {
-        let (chart, app) = (format!("--version={version}"), format!("--app-version={version}"));
+        let chart = format!("--version={version}");
+        let app = format!("--app-version={version}");
         helm(&["package", CHART, "--destination", &destination, &chart, &app]).await?;
         let package = format!("{destination}/tim-operator-{version}.tgz");
-        let (namespace, only) = ("--namespace=default", "--show-only=templates/deployment.yaml");
+        let namespace = "--namespace=default";
+        let only = "--show-only=templates/deployment.yaml";
         let rendered = helm(&["template", "flux", &package, namespace, only]).await?;
         anyhow::ensure!(rendered.contains("tim-operator-1.2.3_"), "{rendered}");
         let arguments = ["create", "--dry-run=server", namespace, "--filename=-"];

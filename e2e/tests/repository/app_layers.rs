@@ -57,7 +57,8 @@ fn check(layer: &str, operations: &BTreeSet<String>, reached: &BTreeSet<String>)
         .flat_map(|it| it.split_whitespace())
         .map(str::to_owned)
         .collect();
-    let (missing, stale) = (&(operations - reached) - &left_out, &left_out - operations);
+    let missing = &(operations - reached) - &left_out;
+    let stale = &left_out - operations;
     assert!(
         missing.is_empty(),
         "{layer}: add {missing:?} to the app layer, or to {LEFT_OUT} with a reason"
@@ -100,9 +101,11 @@ fn typescript_layer_reaches_every_operation_of_the_client() {
 
 #[test]
 fn bindings_export_every_method_of_the_rust_layer() {
-    let (layer, method) = (code("app/src"), "pub (?:async )?fn ([[:word:]]+)");
+    let layer = code("app/src");
+    let method = "pub (?:async )?fn ([[:word:]]+)";
     let objects = find(r"uniffi::Object.*\n(?:#.*\n)*pub struct ([[:word:]]+)", &layer);
-    let (mut all, mut exported) = (BTreeSet::new(), BTreeSet::new());
+    let mut all = BTreeSet::new();
+    let mut exported = BTreeSet::new();
     for object in objects {
         let of = |head: String| {
             methods(&head, method, &layer)

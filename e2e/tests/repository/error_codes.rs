@@ -274,7 +274,8 @@ pub(crate) struct Source {
 /// Collects the wanted files below `folder`, as paths relative to the repository's root.
 pub(crate) fn files(folder: &Path, wanted: &dyn Fn(&Path) -> bool, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         if path.is_dir() && !path.is_symlink() {
             // Detect cargo's output by its tag, because a module may be named `target` too.
             let is_built = path.join("CACHEDIR.TAG").exists();
@@ -337,7 +338,8 @@ fn every_code_that_is_named_anywhere_is_in_the_catalogue() {
     };
     let mut paths = Vec::new();
     files(&repository_root(), &is_text, &mut paths);
-    let (mut unknown, mut known) = (Vec::new(), 0);
+    let mut unknown = Vec::new();
+    let mut known = 0;
     for path in paths {
         let Ok(text) = std::fs::read_to_string(&path) else {
             continue;

@@ -7,7 +7,8 @@ use tim_e2e::generate::repository_root;
 
 fn pages(directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(directory).unwrap().flatten() {
-        let (path, name) = (entry.path(), entry.file_name().into_string().unwrap());
+        let path = entry.path();
+        let name = entry.file_name().into_string().unwrap();
         if name.starts_with('.') || ["target", "node_modules", "test-results"].contains(&name.as_str()) {
             continue;
         } else if path.is_dir() && !path.is_symlink() {
@@ -39,7 +40,9 @@ fn anchors(page: &Path) -> Vec<String> {
 #[test]
 fn relative_links_and_anchors_resolve() {
     let link = Regex::new(r"\]\(([^):#\s]*)(?:#([^)\s]+))?\)").unwrap();
-    let (mut all, mut checked, mut broken) = (Vec::new(), 0, Vec::new());
+    let mut all = Vec::new();
+    let mut checked = 0;
+    let mut broken = Vec::new();
     pages(&repository_root(), &mut all);
     for page in &all {
         for found in link.captures_iter(&prose(page)) {

@@ -12,7 +12,8 @@ const NOT_RUST: [&str; 5] = ["text", "sh", "toml", "json", "yaml"];
 
 /// Returns the source files that `has_test` accepts, of the libraries with `setting` in their section `[lib]`.
 fn hidden_by(setting: &str, has_test: fn(&str) -> bool) -> Vec<PathBuf> {
-    let (mut manifests, mut sources) = (Vec::new(), Vec::new());
+    let mut manifests = Vec::new();
+    let mut sources = Vec::new();
     files(
         &repository_root(),
         &|path| path.ends_with("Cargo.toml"),

@@ -76,7 +76,8 @@ async fn alerts_fire_on_faults_and_not_during_maintenance() {
 
 #[test]
 fn every_alert_has_a_runbook_and_a_firing_test() {
-    let (runbooks, tests) = (read("docs/how-to/alerts.md"), read(RULE_TESTS));
+    let runbooks = read("docs/how-to/alerts.md");
+    let tests = read(RULE_TESTS);
     let alerts = plain_alerts();
     let names: BTreeSet<&str> = alerts.iter().map(|alert| text(&alert["alert"])).collect();
     let headings = runbooks.lines().filter_map(|line| line.strip_prefix("### "));

@@ -8,7 +8,9 @@ use tim_e2e::generate::repository_root;
 /// Links a library against a stand-in for glibc that has these symbol versions, and checks it.
 fn check(versions: &[&str]) -> Output {
     let directory = tempfile::tempdir().unwrap();
-    let (mut script, mut libc, mut program) = (String::new(), String::new(), String::new());
+    let mut script = String::new();
+    let mut libc = String::new();
+    let mut program = String::new();
     for (index, version) in versions.iter().enumerate() {
         script += &format!("GLIBC_{version} {{ f{index}; }};\n");
         libc += &format!("void f{index}(void) {{}}\n");

@@ -8,7 +8,8 @@ use tim_e2e::generate::repository_root;
 
 #[test]
 fn released_crate_paths_resolve_together_to_the_current_crates() {
-    let (root, program) = (repository_root(), tempfile::tempdir().unwrap());
+    let root = repository_root();
+    let program = tempfile::tempdir().unwrap();
     let crates = [("tim-client", ""), ("tim-app", "app"), ("tim-e2ee", "e2ee")];
     let mut manifest =
         "package.name = 'program'\nlib.path = 'lib.rs'\n[workspace]\n[dependencies]\n".to_owned();

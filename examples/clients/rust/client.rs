@@ -15,7 +15,8 @@ async fn main() -> anyhow::Result<()> {
     let [urls, name, password, rest @ ..] = &arguments[..] else {
         anyhow::bail!("needed: URL,URL NAME PASSWORD [FRIEND'S-ADDRESS MESSAGES]");
     };
-    let (server, credentials) = (urls.parse::<Server>()?, Credentials::password(name, password, ""));
+    let server = urls.parse::<Server>()?;
+    let credentials = Credentials::password(name, password, "");
     ensure_account(&server, &credentials, Encoding::Thrift).await?;
     let (client, mut events) = Client::connect(Options::new(server, credentials)).await?;
     println!("online as {}", client.node());
@@ -31,7 +32,8 @@ async fn main() -> anyhow::Result<()> {
             _ => {}
         }
         for message in event.messages() {
-            let (from, mid) = (message.from_node().unwrap_or_default(), message.mid.unwrap_or(0));
+            let from = message.from_node().unwrap_or_default();
+            let mid = message.mid.unwrap_or(0);
             let text = message.data_string.as_deref().unwrap_or_default();
             if message.bn_type == Some(business::ADD_ROSTER) {
                 client.add_friend(from, "hello").await?;

@@ -166,7 +166,8 @@ impl AdminSocket {
 
     async fn next(&mut self, socket: &mut WebSocket) -> SocketEvent {
         let late = self.begun + LOGIN_LIMIT;
-        let (mailbox, is_known) = (Arc::clone(&self.mailbox), self.name.is_some());
+        let mailbox = Arc::clone(&self.mailbox);
+        let is_known = self.name.is_some();
         let posted = async move {
             let mut inputs = Vec::new();
             std::future::poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
@@ -254,10 +255,8 @@ impl AdminSocket {
 
     #[crate::boxed]
     async fn authenticate(&mut self, bean: AuthBean) -> AdmAck {
-        let (name, password) = (
-            bean.username.unwrap_or_default(),
-            bean.password.unwrap_or_default(),
-        );
+        let name = bean.username.unwrap_or_default();
+        let password = bean.password.unwrap_or_default();
         let fits = self
             .state
             .access

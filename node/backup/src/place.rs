@@ -218,7 +218,9 @@ impl Place {
         only: Option<&Inventory>,
     ) -> Result<(u64, Option<i64>), Report> {
         let directory = self.objects.path(&format!("{SEGMENTS}{id}"));
-        let (mut objects, mut bytes, mut modified) = (self.objects.store.list(Some(&directory)), 0, None);
+        let mut objects = self.objects.store.list(Some(&directory));
+        let mut bytes = 0;
+        let mut modified = None;
         while let Some(object) = objects
             .try_next()
             .await

@@ -85,7 +85,9 @@ impl<'a> Stream<'a> {
     fn log(&mut self) {
         if self.logged.elapsed() >= LOG_INTERVAL {
             self.logged = Instant::now();
-            let (rows, attachments, bytes) = (self.tally.rows, self.tally.files, self.sequence.bytes);
+            let rows = self.tally.rows;
+            let attachments = self.tally.files;
+            let bytes = self.sequence.bytes;
             tracing::info!(rows, attachments, bytes, "reading the backup");
         }
     }
@@ -166,7 +168,8 @@ impl<'a> Reader<'a> {
     async fn load(&mut self) -> Result<(), Report> {
         self.plain = Vec::new();
         self.offset = 0;
-        let (cipher, index) = (self.cipher.clone(), self.stream.sequence.count);
+        let cipher = self.cipher.clone();
+        let index = self.stream.sequence.count;
         let bytes = self
             .stream
             .place

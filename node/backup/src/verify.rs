@@ -84,7 +84,8 @@ fn check_keys(place: &Place, manifest: &Manifest, store: &Store) -> Result<(), R
         ))
     };
     if manifest.key_check != hex(migration::storage_key_check(store)) {
-        let (key, cluster) = (manifest.newest_key(), &manifest.cluster);
+        let key = manifest.newest_key();
+        let cluster = &manifest.cluster;
         return refused(format!(
             "storage key {key} of cluster {cluster}, but the key file is another cluster's"
         ));
@@ -209,7 +210,8 @@ impl<'a> Opened<'a> {
 
     /// Compares an exhausted reader's totals with the manifest.
     pub(crate) fn check_totals(&self, reader: &Reader<'_>) -> Result<(), Report> {
-        let (sequence, tally) = (&reader.stream.sequence, &reader.stream.tally);
+        let sequence = &reader.stream.sequence;
+        let tally = &reader.stream.tally;
         let checked = if sequence.bytes != self.manifest.bytes || sequence.digest() != self.manifest.digest {
             Err(Error::Damaged("the segments are not those that it lists"))
         } else if self.cipher.is_some() {

@@ -164,7 +164,8 @@ impl Site {
         let blobs = Blobs::open(&self.cluster.attachments).unwrap();
         let mut file = blobs.create(&object_name(id), size as u64).await.unwrap();
         file.write(&content(size)).await.unwrap();
-        let (key, carriers) = (file.finish().await.unwrap(), Vec::new());
+        let key = file.finish().await.unwrap();
+        let carriers = Vec::new();
         let attachment = Attachment {
             owner: owner.clone(),
             id,
@@ -178,15 +179,15 @@ impl Site {
             evidence_of: None,
             replication: tim_store::attachment::Replication::default(),
         };
-        let (bytes, files, pending) = (u64::MAX, 10, 10);
-        let (database, quota) = (
-            self.database_of(store, owner),
-            Quota {
-                bytes,
-                files,
-                pending,
-            },
-        );
+        let bytes = u64::MAX;
+        let files = 10;
+        let pending = 10;
+        let database = self.database_of(store, owner);
+        let quota = Quota {
+            bytes,
+            files,
+            pending,
+        };
         attachment::reserve(&database, EPOCH, &attachment, quota)
             .await
             .unwrap()
@@ -303,7 +304,8 @@ async fn ended(jobs: &Jobs, name: &str) -> Status {
 
 #[tokio::test]
 async fn rows_and_attachments_are_restored_into_another_layout() {
-    let (source, target) = (Site::new("old", 2), Site::new("new", 3));
+    let source = Site::new("old", 2);
+    let target = Site::new("new", 3);
     let store = source.fill(&[100, 0, 50, LARGE]).await;
     let lost = object_name(MessageKey([2; 16]));
     std::fs::remove_file(source.cluster.attachments.directory.join(lost)).unwrap();
@@ -324,7 +326,8 @@ async fn rows_and_attachments_are_restored_into_another_layout() {
 #[tokio::test]
 async fn attachment_store_without_any_of_the_files_fails_the_backup() {
     let mut source = Site::new("old", 1);
-    let (store, directory) = (source.fill(&[100]).await, source.directory.path().join("backup"));
+    let store = source.fill(&[100]).await;
+    let directory = source.directory.path().join("backup");
     source.cluster.attachments.directory.push("unmounted");
     assert_eq!(code(source.back_up(&store, &place(&directory)).await), "TIM-S122");
     assert!(files(&directory).is_empty());
@@ -333,14 +336,14 @@ async fn attachment_store_without_any_of_the_files_fails_the_backup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn attachment_deleted_after_the_snapshot_is_left_out() {
     let mut source = Site::new("old", 1);
-    let (store, id) = (source.fill(&[100]).await, MessageKey([0; 16]));
-    let (database, file) = (
-        source.database(&store),
-        source.cluster.attachments.directory.join(object_name(id)),
-    );
+    let store = source.fill(&[100]).await;
+    let id = MessageKey([0; 16]);
+    let database = source.database(&store);
+    let file = source.cluster.attachments.directory.join(object_name(id));
     // The backup calls this between its snapshot and its first read.
     source.cluster.data_center = Arc::new(move |_: &[String]| {
-        let (runtime, owner) = (tokio::runtime::Handle::current(), alice());
+        let runtime = tokio::runtime::Handle::current();
+        let owner = alice();
         let delete = || runtime.block_on(attachment::delete(&database, EPOCH, &owner, id));
         tokio::task::block_in_place(delete).unwrap();
         std::fs::remove_file(&file).unwrap();
@@ -423,7 +426,8 @@ async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_0_3_0() 
 #[tokio::test]
 async fn list_tells_complete_backups_from_unfinished_and_damaged_ones() {
     let source = Site::new("old", 1);
-    let (store, root) = (source.fill(&[100]).await, source.directory.path().join("backups"));
+    let store = source.fill(&[100]).await;
+    let root = source.directory.path().join("backups");
     assert_eq!(code(list(&place(&root)).await), "TIM-S152");
     for name in ["a whole", "b unfinished", "c lost segment", "d bad manifest"] {
         source.back_up(&store, &place(&root.join(name))).await.unwrap();
@@ -457,11 +461,9 @@ async fn list_tells_complete_backups_from_unfinished_and_damaged_ones() {
 #[tokio::test]
 #[ignore = "needs a server"]
 async fn bucket_holds_backups_and_attachments() {
-    let (server, mut source, mut target) = (
-        Seaweed::start().unwrap(),
-        Site::new("old", 1),
-        Site::new("new", 2),
-    );
+    let server = Seaweed::start().unwrap();
+    let mut source = Site::new("old", 1);
+    let mut target = Site::new("new", 2);
     let file = |name: &str, text: &str| {
         let path = source.directory.path().join(name);
         std::fs::write(&path, text).unwrap();
@@ -524,8 +526,10 @@ async fn bucket_holds_backups_and_attachments() {
 #[tokio::test]
 async fn damage_to_any_file_is_found_before_anything_is_written() {
     let source = Site::new("old", 1);
-    let (store, directory) = (source.fill(&[100]).await, source.directory.path().join("backup"));
-    let (place, other) = (place(&directory), source.directory.path().join("other"));
+    let store = source.fill(&[100]).await;
+    let directory = source.directory.path().join("backup");
+    let place = place(&directory);
+    let other = source.directory.path().join("other");
     source.back_up(&store, &place).await.unwrap();
     source.back_up(&store, &self::place(&other)).await.unwrap();
     let foreign = std::fs::read(&files(&other)[1]).unwrap();
@@ -596,7 +600,8 @@ async fn wrong_key_or_settings_and_a_used_target_are_refused() {
 #[tokio::test]
 async fn backup_overwrites_nothing_and_replaces_only_incomplete_attempts() {
     let source = Site::new("old", 1);
-    let (store, directory) = (source.fill(&[100]).await, source.directory.path().join("backup"));
+    let store = source.fill(&[100]).await;
+    let directory = source.directory.path().join("backup");
     assert_eq!(
         code(source.back_up(&store, &place(source.directory.path())).await),
         "TIM-S151"
@@ -620,7 +625,8 @@ async fn backup_overwrites_nothing_and_replaces_only_incomplete_attempts() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_several_concurrent_restores_does_the_work() {
-    let (source, target) = (Site::new("old", 1), Site::new("new", 2));
+    let source = Site::new("old", 1);
+    let target = Site::new("new", 2);
     let place = place(&source.directory.path().join("backup"));
     source.back_up(&source.fill(&[100]).await, &place).await.unwrap();
     let results = futures::future::try_join_all((0..3).map(|_| target.restore(&place))).await;
@@ -630,11 +636,10 @@ async fn one_of_several_concurrent_restores_does_the_work() {
 
 #[tokio::test]
 async fn failed_restore_and_a_killed_one_can_be_repeated() {
-    let (source, target) = (Site::new("old", 1), Site::new("new", 2));
-    let (store, place) = (
-        source.fill(&[100]).await,
-        place(&source.directory.path().join("backup")),
-    );
+    let source = Site::new("old", 1);
+    let target = Site::new("new", 2);
+    let store = source.fill(&[100]).await;
+    let place = place(&source.directory.path().join("backup"));
     source.back_up(&store, &place).await.unwrap();
     let obstacle = target.cluster.attachments.directory.join("00");
     std::fs::create_dir_all(obstacle.parent().unwrap()).unwrap();
@@ -659,7 +664,8 @@ async fn failed_restore_and_a_killed_one_can_be_repeated() {
 #[tokio::test]
 async fn jobs_are_idempotent_and_leave_other_clusters_backups_alone() {
     let source = Site::new("old", 1);
-    let (store, directory) = (source.fill(&[]).await, source.directory.path().join("backups"));
+    let store = source.fill(&[]).await;
+    let directory = source.directory.path().join("backups");
     let jobs = Jobs::new(source.cluster.clone(), store.clone(), Backup::default());
     assert_eq!(code(jobs.start("a").await), "TIM-S150");
     let config = Backup::default().at(directory.to_str().unwrap()).unwrap();

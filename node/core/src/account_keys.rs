@@ -108,7 +108,8 @@ impl KeysUpdate {
     /// # Errors
     /// If the token is not that of `current`, unless the stored bytes are already the requested ones.
     pub fn apply(&self, current: Option<KeysVersion>) -> Result<KeysVersion, StaleToken> {
-        let (record_hash, vault_hash) = (xxh3_128(&self.record), xxh3_128(&self.vault));
+        let record_hash = xxh3_128(&self.record);
+        let vault_hash = xxh3_128(&self.vault);
         let is_expected = self.token == current.as_ref().map(KeysVersion::token);
         let stored = current.filter(|old| (old.record_hash, old.vault_hash) == (record_hash, vault_hash));
         match stored {

@@ -86,7 +86,8 @@ impl Charge {
     /// Estimates a submission, which its sender pays for.
     #[must_use]
     pub fn of(submission: &Submission) -> Self {
-        let (operation, body) = (submission.operation, &submission.body);
+        let operation = submission.operation;
+        let body = &submission.body;
         let mut charge = Self::new(operation, body.len());
         charge.bytes += submission.grant_accounts().len() as u64 * (ROW_BYTES + ENVELOPE_BYTES);
         if submission.federated.is_some() {

@@ -88,7 +88,8 @@ impl Change {
     /// Returns the change to a friendship or block. The peer is notified only if it also gets a notice, so that a
     /// silent block stays silent.
     fn of_contact(submission: &Submission, kind: EntryKind) -> Self {
-        let (sender, peer) = (submission.sender.clone(), submission.peer.clone());
+        let sender = submission.sender.clone();
+        let peer = submission.peer.clone();
         let is_baseline = submission.replicated.is_some() && submission.event().is_none();
         let notified_peer = (kind.notice_type().is_some() || is_baseline).then(|| peer.clone());
         Self {

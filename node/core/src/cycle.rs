@@ -106,7 +106,8 @@ mod tests {
     #[test]
     fn batches_per_second_do_not_grow_with_the_databases() {
         for (databases, length_ms) in [(1, 50), (4, 500), (16, 1_000), (64, 1_000)] {
-            let (mut cycle, mut starts) = (Cycle::default(), BTreeSet::new());
+            let mut cycle = Cycle::default();
+            let mut starts = BTreeSet::new();
             for (now, account) in requests(256, 400) {
                 cycle.count(now, account);
                 let start = cycle.join(now, databases);

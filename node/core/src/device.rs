@@ -186,7 +186,8 @@ impl DeviceList {
         constraints: Constraints<'_>,
         now_ms: i64,
     ) -> Option<Assignment> {
-        let (mut evicted, mut is_reused) = (Vec::new(), false);
+        let mut evicted = Vec::new();
+        let mut is_reused = false;
         let class = match self.class_of(&identity.id) {
             Some(class) => class,
             None => {

@@ -102,14 +102,16 @@ impl Dispatcher {
             posts.push((session, head_event(conversation, head.next())));
         }
         if let Some(follower) = self.index.follow(session, conversation) {
-            let (after, until) = (window.after, head);
+            let after = window.after;
+            let until = head;
             follower.membership = follower.membership.max(Some(Membership { after, until }));
         }
     }
 
     /// Finds the sessions that a push is for.
     pub fn route(&mut self, push: Push, posts: &mut Posts) {
-        let (conversation, cursor) = (push.conversation, push.cursor);
+        let conversation = push.conversation;
+        let cursor = push.cursor;
         let (Some(first), Some(last)) = (push.entries.first(), push.entries.last()) else {
             // A heartbeat of an older node.
             return;
@@ -195,7 +197,8 @@ impl Dispatcher {
     pub fn tick(&mut self, posts: &mut Posts) {
         self.ticks += 1;
         self.recent.tick(self.ticks);
-        let (ticks, grace) = (self.ticks, self.recent.grace_ticks());
+        let ticks = self.ticks;
+        let grace = self.recent.grace_ticks();
         let due = self
             .waiting
             .partition_point(|(arrived, _)| arrived + grace < ticks);

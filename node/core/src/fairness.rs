@@ -132,7 +132,8 @@ impl<W> Fairness<W> {
         } else {
             u64::MAX
         };
-        let (share, places) = (self.shares.get_mut(key)?, wanted.min(window));
+        let share = self.shares.get_mut(key)?;
+        let places = wanted.min(window);
         if share.in_flight + places > window {
             self.limit.reached();
             return None;
@@ -140,7 +141,8 @@ impl<W> Fairness<W> {
         share.in_flight += places;
         self.limit.observe(share.in_flight);
         self.last_id += 1;
-        let (id, key) = (self.last_id, key.clone());
+        let id = self.last_id;
+        let key = key.clone();
         self.leases.insert(
             id,
             Lease {
@@ -155,7 +157,8 @@ impl<W> Fairness<W> {
     /// Returns the grant's tenant, unless it has expired.
     fn free(&mut self, grant: Grant) -> Option<Key> {
         let lease = self.leases.get_mut(&grant.id)?;
-        let (key, places) = (lease.key.clone(), grant.places.min(lease.places));
+        let key = lease.key.clone();
+        let places = grant.places.min(lease.places);
         lease.places -= places;
         if lease.places == 0 {
             self.leases.remove(&grant.id);

@@ -356,7 +356,8 @@ impl Mailbox {
 
     fn drop_through(&mut self, bound: impl Fn(u8) -> u64, effects: &mut Effects) {
         for (&origin, log) in &mut self.logs {
-            let (after, through) = (log.cleared, bound(origin).min(log.head));
+            let after = log.cleared;
+            let through = bound(origin).min(log.head);
             if through > after {
                 log.cleared = through;
                 effects.dropped.push(Span {

@@ -150,7 +150,8 @@ impl PartitionMap {
     #[must_use]
     pub fn has_new_slots(&self, database: &DatabaseName, previous: &Self) -> bool {
         self.ranges().iter().chain(previous.ranges()).any(|start| {
-            let (new, old) = (self.range_of(start.from), previous.range_of(start.from));
+            let new = self.range_of(start.from);
+            let old = previous.range_of(start.from);
             new.database == *database && (old.database != *database || old.epoch != new.epoch)
         })
     }

@@ -107,7 +107,9 @@ mod tests {
             count in 1_u32..5_000, steps in prop::collection::vec(0_u64..300, 1..400),
         ) {
             let rate = Rate::per_second(count).unwrap();
-            let (mut meter, mut now, mut passed) = (Meter::default(), 0, Vec::new());
+            let mut meter = Meter::default();
+            let mut now = 0;
+            let mut passed = Vec::new();
             for step in steps {
                 now += step;
                 if meter.take(&rate, Moment(now)).is_ok() {

@@ -247,7 +247,8 @@ fn wait_for(load: &Load, band: Band) -> Option<State> {
 impl Run {
     /// Evaluates the last round.
     fn stall(&mut self, counts: &[u64], moved: u64) -> Option<Stall> {
-        let (nodes, total) = (counts.len() as u64, counts.iter().sum::<u64>());
+        let nodes = counts.len() as u64;
+        let total = counts.iter().sum::<u64>();
         for (&index, before) in &self.receivers {
             self.trial.arrived += counts[index].cast_signed() - before.cast_signed();
         }
@@ -261,9 +262,11 @@ impl Run {
     }
 
     fn next(&mut self, counts: &[u64], percent_per_minute: u64) -> Vec<u64> {
-        let (nodes, total) = (counts.len() as u64, counts.iter().sum::<u64>());
+        let nodes = counts.len() as u64;
+        let total = counts.iter().sum::<u64>();
         let band = Band::around_mean(counts, STOP_PERCENT);
-        let (missing, excess) = (band.missing(counts), band.excess(counts));
+        let missing = band.missing(counts);
+        let excess = band.excess(counts);
         // A least-connections balancer sends every client to the emptiest node, and a random one only one in `nodes`.
         let gain = 2_u64.saturating_pow(self.rounds).min(nodes);
         let limit = total * percent_per_minute * ROUND_MS / (100 * 60_000) + EXTRA_MOVES_PER_NODE * nodes;

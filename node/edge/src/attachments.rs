@@ -105,10 +105,8 @@ fn error_response(error: &Error) -> Response {
         _ if error.is_temporary() => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::FORBIDDEN,
     };
-    let (cause, text) = (
-        error.cause().unwrap_or(&protocol::REFUSED_BY_A_RULE),
-        tim::error_text(error),
-    );
+    let cause = error.cause().unwrap_or(&protocol::REFUSED_BY_A_RULE);
+    let text = tim::error_text(error);
     let body = ErrorBody {
         code: cause.code,
         message: text.trim_start_matches(cause.code).trim_start().to_owned(),
@@ -228,7 +226,8 @@ async fn serve(
     request: &HeaderMap,
 ) -> Result<Response, Error> {
     let (permit, file) = edge.service.open_download(ticket).await?;
-    let (etag, size) = (format!("\"{}\"", file.id), file.size);
+    let etag = format!("\"{}\"", file.id);
+    let size = file.size;
     let mut response = headers::describe(&file.name, &file.media_type, &etag);
     let (status, range) = match headers::select(request, &etag, size) {
         Selection::Unchanged => return Ok((StatusCode::NOT_MODIFIED, response).into_response()),

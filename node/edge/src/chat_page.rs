@@ -222,7 +222,8 @@ mod tests {
             "https://b/",
         ];
         let policy = policy_with(urls.into_iter().map(str::to_owned), "");
-        let (socket, http) = ("wss://west.example:8443", "https://west.example:8443");
+        let socket = "wss://west.example:8443";
+        let http = "https://west.example:8443";
         let expected = POLICY
             .replace(
                 "connect-src 'self'",
@@ -271,7 +272,8 @@ mod tests {
             let file = FILES.iter().find(|file| file.path == path).unwrap();
             String::from_utf8(branding.apply(path, file.content).to_vec()).unwrap()
         };
-        let (document, worker) = (served("/chat"), served(WORKER_PATH));
+        let document = served("/chat");
+        let worker = served(WORKER_PATH);
         let escaped = r#" translate="no">&lt;/head> "R&amp;D" \<"#;
         assert_eq!(document.matches(escaped).count(), 2);
         assert!(worker.contains(r#""</head> \"R&D\" \\""#), "{worker}");

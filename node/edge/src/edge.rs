@@ -49,7 +49,8 @@ impl Edge {
     /// The chat page's logo is unreadable or invalid.
     pub fn new(service: Arc<Service>, presence_notifier: Arc<PresenceNotifier>) -> Result<Self, Report> {
         let runtime = Arc::clone(&service.runtime);
-        let (config, limits) = (&runtime.config, &runtime.config.limits);
+        let config = &runtime.config;
+        let limits = &runtime.config.limits;
         Ok(Self {
             admission: Arc::new(Admission::new(runtime.descriptors.client)),
             session_config: Arc::new(session_config(config)),

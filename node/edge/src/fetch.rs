@@ -27,7 +27,8 @@ impl AsRef<[u8]> for Held {
 /// Returns the frame of the response, which may hold an error.
 #[crate::boxed]
 pub(crate) async fn respond(edge: &Edge, frame: &ClientFrame, from: IpAddr) -> Bytes {
-    let (since, encoding) = (Instant::now(), frame.encoding);
+    let since = Instant::now();
+    let encoding = frame.encoding;
     let decoded = TimFetch::decode_payload(&frame.payload, encoding).map(Box::new);
     let id = decoded.as_ref().ok().map(|fetch| fetch.request.id);
     let op = messenger::policy(decoded.as_ref().map_or("", |fetch| fetch.request.op.as_str())).name;

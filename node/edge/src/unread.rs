@@ -79,7 +79,8 @@ mod tests {
     fn queued_streams_are_dropped_before_connections_close() {
         let pool = Pool::new(100 * KIB);
         let context = Context::from_waker(Waker::noop());
-        let (mut old, mut new) = (Unread::default(), Unread::default());
+        let mut old = Unread::default();
+        let mut new = Unread::default();
         let mut lagging = Outbox::new(100 * KIB, 100 * KIB);
         lagging.push(Bytes::from(vec![0; 40 * KIB]));
         assert!(old.poll_count(&lagging, &pool, &context).is_pending());
@@ -106,7 +107,8 @@ mod tests {
 
     #[test]
     fn client_that_reads_without_confirming_is_evicted() {
-        let (pool, context) = (Pool::new(100 * KIB), Context::from_waker(Waker::noop()));
+        let pool = Pool::new(100 * KIB);
+        let context = Context::from_waker(Waker::noop());
         let mut unread = Unread {
             retained_bytes: 101 * KIB,
             ..Unread::default()

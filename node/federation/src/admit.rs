@@ -195,7 +195,8 @@ impl Rules<'_> {
     }
 
     fn check_clusters(&self, header: &Header, peer: ClusterId, context: &impl Context) -> Result<(), Error> {
-        let (conversation, local) = (header.conversation(), context.cluster());
+        let conversation = header.conversation();
+        let local = context.cluster();
         self.require(
             Check::Peer,
             may_hold(context, conversation, peer),

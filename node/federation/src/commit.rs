@@ -227,7 +227,8 @@ impl Commit<'_> {
         if is_too_wide {
             return Err(Refusal::Deferred);
         }
-        let (is_void, clusters) = (admitted.void.is_some(), (self.identity.cluster(), received.peer));
+        let is_void = admitted.void.is_some();
+        let clusters = (self.identity.cluster(), received.peer);
         let count = unsolicited::count(judge.state(), (&event, is_void), clusters, &newest);
         let count = count.ok_or(Refusal::Deferred)?;
         if !is_void {
@@ -295,7 +296,8 @@ impl Commit<'_> {
         let Verdict::Store { entry, .. } = verdict else {
             return;
         };
-        let (id, header) = (event.id.id, &event.header);
+        let id = event.id.id;
+        let header = &event.header;
         if let Some(record) = admitted.record {
             self.additions.records.insert(record.address, record.clone());
             self.logged.records.insert(record.address, record);

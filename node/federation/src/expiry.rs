@@ -79,7 +79,8 @@ impl Identity {
         };
         let signed = target.unwrap_or_else(|| header.clone());
         let (id, message) = Rules::new(network, |_, _| true).verify_header(&signed).ok()?;
-        let (cluster, participants) = (self.cluster(), holders.participants.iter());
+        let cluster = self.cluster();
+        let participants = holders.participants.iter();
         let mut own = participants.filter(|one| one.hosts().contains(&cluster));
         let (eraser, record) = own.find_map(|one| {
             let eraser = self.eraser(one.address, id, &message);

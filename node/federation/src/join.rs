@@ -54,7 +54,8 @@ mod tests {
             verifier: &Ed25519,
         };
         let [master, other] = [1, 2].map(|seed| Ed25519Key::from_seed(&[seed; 32]));
-        let (address, cluster) = (Address(master.public_key()), ClusterId([7; 32]));
+        let address = Address(master.public_key());
+        let cluster = ClusterId([7; 32]);
         let proof = JoinProof::sign(network("a"), cluster, "alice", &master);
         let accepts = |name, address, cluster, account| {
             JoinProof::verify(network(name), &proof, &address, cluster, account).is_ok()

@@ -72,7 +72,8 @@ impl Quotas {
     /// # Errors
     /// If a limit is reached.
     pub fn charge(&mut self, peer: Peer, bytes: usize, now: Moment) -> Result<(), OverQuota> {
-        let (limits, now_ns) = (self.limits, nanoseconds(now));
+        let limits = self.limits;
+        let now_ns = nanoseconds(now);
         let usage = self.usage(peer, now_ns)?;
         let cost = |amount: usize, rate: NonZeroU32| amount as u128 * SECOND_NS / u128::from(rate.get());
         let events_full_ns = usage.events_full_ns.max(now_ns) + cost(1, limits.events_per_second);

@@ -42,7 +42,8 @@ impl Restate {
                 Write::Cancelled(room.cancelled),
             ],
             (Self::Member(member), Scope::Room(name), _) if name.founder == sender => {
-                let (account, standing) = (member.account(), row.map(|row| row.standing).unwrap_or_default());
+                let account = member.account();
+                let standing = row.map(|row| row.standing).unwrap_or_default();
                 let part = if standing.is_member() {
                     Part::Member
                 } else {

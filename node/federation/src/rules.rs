@@ -224,7 +224,8 @@ impl<'a> Rules<'a> {
         if !self.skips(Check::Format) {
             document.value.validate()?;
         }
-        let (mid, id) = (document.value.mid, MessageKey(first_half(document.digest)));
+        let mid = document.value.mid;
+        let id = MessageKey(first_half(document.digest));
         Ok((EventRef { mid, id }, document.value))
     }
 

@@ -34,10 +34,8 @@ pub struct Ed25519;
 
 impl Verifier for Ed25519 {
     fn verify(&self, key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-        let (key, signature) = (
-            Ed25519PublicKey::from_slice(key),
-            Ed25519Signature::from_slice(signature),
-        );
+        let key = Ed25519PublicKey::from_slice(key);
+        let signature = Ed25519Signature::from_slice(signature);
         matches!((key, signature), (Ok(key), Ok(signature)) if key.verify(message, &signature).is_ok())
     }
 }

@@ -289,7 +289,8 @@ mod tests {
 
     #[test]
     fn space_returns_only_with_a_complete_measurement_that_began_after_the_commit() {
-        let (mut ledger, one) = (measured(&StorageUsage::default(), 1), payer(1, 1));
+        let mut ledger = measured(&StorageUsage::default(), 1);
+        let one = payer(1, 1);
         ledger.reserve(one, 160, false).unwrap();
         ledger.settle(one, 160, false);
         ledger.reserve(one, 160, false).unwrap();
@@ -310,7 +311,8 @@ mod tests {
 
     #[test]
     fn nodes_share_the_free_space() {
-        let (mut usage, one) = (StorageUsage::default(), payer(1, 1));
+        let mut usage = StorageUsage::default();
+        let one = payer(1, 1);
         usage.add(Some(one), 60);
         let mut ledger = measured(&usage, 4);
         let admitted = (0..100).filter(|_| ledger.reserve(one, 1, false).is_ok());

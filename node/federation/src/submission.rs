@@ -139,7 +139,8 @@ pub fn restatement(
     conversation: Conversation,
     what: Restate,
 ) -> Submission {
-    let (sender, scope) = (record.address, conversation.scope(record.address));
+    let sender = record.address;
+    let scope = conversation.scope(record.address);
     let in_room = Operation::Room(RoomOperation::Restate);
     let (operation, peer) = match (scope, what) {
         (Scope::Direct(peer), _) => (Operation::AddFriend, peer),

@@ -75,7 +75,8 @@ fn cluster_record_is_limited_in_size() {
 
 #[test]
 fn largest_content_header_fits_300_bytes_and_is_bound_to_its_network() {
-    let (founder, body) = (Address([7; 32]), Bytes::from(vec![0; 20_000]));
+    let founder = Address([7; 32]);
+    let body = Bytes::from(vec![0; 20_000]);
     let target = EventRef {
         mid: Mid(Mid::MAX.0 - 256),
         id: MessageKey([1; 16]),
@@ -119,7 +120,8 @@ fn largest_content_header_fits_300_bytes_and_is_bound_to_its_network() {
 
 #[test]
 fn writes_that_the_release_cannot_decode_are_refused() {
-    let (founder, other) = (Address([7; 32]), Address([8; 32]).account());
+    let founder = Address([7; 32]);
+    let other = Address([8; 32]).account();
     let suffix = [1; 5];
     let verify = |write| {
         let header = Header {

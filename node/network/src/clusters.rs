@@ -155,7 +155,8 @@ impl Network {
 
     /// Signs and stores a new version of this cluster's record. Only the directory node calls this.
     pub(crate) async fn sign_own_record(&self, directory: SocketAddr) -> Result<Record, Report> {
-        let (advertise, cluster) = (self.settings().advertise.clone(), self.id());
+        let advertise = self.settings().advertise.clone();
+        let cluster = self.id();
         let border = self.advertised("border", &advertise.border, self.listening.border)?;
         let directory = self.advertised("directory", &advertise.directory, directory)?;
         let databases = &self.runtime.databases;

@@ -119,7 +119,8 @@ impl Network {
 
     async fn find_here(&self, key: Key) -> Result<Option<Bytes>, String> {
         let directory = self.running_directory().await?;
-        let (mut status, has_bootstrap) = (directory.status(), !self.settings().bootstrap.is_empty());
+        let mut status = directory.status();
+        let has_bootstrap = !self.settings().bootstrap.is_empty();
         if has_bootstrap {
             let joined = async { status.wait_for(|status| status.peers > 0).await.is_ok() };
             let _ = timeout(START_TIMEOUT, joined).await;

@@ -75,7 +75,8 @@ impl Network {
     pub async fn look_up(&self, address: &Address, via: Option<&Via>) -> Found {
         let mut queries = self.queries(*address, self.read(address).await?.as_ref());
         queries.extend(via.map(|via| self.query(via.cluster, Some(&via.border), *address)));
-        let (mut queries, mut results) = (FuturesUnordered::from_iter(queries), Vec::new());
+        let mut queries = FuturesUnordered::from_iter(queries);
+        let mut results = Vec::new();
         while !matches!(results.last(), Some(Ok(Some(_))))
             && let Some(result) = queries.next().await
         {

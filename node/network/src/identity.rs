@@ -351,7 +351,8 @@ mod tests {
 
     #[tokio::test]
     async fn handshake_checks_the_cluster_id_and_the_network() {
-        let (alpha, beta) = (identity("one", 1), identity("one", 2));
+        let alpha = identity("one", 1);
+        let beta = identity("one", 2);
         assert_eq!(
             handshake(&alpha, beta.id, &beta).await,
             (String::new(), Some(alpha.id))
@@ -376,17 +377,18 @@ mod tests {
     #[tokio::test]
     async fn signing_keys_are_proved_in_both_directions_except_to_version_0_2() {
         let rotated = |seed: u8| {
-            let (identity, key) = (identity("one", seed), Ed25519Key::from_seed(&[seed + 10; 32]));
-            let (root, keys) = (
-                Ed25519Key::from_seed(&[9; 32]),
-                (identity.id, ClusterId(key.public_key())),
-            );
+            let identity = identity("one", seed);
+            let key = Ed25519Key::from_seed(&[seed + 10; 32]);
+            let root = Ed25519Key::from_seed(&[9; 32]);
+            let keys = (identity.id, ClusterId(key.public_key()));
             let certificate = KeyCertificate::issue(identity.scheme(), &root, keys, 1).unwrap();
             *identity.signing_key.lock() = Some(Arc::new(SigningKey { key, certificate }));
             identity
         };
         let old = Identity::with_protocols("one", &[3; 32], vec![b"tim/1/one".to_vec()]).unwrap();
-        let (alpha, beta, plain) = (rotated(1), rotated(2), identity("one", 4));
+        let alpha = rotated(1);
+        let beta = rotated(2);
+        let plain = identity("one", 4);
         for (client, server, has_proofs) in [
             (&alpha, &beta, true),
             (&plain, &beta, true),

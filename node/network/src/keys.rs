@@ -64,7 +64,8 @@ impl Network {
     /// Decides whether the other side of a new connection acts for its cluster, and learns its key, record and quota.
     #[crate::boxed]
     pub async fn admit(&self, remote: &Remote) -> Result<(), Error> {
-        let (cluster, presented) = (remote.cluster, remote.certificate());
+        let cluster = remote.cluster;
+        let presented = remote.certificate();
         if !self.permits(cluster) {
             return Err(Error::Denied(cluster));
         }
@@ -99,10 +100,8 @@ impl Network {
 
     fn close_replaced_links(&self, cluster: ClusterId) {
         let mut links = self.keys.links.lock();
-        let (newest, root) = (
-            self.keys.newest.lock().peek(&cluster).cloned(),
-            self.root_key(cluster),
-        );
+        let newest = self.keys.newest.lock().peek(&cluster).cloned();
+        let root = self.root_key(cluster);
         if let Some(newest) = newest {
             for link in links.iter().filter(|link| link.cluster == cluster) {
                 if KeyCertificate::admit(link.certificate.as_ref(), newest.as_ref(), root).is_err() {
@@ -217,11 +216,10 @@ impl Network {
     /// Loads a newer signing key from the key file. Fails if the file lacks the cluster's newest key.
     pub(crate) fn reload_key(&self) -> Result<(), Report> {
         let signing_key = self.signing_key_in_file()?;
-        let (stored, root) = (self.cached_key(self.id()), self.root_key(self.id()));
-        let (used, read) = (
-            self.identity.key_certificate(),
-            signing_key.as_ref().map(|key| &key.certificate),
-        );
+        let stored = self.cached_key(self.id());
+        let root = self.root_key(self.id());
+        let used = self.identity.key_certificate();
+        let read = signing_key.as_ref().map(|key| &key.certificate);
         let newest = KeyCertificate::newest([stored.as_ref(), used.as_ref(), read], root);
         KeyCertificate::admit(read, newest.as_ref(), root).map_err(|refusal| self.outdated(&refusal))?;
         if let Some(new) = read.filter(|new| Some(*new) != used.as_ref()) {
@@ -237,10 +235,8 @@ impl Network {
     /// Returns the signing key in the key file, which is decoded only when it has changed.
     fn signing_key_in_file(&self) -> Loaded {
         let path = &self.runtime.config.federation.key_file;
-        let (bytes, mut last) = (
-            Zeroizing::new(std::fs::read(path).unwrap_or_default()),
-            self.keys.file.lock(),
-        );
+        let bytes = Zeroizing::new(std::fs::read(path).unwrap_or_default());
+        let mut last = self.keys.file.lock();
         if let Some((_, loaded)) = last.as_ref().filter(|(seen, _)| *seen == bytes) {
             return loaded.clone();
         }

@@ -79,7 +79,8 @@ impl Slot {
     }
 
     fn finish(&self, result: Result<Link, Error>) -> Result<Channel, Error> {
-        let (mut state, now) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let now = Instant::now();
         let outcome = result
             .as_ref()
             .map(|link| link.channel.clone())

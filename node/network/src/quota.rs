@@ -121,7 +121,8 @@ mod tests {
 
     #[tokio::test]
     async fn peer_over_quota_waits_without_delaying_others() {
-        let (meter, known) = (Meter::new(1, u32::MAX), Peer::Known(ClusterId([1; 32])));
+        let meter = Meter::new(1, u32::MAX);
+        let known = Peer::Known(ClusterId([1; 32]));
         meter.charge(Peer::Unknown, 0).await;
         let mut waiting = Box::pin(meter.charge(Peer::Unknown, 0));
         assert!((&mut waiting).now_or_never().is_none());

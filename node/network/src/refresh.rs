@@ -69,7 +69,8 @@ impl Refreshes {
 
     /// Queues a job, with an exponential backoff while failures continue.
     pub(crate) fn after_failure(&self, job: Job) {
-        let (mut last, now) = (self.last.lock(), Instant::now());
+        let mut last = self.last.lock();
+        let now = Instant::now();
         if let Some(backoff) = next_backoff(last.get(&job).copied(), now)
             && self.queue(job)
         {
@@ -90,7 +91,8 @@ impl Network {
 
     /// Notes that an address is in use. Such an address is looked up in the directory once an hour.
     pub fn keep_fresh(&self, address: &Address) {
-        let (job, now) = (Job::FindAddress(*address), Instant::now());
+        let job = Job::FindAddress(*address);
+        let now = Instant::now();
         let mut last = self.refreshes.last.lock();
         let (at, interval) = last.get_or_insert_mut(job, || (now, INTERVAL));
         if now >= *at + *interval && self.refreshes.queue(job) {
@@ -100,7 +102,8 @@ impl Network {
 
     #[crate::boxed]
     pub(crate) async fn run_refreshes(self: Arc<Self>) {
-        let (network, mut receiver) = (&*self, self.refreshes.receiver.lock().await);
+        let network = &*self;
+        let mut receiver = self.refreshes.receiver.lock().await;
         let jobs = futures::stream::poll_fn(|context| receiver.poll_recv(context));
         let run = |job: Job| async move {
             if let Err(error) = network.run_job(job).boxed().await {

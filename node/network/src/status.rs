@@ -63,7 +63,8 @@ impl Network {
         let unscanned = figures
             .scanned
             .map_or(0, |scanned| figures.hosted.saturating_sub(scanned).max(1));
-        let (record, certificate) = (self.own_record(), self.identity.key_certificate());
+        let record = self.own_record();
+        let certificate = self.identity.key_certificate();
         Status {
             id: self.id().to_string(),
             bootstrap_address: record
@@ -143,7 +144,8 @@ impl Network {
 
 /// Returns the entry for other clusters' `federation.bootstrap`.
 fn bootstrap_address(directory: &str, cluster: ClusterId) -> String {
-    let (address, cluster) = (directory.to_owned(), cluster.to_string());
+    let address = directory.to_owned();
+    let cluster = cluster.to_string();
     tim_config::BootstrapPeer { address, cluster }.to_string()
 }
 

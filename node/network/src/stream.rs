@@ -27,7 +27,8 @@ impl<S> LinkStream<S> {
     pub(crate) fn outbound(network: &Network, remote: &Remote, stream: S, closed: CancellationToken) -> Self {
         let peer = remote.cluster;
         network.track_link(remote, closed.clone());
-        let (mut settings, token) = (network.settings.subscribe(), closed.clone());
+        let mut settings = network.settings.subscribe();
+        let token = closed.clone();
         let closing = async move {
             let denied = async {
                 settings
@@ -77,7 +78,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for LinkStream<S> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
         if let Some(network) = self.meter.clone() {
-            let (peer, bytes) = (self.peer, buffer.filled().len() - before);
+            let peer = self.peer;
+            let bytes = buffer.filled().len() - before;
             self.charging = Some(async move { network.charge(peer, 0, bytes).await }.boxed());
         }
         Poll::Ready(Ok(()))

@@ -137,7 +137,8 @@ impl Engine {
     /// submission.
     #[crate::boxed]
     pub async fn tell(&self, submission: Submission) -> Option<Outcome> {
-        let (session, (reply, outcome)) = (random::session_id(), oneshot::channel());
+        let session = random::session_id();
+        let (reply, outcome) = oneshot::channel();
         let input = Input::Submit(session, submission);
         let shard = &self.shards[input.shard(self.shards.len())?];
         drop(shard.send(Command::Tell(session, input, reply)));

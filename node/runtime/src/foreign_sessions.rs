@@ -145,11 +145,13 @@ mod tests {
         let whereabouts: SessionLocations = entries.into_iter().collect();
         assert_eq!(whereabouts.by_node().count(), 0);
         let (_, to) = whereabouts.by_data_center().next().unwrap();
-        let (queues, content) = (ForeignSessions::default(), Relayed::Presence(vec![0; 60].into()));
+        let queues = ForeignSessions::default();
+        let content = Relayed::Presence(vec![0; 60].into());
         let forward = || queues.forward(WEST, to, &[SessionId(2)], &content);
         let mut frames = queues.frames_for(WEST, 100);
         assert_eq!([forward(), forward()], [true, false]);
-        let (node, sessions) = ("far".to_owned(), vec![1]);
+        let node = "far".to_owned();
+        let sessions = vec![1];
         assert_eq!(
             frames.next().await.unwrap().recipients,
             [NodeSessions { node, sessions }]

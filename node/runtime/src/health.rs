@@ -202,7 +202,8 @@ fn level(report: &Report) -> Level {
 }
 
 fn log(place: &Component, report: &Report, level: Level) {
-    let (code, name) = (report.cause().code, report.cause().name);
+    let code = report.cause().code;
+    let name = report.cause().name;
     match level {
         Level::ERROR => tracing::error!(code, error.type = name, place = %place, "{report}"),
         Level::WARN => tracing::warn!(code, error.type = name, place = %place, "{report}"),

@@ -69,7 +69,8 @@ impl Journal {
 
     /// Returns for how many seconds the journal of each open database in the map has not been read.
     pub fn lag_seconds(&self) -> Vec<(DatabaseName, u64)> {
-        let (map, followers) = (self.databases.map(), self.followers.borrow());
+        let map = self.databases.map();
+        let followers = self.followers.borrow();
         let lag = |name: &DatabaseName| {
             let read_at = Moment(followers.get(name)?.0.read_at.load(Ordering::Relaxed));
             Some((name.clone(), clock::now().since_ms(read_at) / 1_000))
@@ -80,7 +81,8 @@ impl Journal {
     /// Reads the journals of the open databases. A starting node does so before its first login, when a reset costs nothing.
     #[crate::boxed]
     pub async fn catch_up(&self) {
-        let (names, mut followers) = (self.databases.migrated(), self.followers.subscribe());
+        let names = self.databases.migrated();
+        let mut followers = self.followers.subscribe();
         let are_followed = |followers: &Followers| names.iter().all(|name| followers.contains_key(name));
         drop(timeout(STALLED_AFTER, followers.wait_for(are_followed)).await);
         self.read_at(&names, clock::now()).await;
@@ -110,7 +112,8 @@ impl Journal {
     /// Keeps one task per open database. The source of a repartition is thus read to its end. Returns only if a task panics.
     #[crate::boxed]
     pub async fn run(self: Arc<Self>) {
-        let (mut opened, mut tasks) = (self.databases.opened(), JoinSet::new());
+        let mut opened = self.databases.opened();
+        let mut tasks = JoinSet::new();
         loop {
             let names = opened.borrow_and_update().clone();
             self.followers.send_modify(|followers| {
@@ -141,7 +144,9 @@ impl Journal {
     }
 
     async fn follow(self: Arc<Self>, name: DatabaseName, follower: Arc<Follower>) {
-        let (mut reader, mut map, mut poll_at) = (Reader::default(), self.databases.map(), clock::now());
+        let mut reader = Reader::default();
+        let mut map = self.databases.map();
+        let mut poll_at = clock::now();
         loop {
             let waiters = follower.demand.next(poll_at).await;
             poll_at = clock::now().plus_ms(POLL_MS);

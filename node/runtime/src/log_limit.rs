@@ -15,7 +15,8 @@ pub struct LogLimit {
 
 impl LogLimit {
     pub fn warn(&self, report: &Report) {
-        let (code, name) = (report.cause().code, report.cause().name);
+        let code = report.cause().code;
+        let name = report.cause().name;
         let mut last = self.last_warning.lock();
         if last.is_some_and(|last| last.elapsed() < INTERVAL) {
             tracing::debug!(code, error.type = name, "{report}");

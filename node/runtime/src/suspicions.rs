@@ -50,7 +50,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn request_that_hangs_is_suspected_before_it_ends() {
-        let (suspicions, push) = (Suspicions::default(), Dependency::new(Kind::PushService, "apns"));
+        let suspicions = Suspicions::default();
+        let push = Dependency::new(Kind::PushService, "apns");
         suspicions
             .watch(&push, tokio::time::sleep(SLOW_REQUEST / 2), |()| false)
             .await;

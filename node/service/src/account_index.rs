@@ -79,13 +79,11 @@ impl AccountIndex {
     /// Lists people or bots. An account's own row decides its tenant, whatever the index says.
     #[crate::boxed]
     pub async fn accounts(&self, kind: Kind, selection: Selection<'_>) -> Result<Page<ListedAccount>, Error> {
-        let (
-            Page {
-                items: mut rows,
-                next,
-            },
-            databases,
-        ) = (self.rows(kind, selection).await?, &self.runtime.databases);
+        let Page {
+            items: mut rows,
+            next,
+        } = self.rows(kind, selection).await?;
+        let databases = &self.runtime.databases;
         rows.retain(|row| row.account().is_some());
         let ids: Vec<AccountId> = rows.iter().filter_map(Indexed::account).cloned().collect();
         let (found, ends) = join(databases.find_accounts(&ids), databases.block_ends(&ids)).await;
@@ -110,7 +108,8 @@ impl AccountIndex {
     #[crate::boxed]
     pub async fn rooms(&self, selection: Selection<'_>) -> Result<Page<ListedRoom>, Error> {
         let Page { items: rows, next } = self.rows(Kind::Rooms, selection).await?;
-        let (tenants, mut items) = (self.runtime.databases.tenants_of_rooms(&rows).await?, Vec::new());
+        let tenants = self.runtime.databases.tenants_of_rooms(&rows).await?;
+        let mut items = Vec::new();
         for (row, tenant) in rows.into_iter().zip(tenants) {
             if let Some(Subject::Room(room)) = row.subject
                 && (selection.tenant.is_none() || selection.tenant == tenant.as_ref())

@@ -56,7 +56,8 @@ impl DefaultRooms {
 
     /// Queues the joins of an account that has logged in.
     pub fn logged_in(&self, principal: &Principal) {
-        let (account, tenant) = (&principal.account, principal.tenant());
+        let account = &principal.account;
+        let tenant = principal.tenant();
         let settings = self.runtime.config.directory_of(tenant.as_str());
         let has_rooms = !settings.default_rooms.is_empty() || !settings.default_room_ids.is_empty();
         let is_person = !principal.is_bot && !self.runtime.ids.is_address(account.as_str());
@@ -112,7 +113,8 @@ impl DefaultRooms {
     /// Every node and data centre derives the same ID from the name, so concurrent logins found only one room.
     #[crate::boxed]
     async fn join_named(&self, person: &Principal, name: &str) -> Result<(), Error> {
-        let (databases, tenant) = (&self.runtime.databases, person.tenant());
+        let databases = &self.runtime.databases;
+        let tenant = person.tenant();
         for generation in 0..GENERATIONS {
             let seed = names::default_room_seed(databases.store(), tenant, name, generation);
             let id = RoomId::new(self.runtime.ids.room_id(seed, tenant.as_str()))

@@ -48,7 +48,8 @@ impl Draft {
 
     /// A message or notice between two accounts.
     pub(crate) fn direct(from: &Principal, to: AccountId, operation: Operation, body: Body) -> Self {
-        let (client_id, key_epoch) = (body.client_id(), body.key_epoch());
+        let client_id = body.client_id();
+        let key_epoch = body.key_epoch();
         let sealed = body.seal(from, Some(&to), operation.target());
         let conversation = placement::direct_conversation(&from.account, &to);
         Self::new(from, (conversation, to), operation, sealed)
@@ -77,7 +78,8 @@ impl Draft {
         (direct, in_room): (Operation, RoomOperation),
         body: Bytes,
     ) -> Self {
-        let (me, sealed) = (&from.account, (body, ContentHash::default()));
+        let me = &from.account;
+        let sealed = (body, ContentHash::default());
         match chat {
             Chat::Peer(peer) => Self::new(from, (chat.conversation(me), peer.clone()), direct, sealed),
             Chat::Room(room) => Self::in_room(from, (room.clone(), me.clone()), in_room, sealed),

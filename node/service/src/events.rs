@@ -155,7 +155,8 @@ async fn send_change(
     conversation: ConversationId,
     change: Change,
 ) -> Result<(), Error> {
-    let (event, mut recipients) = (event_of(kind, None), change.affected);
+    let event = event_of(kind, None);
+    let mut recipients = change.affected;
     if let Some([one, other]) = &change.parties {
         if runtime.config.tenants.enabled && runtime.tenant_of(one).await? != runtime.tenant_of(other).await?
         {

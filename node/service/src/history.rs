@@ -137,10 +137,8 @@ impl History {
                 (Visibility::all(), reader.await?.head)
             }
         };
-        let (databases, shape) = (
-            &self.runtime.databases,
-            PageShape::overlapping(with_reactions).up_to(head),
-        );
+        let databases = &self.runtime.databases;
+        let shape = PageShape::overlapping(with_reactions).up_to(head);
         let PageRange { range, limit } = wanted;
         let page = databases.annotated_history(&conversation, &visibility, range, limit, usize::MAX, shape);
         Ok(items(page.await?.messages, viewer))
@@ -164,7 +162,9 @@ impl History {
     #[crate::boxed]
     pub async fn undelivered(&self, principal: &Principal) -> Result<Vec<Arc<Entry>>, Error> {
         let Principal { account, class, .. } = principal;
-        let (databases, mut entries, mut bytes) = (&self.runtime.databases, Vec::new(), 0);
+        let databases = &self.runtime.databases;
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         for waiting in self.waiting(principal).await? {
             if bytes >= WAITING_BYTES_MAX {
                 break;
@@ -188,12 +188,15 @@ impl History {
     #[crate::boxed]
     pub async fn confirm(&self, principal: &Principal, ids: &HashSet<i64>) -> Result<(), Error> {
         let Principal { account, class, .. } = principal;
-        let (databases, mut unseen, mut bytes) = (&self.runtime.databases, ids.clone(), 0);
+        let databases = &self.runtime.databases;
+        let mut unseen = ids.clone();
+        let mut bytes = 0;
         for waiting in self.waiting(principal).await? {
             if bytes >= WAITING_BYTES_MAX && unseen.is_empty() {
                 break;
             }
-            let (mut last, mut is_gapless) = (None, true);
+            let mut last = None;
+            let mut is_gapless = true;
             for entry in databases
                 .waiting_entries(account, *class, &waiting, WAITING_MAX)
                 .await?

@@ -78,7 +78,8 @@ impl Importer {
     #[crate::boxed]
     pub async fn import(&self, body: &[u8], mode: Mode, options: Options) -> Result<BatchResult, Error> {
         let lines = lines(body)?;
-        let (mut records, mut invalid) = (Vec::with_capacity(lines.len()), Vec::new());
+        let mut records = Vec::with_capacity(lines.len());
+        let mut invalid = Vec::new();
         for (index, line) in lines.iter().enumerate() {
             match Record::from_line(line) {
                 Ok(record) => records.extend(record.map(|record| (index, record))),

@@ -36,7 +36,8 @@ pub(crate) async fn list_own(databases: &Databases, owner: &AccountId) -> Result
 }
 
 pub(crate) async fn list_room(databases: &Databases, owner: &AccountId, room: &RoomId) -> Result<(), Error> {
-    let (conversation, what) = (placement::room_conversation(room), Listed::Room(room.clone()));
+    let conversation = placement::room_conversation(room);
+    let what = Listed::Room(room.clone());
     list(databases, owner, ListedConversation { conversation, what }).await
 }
 

@@ -145,7 +145,8 @@ impl Lists {
             pending = &pending[details.len()..];
             for (index, mut details) in wanted.iter().zip(details) {
                 details.is_hidden &= !with_hidden;
-                let (mut item, store) = (items[*index], principal.local_store);
+                let mut item = items[*index];
+                let store = principal.local_store;
                 let revision = store.and_then(|store| store.revision(item.key, &details));
                 let conversation = view::conversation(&candidates[*index], details, revision);
                 item.timestamp_ns = conversation
@@ -169,7 +170,8 @@ impl Lists {
             .databases
             .inbox_list(Changes::default(), account)
             .await?;
-        let (all, external) = (list.conversations(), self.external(account).await?);
+        let all = list.conversations();
+        let external = self.external(account).await?;
         let (active, _) = self.active(account, &all, false).await?;
         let mut candidates = self.candidates(account, &active, &external, Urgency::Now).await?;
         candidates.retain(|Candidate { summary, .. }| {
@@ -214,7 +216,8 @@ impl Lists {
         }
         let entries = Vec::from_iter(conversations.iter().map(|(_, listed)| (account, listed)));
         let found = self.runtime.databases.are_active(&entries).await;
-        let (mut active, mut unknown) = (Vec::new(), Vec::new());
+        let mut active = Vec::new();
+        let mut unknown = Vec::new();
         for (conversation, is_active) in conversations.iter().zip(found) {
             match is_active {
                 Err(_) if allows_partial => unknown.push(conversation.0.key()),
@@ -290,7 +293,8 @@ impl Lists {
         let databases = &self.runtime.databases;
         let mut details = databases.inbox_details(queries, PREVIEWS).await?;
         drop_blocked(databases, account, &mut details).await;
-        let (mut indexes, mut messages) = (Vec::new(), Vec::new());
+        let mut indexes = Vec::new();
+        let mut messages = Vec::new();
         for (index, (query, details)) in queries.iter().zip(&details).enumerate() {
             if let Some(preview) = &details.preview
                 && preview.may_be_edited

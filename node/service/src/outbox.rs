@@ -121,7 +121,9 @@ impl Outbox {
     /// Returns when another node owns the outbox, or the database has been closed.
     async fn deliver(&self) {
         let mut schedule = Schedule::new(self.consumer.limits().batch_max.min(MAX_EVENTS_READ));
-        let (mut waiting, mut counted, mut errors) = (Waiting::default(), Instant::now(), 0);
+        let mut waiting = Waiting::default();
+        let mut counted = Instant::now();
+        let mut errors = 0;
         loop {
             let (due, step) = schedule.next_step();
             pause(due.since_ms(clock::now())).await;

@@ -123,7 +123,8 @@ impl Push {
         };
         for entry in &runtime.config.tenants.list {
             if let Some(own) = &entry.push {
-                let (tenant, config) = (Tenant::new(&entry.domain), own.within(&runtime.config.push));
+                let tenant = Tenant::new(&entry.domain);
+                let config = own.within(&runtime.config.push);
                 let app = App::new(&runtime, &config, Some(tenant.clone()))?;
                 apps.own.insert(tenant, app);
             }

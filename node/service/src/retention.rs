@@ -94,7 +94,8 @@ impl Job for Scan {
 impl Scan {
     #[crate::boxed]
     async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
-        let (databases, name) = (&self.runtime.databases, run.database());
+        let databases = &self.runtime.databases;
+        let name = run.database();
         let pause = Duration::from_millis(self.runtime.config.storage.retention.pause_millis);
         let labels = [attribute(&names::DATABASE_NAME, name.as_str().to_owned())];
         loop {

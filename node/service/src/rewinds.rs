@@ -38,7 +38,8 @@ pub async fn acknowledge(runtime: &Runtime, epoch: u64) -> Result<(), Refused> {
 /// Announces a switchover that loses nothing, or withdraws that with 0 seconds. Returns the end in Unix milliseconds.
 #[crate::boxed]
 pub async fn announce_switchover(runtime: &Runtime, database: &str, seconds: u32) -> Result<i64, Refused> {
-    let (databases, duration) = (&runtime.databases, Duration::from_secs(seconds.into()));
+    let databases = &runtime.databases;
+    let duration = Duration::from_secs(seconds.into());
     if duration > SWITCHOVER_MAX {
         return Err(Refused::Invalid(
             "seconds",

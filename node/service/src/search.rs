@@ -94,7 +94,8 @@ impl Search {
             let problem = format!("text: {} bytes; valid: 1 to {TEXT_BYTES_MAX}", text.len());
             return Err(Error::Invalid(problem));
         }
-        let (viewer, config) = (&principal.account, &self.runtime.config.search);
+        let viewer = &principal.account;
+        let config = &self.runtime.config.search;
         let scope = chat.as_ref().map(|chat| chat.conversation(viewer));
         let identity = [
             viewer.as_bytes(),
@@ -185,7 +186,8 @@ impl Scanner<'_> {
     /// match ignore the limits, so that every request makes progress.
     #[crate::boxed]
     async fn page(&mut self, mut bytes: usize, bytes_max: usize) -> Result<Vec<TimHistoryItem>, Error> {
-        let (mut page, mut pause) = (Vec::new(), None);
+        let mut page = Vec::new();
+        let mut pause = None;
         while page.len() < self.limit {
             match self.merge.step() {
                 Some(Step::Match(item)) => {
@@ -218,7 +220,8 @@ impl Scanner<'_> {
 
     /// Scans one slice of a conversation.
     async fn scan(&mut self, index: usize, up_to: Mid) -> Result<(), Error> {
-        let (search, chat) = (self.search, &self.chats[index]);
+        let search = self.search;
+        let chat = &self.chats[index];
         let (visibility, head) = match self.visibilities.remove(&index) {
             Some(visibility) => visibility,
             None => match search.access.readable_with_head(self.viewer, chat).await {
@@ -230,11 +233,10 @@ impl Scanner<'_> {
                 visibility => visibility?,
             },
         };
-        let (conversation, range) = (chat.conversation(self.viewer), HistoryRange::up_to(Some(up_to)));
-        let (databases, count) = (
-            &search.runtime.databases,
-            SLICE_MESSAGES.min(self.budget.messages),
-        );
+        let conversation = chat.conversation(self.viewer);
+        let range = HistoryRange::up_to(Some(up_to));
+        let databases = &search.runtime.databases;
+        let count = SLICE_MESSAGES.min(self.budget.messages);
         let shape = PageShape::MESSENGER.up_to(head);
         let read = databases.annotated_history(&conversation, &visibility, range, count, SLICE_BYTES, shape);
         let AnnotatedPage { messages, is_cut } = read.await?;
@@ -244,7 +246,9 @@ impl Scanner<'_> {
             .map(|(entry, annotated)| entry.body.len() + annotated.bytes());
         self.budget.bytes = self.budget.bytes.saturating_sub(sizes.sum::<usize>() as u64);
         self.budget.messages = self.budget.messages.saturating_sub(messages.len().max(1) as u32);
-        let (mut matches, mut last, mut done) = (Vec::new(), None, 0);
+        let mut matches = Vec::new();
+        let mut last = None;
+        let mut done = 0;
         for (entry, annotated) in &messages {
             if matches.len() == self.limit {
                 break;

@@ -117,7 +117,8 @@ impl Streams {
             writer: from.account.clone(),
             id: start.id,
         };
-        let ((reply, outcome), (notify, stopped)) = (oneshot::channel(), oneshot::channel());
+        let (reply, outcome) = oneshot::channel();
+        let (notify, stopped) = oneshot::channel();
         let stoppable: Arc<dyn Stoppable> = Arc::<Shared>::clone(&shared);
         let task = task::Task {
             storing: self.open.registry.insert(name.clone(), &stoppable),

@@ -56,7 +56,8 @@ async fn is_valid(runtime: &Runtime, room: &Room, invitation: &Invitation) -> Re
     let Some(inviter) = invitation.inviter.as_ref().filter(|_| room.upholds(invitation)) else {
         return Ok(false);
     };
-    let (databases, invitee) = (&runtime.databases, std::slice::from_ref(&invitation.invitee));
+    let databases = &runtime.databases;
+    let invitee = std::slice::from_ref(&invitation.invitee);
     let (row, is_deleted, blocked_until, blockers) = join4(
         databases.room_member(&room.id, inviter),
         databases.is_deleted(inviter),
@@ -142,7 +143,8 @@ pub(crate) async fn withdraw_by(runtime: &Runtime, room: &RoomId, inviter: &Acco
     if !has_invitations(runtime) {
         return Ok(());
     }
-    let (conversation, mut after) = (placement::room_conversation(room), None);
+    let conversation = placement::room_conversation(room);
+    let mut after = None;
     loop {
         let databases = &runtime.databases;
         let mut page = databases.invitations(&conversation, after.as_ref(), PAGE).await?;
@@ -181,7 +183,8 @@ async fn sweep(
     conversation: ConversationId,
     barred: BTreeMap<AccountId, i64>,
 ) -> Result<(), Report> {
-    let (databases, mut after) = (&runtime.databases, None);
+    let databases = &runtime.databases;
+    let mut after = None;
     let room = databases.conversation_state(&conversation).await?.room;
     if room.is_none_or(|room| room.cancelled || (!room.private && barred.is_empty())) {
         return Ok(());
@@ -228,10 +231,8 @@ async fn withdraw_each(runtime: &Runtime, room: &RoomId, ended: Vec<Invitation>)
 
 #[crate::boxed]
 async fn withdraw(runtime: &Runtime, room: RoomId, invitee: AccountId) -> Result<(), Report> {
-    let (from, operation) = (
-        Principal::administered(invitee.clone(), None),
-        RoomOperation::Decline,
-    );
+    let from = Principal::administered(invitee.clone(), None);
+    let operation = RoomOperation::Decline;
     let Draft { submission, .. } = Draft::in_room(&from, (room, invitee), operation, Default::default());
     if let Some(report) = runtime.databases.write_error_of(&submission.conversation) {
         return Err(report);

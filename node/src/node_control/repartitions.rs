@@ -86,7 +86,8 @@ fn reply(node: &Layers, operation: &str, result: Result<(), Report>) -> api::Rep
 
 fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
     use api::RepartitionOperation::{Merge, Move, Split, Unspecified};
-    let (at, target) = (Slot(message.at), message.target_database.clone());
+    let at = Slot(message.at);
+    let target = message.target_database.clone();
     let invalid = |detail: &str| Err(Report::new(&causes::REQUEST_INVALID, detail));
     if message.operation_id.len() > OPERATION_ID_BYTES_MAX {
         return invalid(&format!(
@@ -121,7 +122,8 @@ fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
 /// Returns a repartition with its current measurements. The caller must not hold a borrow of the control group's view.
 fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
     let status = Status::of(&node.control, &node.repartition, held);
-    let (progress, settings) = (&held.progress, &held.settings);
+    let progress = &held.progress;
+    let settings = &held.settings;
     let operation = match progress.plan.kind {
         Kind::Split => api::RepartitionOperation::Split,
         Kind::Move => api::RepartitionOperation::Move,

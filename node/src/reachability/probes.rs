@@ -47,7 +47,8 @@ pub(crate) async fn witness(node: &Layers, request: proto::Dependency) -> bool {
 
 #[tim_macros::boxed]
 async fn probe(node: &Layers, dependency: &Dependency) -> Probe {
-    let (service, name) = (&node.service, dependency.name.as_str());
+    let service = &node.service;
+    let name = dependency.name.as_str();
     let attempt = match dependency.kind {
         Kind::Database => return node.databases.reach(name, TIMEOUT).await,
         Kind::AttachmentStore => Some(service.attachments.reach().boxed()),

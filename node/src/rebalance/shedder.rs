@@ -77,7 +77,8 @@ impl Shedder {
         let first = random::number() as usize % candidates.len().max(1);
         candidates.rotate_left(first);
         candidates.truncate(count * CANDIDATES_PER_MOVE);
-        let (began, mut moves) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut moves = Vec::new();
         for session in candidates {
             if moves.len() == count || began.elapsed() >= PACE {
                 break;

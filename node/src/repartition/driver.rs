@@ -109,7 +109,8 @@ impl Driver {
     async fn coordinate(&self, term: Term, mut known: Repartition) {
         let operation = known.progress.plan.operation.clone();
         tracing::info!(tim.repartition.id = operation.0, term = term.0, phase = ?known.progress.phase, "coordinating");
-        let (mut status, mut view) = (self.control.status(), self.control.view());
+        let mut status = self.control.status();
+        let mut view = self.control.view();
         status.mark_changed();
         view.mark_changed();
         let config = limits(&known);
@@ -135,7 +136,9 @@ impl Driver {
                     if effect == Effect::Stop {
                         return;
                     }
-                    let (driver, steps, operation) = (self.clone(), Arc::clone(&steps), operation.clone());
+                    let driver = self.clone();
+                    let steps = Arc::clone(&steps);
+                    let operation = operation.clone();
                     tasks.spawn(async move { driver.perform(effect, &steps, operation, term).await });
                 }
             }
@@ -200,7 +203,8 @@ impl Driver {
         if progress.phase.is_final() {
             progress.statistics.finished_ms = clock::wall_ms();
         }
-        let (operation, phase) = (progress.plan.operation.0.clone(), progress.phase.clone());
+        let operation = progress.plan.operation.0.clone();
+        let phase = progress.phase.clone();
         match self.control.propose(Command::Report { term, progress }).await {
             Ok(()) => {
                 tracing::info!(

@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn rate_follows_recent_chunks_in_bounded_memory() {
-        let (mut rate, start) = (Rate::default(), Instant::now());
+        let mut rate = Rate::default();
+        let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
         assert_eq!(rate.sample(at(0), 0), None);
         for millis in 1..60_000 {

@@ -74,7 +74,8 @@ impl Request {
 
     /// Refuses slots that do not fit the map.
     pub(super) fn check_slots(&self, map: &PartitionMap) -> Result<(), Report> {
-        let (slot, is_split) = (self.first_slot(), self.kind() == Kind::Split);
+        let slot = self.first_slot();
+        let is_split = self.kind() == Kind::Split;
         let cause = if is_split {
             &causes::SLOT_INVALID
         } else {

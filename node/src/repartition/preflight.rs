@@ -45,7 +45,8 @@ async fn check_version(links: &Links, peer: &NodeName) -> Result<(), Report> {
         let observed = format!("{peer} did not report its version");
         return Err(Report::new(&node_causes::NODE_UNREACHABLE, observed));
     };
-    let (theirs, ours) = (support.supported, FeatureLevel::SUPPORTED);
+    let theirs = support.supported;
+    let ours = FeatureLevel::SUPPORTED;
     if theirs == ours {
         return Ok(());
     }

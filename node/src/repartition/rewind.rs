@@ -64,11 +64,9 @@ pub(super) fn duty(store: &Store, state: &ControlState) -> Duty {
             Duty::Coordinate
         };
     };
-    let (plan, began, epoch) = (
-        &running.progress.plan,
-        running.options.rewind_epoch,
-        summary.repair.epoch,
-    );
+    let plan = &running.progress.plan;
+    let began = running.options.rewind_epoch;
+    let epoch = summary.repair.epoch;
     let sides = [&plan.source, &plan.target];
     let is_involved = sides
         .iter()
@@ -149,7 +147,8 @@ impl Driver {
         let store = self.databases.store();
         if let Some(running) = running {
             // Its coordinator may have marked them again. One that is down and serves nothing aborts it when it gets the epoch.
-            let (plan, map) = (&running.progress.plan, self.databases.map());
+            let plan = &running.progress.plan;
+            let map = self.databases.map();
             for name in [&plan.source, &plan.target] {
                 if !self.is_dispensable(name, &map) {
                     repartition::abort_repartitions(&store.database(name)?).await?;
@@ -175,7 +174,8 @@ impl Driver {
         } else {
             PUBLISHED_SETTING
         };
-        let (name, value) = (setting.to_owned(), epoch.to_string());
+        let name = setting.to_owned();
+        let value = epoch.to_string();
         Ok(self.control.propose(Command::Set { name, value }).await?)
     }
 
@@ -238,10 +238,8 @@ impl Driver {
             if until <= range.from || map.end_of(range.from) <= from {
                 continue;
             }
-            let (holder, mut wait) = (
-                self.databases.store().database(&range.database)?,
-                StandbyWait::default(),
-            );
+            let holder = self.databases.store().database(&range.database)?;
+            let mut wait = StandbyWait::default();
             if let Some(reason) = wait.poll(&holder, range.from).await? {
                 tracing::warn!(
                     code = AWAITING_STANDBYS.code,
@@ -306,10 +304,8 @@ mod tests {
                 format!("TIM-R129 a database went back in time; database {database} serves the range");
             Phase::Ended(Ending::Failed(reason))
         };
-        let (undoing, returning) = (
-            Phase::Undoing(Ending::Canceled),
-            Phase::RollingBack(Rollback::CuttingOver),
-        );
+        let undoing = Phase::Undoing(Ending::Canceled);
+        let returning = Phase::RollingBack(Rollback::CuttingOver);
         // The phase, whether a rollback is requested, and the outcomes if the source or the target has the range.
         for (phase, rollback, at_source, at_target) in [
             (Phase::Copying, false, failed("d0"), Phase::Completed),

@@ -79,7 +79,8 @@ mod tests {
     use super::*;
 
     fn waits(observations: &[(u64, Standbys)]) -> Vec<bool> {
-        let (mut wait, start) = (StandbyWait::default(), Instant::now());
+        let mut wait = StandbyWait::default();
+        let start = Instant::now();
         let observe = |(seconds, standbys): &(u64, Standbys)| {
             wait.observe(*standbys, start + Duration::from_secs(*seconds))
                 .is_some()

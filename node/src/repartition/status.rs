@@ -73,7 +73,8 @@ impl Status {
     }
 
     fn new(held: &Repartition, measured: Option<Measurements>, coordinator: Option<String>) -> Self {
-        let (progress, plan) = (&held.progress, &held.progress.plan);
+        let progress = &held.progress;
+        let plan = &held.progress.plan;
         let statistics = &progress.statistics;
         let measured =
             measured.filter(|measured| measured.operation == plan.operation.0 && !progress.phase.is_final());

@@ -80,7 +80,8 @@ impl Steps {
         if matches!(step, Step::Close { .. }) {
             self.state.lock().closed.get_or_insert_with(Instant::now);
         }
-        let (limit, started) = (self.limit(step), Instant::now());
+        let limit = self.limit(step);
+        let started = Instant::now();
         let result = match tokio::time::timeout(limit, self.execute(plan, term, step)).await {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
@@ -212,7 +213,8 @@ impl Steps {
         let mut state = self.state.lock();
         let is_exclusive = matches!(step, Step::DrainExclusively { .. });
         if is_exclusive {
-            let (code, source) = (causes::SLOWING_WRITERS.code, &plan.source);
+            let code = causes::SLOWING_WRITERS.code;
+            let source = &plan.source;
             let reason = format!(
                 "{code} writes to the range in database {source} are slowed; {left} changes are waiting"
             );
@@ -257,12 +259,14 @@ impl Steps {
 
 /// Returns the reason that is shown after an aborted cutover.
 pub(super) fn pause_exceeded(limit: Duration) -> String {
-    let (code, millis) = (causes::PAUSE_EXCEEDED.code, limit.as_millis());
+    let code = causes::PAUSE_EXCEEDED.code;
+    let millis = limit.as_millis();
     format!("{code} the last cutover would have paused writes for more than {millis} ms")
 }
 
 fn timed_out(plan: &Plan, step: &Step) -> String {
-    let (source, target) = (&plan.source, &plan.target);
+    let source = &plan.source;
+    let target = &plan.target;
     let work = match step {
         Step::PrepareTarget => format!("preparing database {target}"),
         Step::CopyChunk | Step::DrainChanges | Step::DrainExclusively { .. } => {

@@ -104,7 +104,8 @@ async fn begin_trust(
     (tls, supervisor): (&ListenersTls, &mut Supervisor),
 ) -> (Trust, Arc<ArcSwap<KeyRing>>, StorageKeys) {
     let (reloader, keys) = secrets(config, name, health).await;
-    let (trust, ring) = (reloader.trust(), reloader.keys());
+    let trust = reloader.trust();
+    let ring = reloader.keys();
     let reload_interval = Duration::from_millis(config.trust.reload_interval_millis);
     tls.begin(&trust, reload_interval, health, supervisor);
     supervisor.run(
@@ -128,7 +129,8 @@ pub(super) async fn build(
     let advertise = advertised(&config, sockets.peer_address).await;
     let tags = keys.password_tags().clone();
     let presence_keys = redis_presence::Keys::new(&config.node.cluster_id, keys.presence())?;
-    let (settings_agreed, rotation) = (Arc::<AtomicBool>::default(), Arc::<Rotation>::default());
+    let settings_agreed = Arc::<AtomicBool>::default();
+    let rotation = Arc::<Rotation>::default();
     let databases = databases(&config, keys, &health, Arc::clone(&settings_agreed))?;
     let addresses = sockets.addresses(advertise);
     let gossip = gossip(&config, &name, advertise, sockets.gossip, ring, databases.store());

@@ -63,7 +63,8 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
 /// Waits until every database is open or has failed again. Requests are refused while it is being checked, and an earlier
 /// failure may be from before its server started.
 async fn until_checked(node: &Layers) {
-    let (databases, mut opened) = (&node.databases, node.databases.opened());
+    let databases = &node.databases;
+    let mut opened = node.databases.opened();
     let begun = tokio::time::Instant::now();
     let retried_after = Duration::from_millis(node.config.storage.retry_interval_millis).saturating_mul(2);
     let has_failed = |name: &_| begun.elapsed() >= retried_after && databases.error_at(name).is_some();

@@ -23,7 +23,8 @@ pub(super) async fn secrets(
     health: &HealthRegistry,
 ) -> (TrustReloader, StorageKeys) {
     let reloader = wait_for(health, Component::Trust, || trust(config, name)).await;
-    let (file, retired) = (&config.trust.storage_key_file, config.trust.retired_storage_keys);
+    let file = &config.trust.storage_key_file;
+    let retired = config.trust.retired_storage_keys;
     let keys = wait_for(health, Component::Trust, || storage_key::load(file, retired)).await;
     (reloader, keys)
 }

@@ -42,7 +42,8 @@ impl Rewind {
     /// Returns `None` if there has been none, and until a database is open: the control group knows only the epoch, so a
     /// starting node would report an old repair as pending.
     pub(crate) fn of(runtime: &Runtime) -> Option<Self> {
-        let (databases, grace_days) = (&runtime.databases, runtime.config.storage.rewind_grace_days);
+        let databases = &runtime.databases;
+        let grace_days = runtime.config.storage.rewind_grace_days;
         if databases.opened().borrow().is_empty() {
             return None;
         }

@@ -51,7 +51,9 @@ mod tests {
 
     #[test]
     fn only_a_database_that_stays_slow_is_named() {
-        let (health, mut slow, start) = (HealthRegistry::default(), SlowCommits::default(), Instant::now());
+        let health = HealthRegistry::default();
+        let mut slow = SlowCommits::default();
+        let start = Instant::now();
         for (second, millis, count) in [
             (0, 2_000, 0),
             (10, 2_000, 0),

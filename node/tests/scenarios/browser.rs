@@ -110,7 +110,8 @@ async fn update_split(cluster: &TestCluster, settings: SplitSettings) {
 async fn settle(cluster: &TestCluster) {
     let settled = |_, body: &str| {
         let status: Value = serde_json::from_str(body).unwrap_or_default();
-        let (voters, level) = (status["control"]["voters"].as_array(), &status["featureLevel"]);
+        let voters = status["control"]["voters"].as_array();
+        let level = &status["featureLevel"];
         voters.map(Vec::len) == Some(cluster.nodes.len()) && level["active"] == level["supported"]
     };
     cluster.until(0, "/status", "settled", settled).await;
@@ -191,7 +192,8 @@ async fn serve(socket: TcpStream) -> Option<()> {
         }
     }
     let mut deployment = Deployment::default();
-    let (mut network, mut peer_url) = (None, None);
+    let mut network = None;
+    let mut peer_url = None;
     let cluster = if options.federation {
         let network = network.insert(Federation::start(&[1, 1]).await);
         peer_url = Some(format!("http://127.0.0.1:{}/", network[BETA].port(0)));
@@ -204,7 +206,8 @@ async fn serve(socket: TcpStream) -> Option<()> {
     } else {
         &mut cluster
     };
-    let (mut port, mut _nginx) = (cluster.port(0), None);
+    let mut port = cluster.port(0);
+    let mut _nginx = None;
     if let Some(prefix) = &options.prefix {
         let block;
         (port, block) = http_proxy(prefix, port, X_FORWARDED_FOR);

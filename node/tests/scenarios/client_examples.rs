@@ -172,10 +172,8 @@ fn each_example_has_at_most_60_lines() {
         "../bot/bot.py",
     ] {
         let text = std::fs::read_to_string(examples().join(file)).unwrap();
-        let (lines, widest) = (
-            text.lines().count(),
-            text.lines().map(|line| line.chars().count()).max(),
-        );
+        let lines = text.lines().count();
+        let widest = text.lines().map(|line| line.chars().count()).max();
         assert!(lines <= 60, "{file} has {lines} lines");
         assert!(widest <= Some(130), "{file} has a line of {widest:?} characters");
     }
@@ -297,7 +295,8 @@ async fn python_bot_streams_its_answer_to_a_signed_webhook() {
     session.add_friend(&bot).await;
     session.notice(business::FRIEND).await;
     session.say(&bot, "你好 & one two three four five six").await;
-    let (question, answer) = (session.message().await, session.message().await);
+    let question = session.message().await;
+    let answer = session.message().await;
     let text = answer.data_string.unwrap();
     assert_eq!(text, "You said: 你好 & one two three four five six ");
     assert_eq!(
@@ -326,12 +325,14 @@ data: [DONE]
 #[tokio::test]
 #[ignore = "needs Python; run by e2e/test-all.sh processes"]
 async fn python_assistant_answers_a_mention_with_context_and_ignores_bots() {
-    let (it, model) = (Administered::start(1, "").await, Receiver::start().await);
+    let it = Administered::start(1, "").await;
+    let model = Receiver::start().await;
     model.says(COMPLETION.as_bytes());
     let url = format!("http://127.0.0.1:{}/v1", model.port);
     let (_example, bot, _) = start_bot(&it, "assistant.py", &url).await;
     let (_, other) = it.api("POST", "/bots", json!({"name": "other"})).await;
-    let (alice, other) = (it.register("alice").await, other["account"].as_str().unwrap());
+    let alice = it.register("alice").await;
+    let other = other["account"].as_str().unwrap();
     let mut session = Raw::online(it.cluster.port(0), "alice", None, Encoding::Json).await;
     let room = session.new_room(PRIVATE, &[bot.as_str(), other]).await;
     let profile = format!("/accounts/{alice}/profile");
@@ -379,7 +380,8 @@ async fn python_assistant_shows_and_logs_each_failure_of_the_model() {
     const HALF: &str = r#"data: {"choices": [{"delta": {"content": "Half"}}]}"#;
     const CUT: &str = r#"data: {"choices": [{"delta": {"content": "Cut"}, "finish_reason": "length"}]}"#;
     const SORRY: &str = "Sorry, I could not get an answer from the model. Please try again later.";
-    let (it, model) = (Administered::start(1, "").await, Receiver::start().await);
+    let it = Administered::start(1, "").await;
+    let model = Receiver::start().await;
     let url = format!("http://127.0.0.1:{}/v1", model.port);
     let (mut example, bot, _) = start_bot(&it, "assistant.py", &url).await;
     it.register("alice").await;

@@ -124,7 +124,8 @@ async fn first_failure(mode: Mode, policy: Policy, seeds: Vec<u64>) -> Option<St
         Mode::Federation => generator::federated_history,
         _ => generator::history_with_retries,
     };
-    let (mut first, mut cached_syncs) = (None, runner.subject.cached_syncs().await);
+    let mut first = None;
+    let mut cached_syncs = runner.subject.cached_syncs().await;
     for seed in seeds {
         let Err(violation) = runner.run(&generate(seed)).await else {
             if matches!(mode, Mode::Cluster | Mode::DataCenters) {

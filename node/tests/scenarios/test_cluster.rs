@@ -31,7 +31,8 @@ async fn time_waits_for_a_working_thread() {
 async fn nodes_follow_the_clock_and_no_timeout_fires_early() {
     let cluster = TestCluster::start(3, &["d0", "d1"]).await;
     let uptime = async || cluster.status(2).await["uptimeSeconds"].as_u64().unwrap();
-    let (before, started) = (uptime().await, Instant::now());
+    let before = uptime().await;
+    let started = Instant::now();
     let wall = tim_environment::clock::unix_time();
     cluster.friends("alice", "bob").await;
     cluster.advance(Duration::from_mins(1)).await;

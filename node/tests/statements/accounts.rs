@@ -212,7 +212,8 @@ async fn a_blocked_account(stage: &Stage) {
 
 async fn a_wrong_password(stage: &Stage) {
     stage.register("alice").await;
-    let (name, nobody) = (stage.name("alice"), stage.name("nobody"));
+    let name = stage.name("alice");
+    let nobody = stage.name("nobody");
     let (ack, mut client) = log_in(stage, &raw::auth(&name, "guess")).await;
     assert_eq!(refusal(&ack), 4105);
     for wrong in [

@@ -87,7 +87,8 @@ async fn not_joining(stage: &Stage) {
 async fn refusing(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, PRIVATE).await;
     let mut carol = stage.person(stage.far(), "carol").await;
-    let (id, member) = (carol.id.clone(), bob.id.clone());
+    let id = carol.id.clone();
+    let member = bob.id.clone();
     for (account, code) in [(&id, 4109), (&member, 4103)] {
         let refused = refused(&mut alice, business::REFUSE_ROOM, &room, Some(account)).await;
         assert_eq!(refused, code, "no application");
@@ -126,7 +127,9 @@ async fn notices_wait(stage: &Stage) {
 async fn pulling(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, PRIVATE).await;
     let mut carol = stage.person(stage.far(), "carol").await;
-    let (bob_id, carol_id, alice_id) = (bob.id.clone(), carol.id.clone(), alice.id.clone());
+    let bob_id = bob.id.clone();
+    let carol_id = carol.id.clone();
+    let alice_id = alice.id.clone();
     assert_eq!(
         refused(&mut bob, business::PULL_ROOM, &room, Some(&carol_id)).await,
         4105,
@@ -182,7 +185,9 @@ async fn a_lost_role(stage: &Stage) {
 async fn kicking(stage: &Stage) {
     let (mut alice, mut bob, room) = room_of_two(stage, OPEN).await;
     let mut carol = stage.person(stage.far(), "carol").await;
-    let (bob_id, carol_id, alice_id) = (bob.id.clone(), carol.id.clone(), alice.id.clone());
+    let bob_id = bob.id.clone();
+    let carol_id = carol.id.clone();
+    let alice_id = alice.id.clone();
     done(&mut alice, business::PULL_ROOM, &room, Some(&carol_id)).await;
     assert_eq!(
         refused(&mut carol, business::KICK_ROOM, &room, Some(&bob_id)).await,
@@ -264,7 +269,8 @@ async fn lists_of_blocks(stage: &Stage) {
     assert_eq!(banned, (node_kind::BANNED_MEMBERS, vec![id]));
     bob.asks(business::BLOCK_ROOM_MEMBER_LIST, &room).await;
     bob.has_nothing_of(Command::Nodes).await;
-    let (other, carol) = (alice.new_room(OPEN, &[]).await, stage.register("carol").await);
+    let other = alice.new_room(OPEN, &[]).await;
+    let carol = stage.register("carol").await;
     done(&mut alice, business::PULL_ROOM, &other, Some(&bob.id)).await;
     done(&mut alice, business::BLOCK_ROOM_MEMBER, &other, Some(&carol)).await;
     // Of the members, only leaders see the list.

@@ -51,10 +51,8 @@ async fn members(stage: &Stage) {
 
 async fn new_room(stage: &Stage) {
     let mut alice = stage.person(stage.near(), "alice").await;
-    let (one, other) = (
-        alice.new_room(OPEN, &[]).await,
-        alice.new_room(PRIVATE, &[]).await,
-    );
+    let one = alice.new_room(OPEN, &[]).await;
+    let other = alice.new_room(PRIVATE, &[]).await;
     assert_ne!(one, other);
     // Every type but 1 creates an open room.
     for kind in [0, 7] {
@@ -180,9 +178,11 @@ type Failure<'a> = (usize, i32, &'a str, Option<usize>, i32, bool);
 async fn failed_operations(stage: &Stage) {
     let (mut alice, bob, open) = room_of_two(stage, OPEN).await;
     let carol = stage.person(stage.far(), "carol").await;
-    let (private, unknown) = (alice.new_room(PRIVATE, &[]).await, unknown_room());
+    let private = alice.new_room(PRIVATE, &[]).await;
+    let unknown = unknown_room();
     done(&mut alice, business::BLOCK_ROOM_MEMBER, &private, Some(&carol.id)).await;
-    let (mut people, [a, b, c]) = ([alice, bob, carol], [0, 1, 2]);
+    let mut people = [alice, bob, carol];
+    let [a, b, c] = [0, 1, 2];
     #[rustfmt::skip]
     let cases: &[Failure<'_>] = &[
         (b, business::ADD_ROOM, &open, None, 4101, true),

@@ -281,7 +281,8 @@ async fn push_permission(stage: &Stage) {
 
 async fn unsubscribed(stage: &Stage) {
     let (mut alice, mut bob) = stage.non_friends().await;
-    let (one, other) = (alice.create_room().await, alice.create_room().await);
+    let one = alice.create_room().await;
+    let other = alice.create_room().await;
     for room in [&one, &other] {
         assert!(bob.subscribe(room, false).await.ok);
     }

@@ -68,7 +68,8 @@ impl TestCluster {
         body: &[u8],
     ) -> (u16, Value) {
         let port = self.nodes[node % self.nodes.len()].admin_port;
-        let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1{path}"));
+        let bearer = format!("Bearer {token}");
+        let path = format!("/api/v1{path}");
         let response = http::request_with(port, (method, &path), &[("Authorization", &bearer)], body).await;
         let (code, body) = response.unwrap();
         (code, serde_json::from_slice(&body).unwrap_or_default())

@@ -128,7 +128,9 @@ impl Deployment {
     /// Writes every node's configuration. Running nodes reload it.
     fn configure(&mut self) {
         for own in 0..self.sites.len() {
-            let (name, resync, key) = (NAMES[own], self.sites[own].resync, self.link_key_file(own));
+            let name = NAMES[own];
+            let resync = self.sites[own].resync;
+            let key = self.link_key_file(own);
             let mut text =
                 format!("[data_center]\nname = \"{name}\"\nresync = {resync}\nlink_key_file = {key:?}\n");
             if self.majority_registration {

@@ -269,7 +269,8 @@ impl Federation {
 
     /// Copies a cluster's databases. Its nodes are paused meanwhile, and clients stay connected.
     pub fn backup(&self, site: usize) -> Backup {
-        let (running, directory) = (self.running(site), TempDir::new().unwrap());
+        let running = self.running(site);
+        let directory = TempDir::new().unwrap();
         for index in &running {
             self[site].pause(*index);
         }

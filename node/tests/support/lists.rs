@@ -26,7 +26,8 @@ impl Administered {
 
     /// Returns one field of every page. `path` has a query.
     async fn pages(&self, path: &str, field: &str) -> Vec<Value> {
-        let (mut pages, mut after) = (Vec::new(), String::new());
+        let mut pages = Vec::new();
+        let mut after = String::new();
         loop {
             let page = self.must("GET", &format!("{path}{after}"), Value::Null).await;
             pages.push(page[field].clone());

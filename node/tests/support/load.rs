@@ -84,17 +84,21 @@ impl Pair {
         number: usize,
         pause: Duration,
     ) -> Self {
-        let (one, other) = (format!("sender{number}"), format!("receiver{number}"));
+        let one = format!("sender{number}");
+        let other = format!("receiver{number}");
         let accounts = cluster.friends(&one, &other).await;
         let to = accounts.1.clone();
         let [of_sender, of_receiver] = servers;
         let (sender, mut sender_events) = connect(of_sender, &one).await;
         let (receiver, mut events) = connect(of_receiver, &other).await;
         receiver.request_offline().await.unwrap();
-        let (progress, stop) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+        let progress = Arc::new(AtomicUsize::new(0));
+        let stop = Arc::new(AtomicBool::new(false));
         tokio::spawn(async move { while sender_events.next().await.is_some() {} });
         let pause = Pause::new(pause);
-        let (shown, stopped, pace) = (Arc::clone(&progress), Arc::clone(&stop), pause.clone());
+        let shown = Arc::clone(&progress);
+        let stopped = Arc::clone(&stop);
+        let pace = pause.clone();
         let sent = tokio::spawn(async move {
             let draft = TimMessage::direct(to, operation::NORMAL);
             send_until_stopped(&sender, (&draft, ""), &stopped, &shown, &pace).await

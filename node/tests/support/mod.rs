@@ -405,7 +405,8 @@ impl TestCluster {
         if self.data_center.is_empty() && self.federation.is_empty() {
             return self.listeners.clone();
         }
-        let (border, directory) = (node.border_port, node.directory_port);
+        let border = node.border_port;
+        let directory = node.directory_port;
         format!(
             "border = \"127.0.0.1:{border}\"\ndirectory = \"127.0.0.1:{directory}\"\n{}",
             self.listeners
@@ -419,7 +420,8 @@ impl TestCluster {
     }
 
     fn write_config(&self, index: usize) {
-        let (root, node) = (self.directory.path(), &self.nodes[index]);
+        let root = self.directory.path();
+        let node = &self.nodes[index];
         let seed = |node: &Node| format!("\"127.0.0.1:{}\"", node.peer_port);
         let seeds: Vec<String> = self.nodes.iter().map(seed).collect();
         let databases: Vec<String> = self.databases.iter().map(|name| format!("\"{name}\"")).collect();

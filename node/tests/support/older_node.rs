@@ -68,7 +68,8 @@ impl OlderNode {
             handshaker,
             grace: Duration::ZERO,
         };
-        let (heard, ends) = (Arc::new(Heard::default()), CancellationToken::new());
+        let heard = Arc::new(Heard::default());
+        let ends = CancellationToken::new();
         tokio::spawn(server.serve(nothing_known(Arc::clone(&heard)), ends.clone()));
         membership.set_state(MemberState::Serving).await.unwrap();
         Self {

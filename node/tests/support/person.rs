@@ -66,7 +66,8 @@ impl TestCluster {
 
     /// As [`Self::person`], for an account that is registered already.
     pub async fn person_with_id(&self, index: usize, name: &str, id: &str) -> Person {
-        let (id, raw) = (id.to_owned(), self.login(index, name).await);
+        let id = id.to_owned();
+        let raw = self.login(index, name).await;
         Person { id, raw }
     }
 
@@ -394,7 +395,8 @@ pub fn refusal(ack: &TimAck) -> i32 {
     const PARAMETERS: i32 = 4104;
     assert!(!ack.ok, "{ack:?}");
     let error = ack.error.as_ref().unwrap();
-    let (code, info) = (error.code.unwrap(), error.info.as_deref().unwrap_or_default());
+    let code = error.code.unwrap();
+    let info = error.info.as_deref().unwrap_or_default();
     let is_exact = match info.strip_prefix(tim_catalogue::protocol::INVALID_FIELD.code) {
         Some(text) => text.split_once(':').is_some_and(|(field, _)| field.contains('.')),
         None => info.starts_with("TIM-"),

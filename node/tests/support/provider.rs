@@ -78,7 +78,8 @@ fn now() -> u64 {
 
 /// Calls a route below `/sign-on`.
 pub async fn step(port: u16, name: &str, body: Value) -> Value {
-    let (path, body) = (format!("/sign-on/{name}"), body.to_string());
+    let path = format!("/sign-on/{name}");
+    let body = body.to_string();
     let (status, response) = http::request(port, "POST", &path, body.as_bytes()).await.unwrap();
     let response: Value = serde_json::from_slice(&response).unwrap();
     assert_eq!(status == 200, response["error"].is_null(), "{status} {response}");

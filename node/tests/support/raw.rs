@@ -97,7 +97,8 @@ impl Raw {
         let MaybeTlsStream::Plain(stream) = self.socket.get_ref() else {
             panic!("not a plain connection");
         };
-        let (node, client) = (stream.peer_addr().unwrap(), stream.local_addr().unwrap());
+        let node = stream.peer_addr().unwrap();
+        let client = stream.local_addr().unwrap();
         let addresses = format!(":{:04X} 0100007F:{:04X} ", node.port(), client.port());
         // The node's end of the connection runs the zero-window probe timer, number 4, once nothing more can be sent.
         let is_stalled = |line: &str| {

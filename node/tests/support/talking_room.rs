@@ -33,7 +33,8 @@ impl TalkingRoom {
             .map(|place| format!("talker{number}-{place}"))
             .collect();
         let room = room_of(cluster, &names).await;
-        let (stop, pause) = (Arc::new(AtomicBool::new(false)), Pause::new(pause));
+        let stop = Arc::new(AtomicBool::new(false));
+        let pause = Pause::new(pause);
         let mut members = Vec::new();
         for (place, name) in names.iter().enumerate() {
             let member = Member::begin(
@@ -109,7 +110,9 @@ impl Member {
         let (client, mut events) = client(cluster, name, place).await;
         client.request_offline().await.unwrap();
         let progress = Arc::new(AtomicUsize::new(0));
-        let (sender, shown, stopped) = (client.clone(), Arc::clone(&progress), Arc::clone(stop));
+        let sender = client.clone();
+        let shown = Arc::clone(&progress);
+        let stopped = Arc::clone(stop);
         let draft = TimMessage::to_room(room, operation::NORMAL);
         let words = words_of(name);
         let sent = tokio::spawn(async move {

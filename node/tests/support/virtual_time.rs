@@ -195,7 +195,8 @@ impl tim_environment::clock::Clock for WallClock {
 }
 
 fn drive() {
-    let (mut threads, mut cpu_at_step) = (Threads::default(), 0);
+    let mut threads = Threads::default();
+    let mut cpu_at_step = 0;
     let mut busy_since = Instant::now();
     loop {
         std::thread::sleep((busy_since.elapsed() / 4).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX));

@@ -237,7 +237,8 @@ impl Endpoint {
     /// # Errors
     /// As [`Self::once`].
     pub(crate) async fn waiting_for_bytes(&self, terminal: &Terminal, call: &Call<'_>) -> Outcome<Bytes> {
-        let (mut failures, mut waits) = (0, 0);
+        let mut failures = 0;
+        let mut waits = 0;
         loop {
             let failed = match self.bytes_within_limit(call).await {
                 Ok(body) => return Ok(body),

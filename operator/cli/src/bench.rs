@@ -160,7 +160,9 @@ fn describe(arguments: &BenchArguments) -> String {
         BenchLoad::Mailboxes => format!("mailboxes: {} pairs, {pace}, {seconds} s", arguments.pairs),
         BenchLoad::Private => format!("private: one message at a time, {seconds} s"),
         BenchLoad::Rooms => {
-            let (rooms, members, absent) = (arguments.rooms, arguments.members, arguments.absent);
+            let rooms = arguments.rooms;
+            let members = arguments.members;
+            let absent = arguments.absent;
             let silent = arguments.silent;
             format!(
                 "rooms: {rooms} with {members} members online ({silent} silent), {absent} offline; \
@@ -274,7 +276,8 @@ impl<'a> Bench<'a> {
 
     /// Returns the pace of one of `senders` senders, which share the requested rate.
     fn pace(&self, sender: usize, senders: usize, start: Instant) -> Pace {
-        let (rate, window) = (self.arguments.rate, self.arguments.window);
+        let rate = self.arguments.rate;
+        let window = self.arguments.window;
         Pace::new(rate, window, sender, senders, start)
     }
 }

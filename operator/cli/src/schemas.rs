@@ -86,7 +86,8 @@ mod tests {
     fn committed_schemas_are_current() {
         let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/schemas");
         for (name, schema) in all() {
-            let (path, wanted) = (folder.join(name), text(&schema).unwrap());
+            let path = folder.join(name);
+            let wanted = text(&schema).unwrap();
             if std::env::var_os("TIM_WRITE_SCHEMAS").is_some() {
                 std::fs::create_dir_all(&folder).unwrap();
                 std::fs::write(&path, &wanted).unwrap();

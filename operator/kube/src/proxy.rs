@@ -42,7 +42,8 @@ pub(crate) fn select(
 
 fn is_direct(server: &Uri, no_proxy: &str) -> bool {
     let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
-    let (host, port) = (host.to_ascii_lowercase(), server.port_u16().unwrap_or(HTTPS_PORT));
+    let host = host.to_ascii_lowercase();
+    let port = server.port_u16().unwrap_or(HTTPS_PORT);
     let no_proxy = no_proxy.to_ascii_lowercase();
     server.scheme_str() != Some("https")
         || host == "localhost"

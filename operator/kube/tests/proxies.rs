@@ -107,7 +107,8 @@ async fn get(port: u16, authority: &str, proxy: &str) -> Result<String, String> 
 async fn requests_pass_through_each_kind_of_proxy_and_errors_omit_its_password() {
     let (acceptor, authority) = tls();
     let server = serve(acceptor.clone(), echo).await;
-    let (http, socks) = (free_port().unwrap(), free_port().unwrap());
+    let http = free_port().unwrap();
+    let socks = free_port().unwrap();
     let https = serve(acceptor, move |stream| forward(stream, http)).await;
 
     let file = tempfile::NamedTempFile::new().unwrap();

@@ -18,7 +18,8 @@ pub(crate) fn write(
     let folder = directory.access();
     let stored = read_optional(&folder.join(LEDGER_FILE))?.unwrap_or_default();
     let mut ledger: Ledger = serde_json::from_slice(&stored).unwrap_or_default();
-    let (nodes, revision) = (&observed.nodes, Intent::of(observed).revision);
+    let nodes = &observed.nodes;
+    let revision = Intent::of(observed).revision;
     if ledger.has_only(&revision) && nodes.iter().all(|node| node.revision == revision) {
         return Ok(());
     }

@@ -231,7 +231,9 @@ mod tests {
         };
         let assignment = assigned(&request, &[1, 2, 3, 5]);
         assert_eq!(assignment.ports, ports([1, 2, 3, 100, 5]));
-        let (listener, from, to) = ("border", 4, 100);
+        let listener = "border";
+        let from = 4;
+        let to = 100;
         assert_eq!(assignment.moved, [Moved { listener, from, to }]);
     }
 
@@ -246,7 +248,9 @@ mod tests {
         )
         .unwrap();
         assert_eq!(assignment.ports, ports([101, 5082, 102, 103, 104]));
-        let (listener, from, to) = ("client", 5080, 101);
+        let listener = "client";
+        let from = 5080;
+        let to = 101;
         assert_eq!(
             (assignment.fixed, assignment.moved),
             (vec![], vec![Moved { listener, from, to }])

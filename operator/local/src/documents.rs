@@ -91,7 +91,8 @@ impl Source {
             .into_iter()
             .find(|loaded| wanted.is_none_or(|name| name == loaded.cluster.name_any()));
         let Some(mut loaded) = found else {
-            let (files, name) = (self.file_names(", "), wanted.unwrap_or_default());
+            let files = self.file_names(", ");
+            let name = wanted.unwrap_or_default();
             let observed = format!("{files}: no TimCluster named {name}. Known: {}", names.join(", "));
             return Err(refused(&command_line::NOT_ONE_CLUSTER, observed));
         };
@@ -343,7 +344,8 @@ fn keep_commanded_settings(present: &TimRepartition, wanted: &mut TimRepartition
     let Some(applied) = applied else {
         return;
     };
-    let (present, wanted) = (&present.spec, &mut wanted.spec);
+    let present = &present.spec;
+    let wanted = &mut wanted.spec;
     keep(&mut wanted.cancel, applied.cancel, present.cancel);
     keep(&mut wanted.paused, applied.paused, present.paused);
     keep(&mut wanted.throttle, applied.throttle, present.throttle);

@@ -69,7 +69,8 @@ pub fn configuration(
 
 /// Copies the Secrets to the files that nodes read, and returns the additional configuration files.
 fn write_secrets(directory: &LocalDirectory, cluster: &TimCluster) -> Result<Vec<PathBuf>, ObjectError> {
-    let (store, name) = (ObjectStore::new(directory.objects()), cluster.name_any());
+    let store = ObjectStore::new(directory.objects());
+    let name = cluster.name_any();
     let folder = directory.cluster(&name);
     attachments::write_credentials(&store, &folder, cluster)?;
     let holder = SupervisorLock::holder(&folder.lock())?;

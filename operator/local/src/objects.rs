@@ -267,7 +267,8 @@ impl ObjectStore {
         metadata.creation_timestamp.clone_from(&before.creation_timestamp);
         metadata.generation = before.generation;
         metadata.resource_version.clone_from(&before.resource_version);
-        let (old, new) = (to_tree(present, &path)?, to_tree(&wanted, &path)?);
+        let old = to_tree(present, &path)?;
+        let new = to_tree(&wanted, &path)?;
         if without_status(&old) == without_status(&new) {
             return Ok(present.clone());
         }

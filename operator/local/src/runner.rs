@@ -84,7 +84,8 @@ impl Runner {
     /// # Errors
     /// The records cannot be read.
     pub fn adopt(cluster: &str, directory: ClusterDirectory, launcher: Launcher) -> Result<Self, FileError> {
-        let (mut nodes, mut claims) = (BTreeMap::new(), Claims::default());
+        let mut nodes = BTreeMap::new();
+        let mut claims = Claims::default();
         for name in known_nodes(&directory)? {
             let record = NodeRecord::load(&directory.node(&name))?;
             if let (Some(ordinal), Some(mut record)) = (names::ordinal(cluster, &name), record) {
@@ -258,7 +259,8 @@ impl Runner {
         let Some(node) = self.nodes.get_mut(&ordinal) else {
             return Ok(());
         };
-        let (name, ports) = (node.name.clone(), assignment.ports);
+        let name = node.name.clone();
+        let ports = assignment.ports;
         events.extend(
             assignment
                 .moved

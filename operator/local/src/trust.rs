@@ -223,10 +223,8 @@ impl TrustFiles {
 
     fn authority(&self) -> Result<Option<Authority>, TrustFileError> {
         let folder = self.directory.tls();
-        let (bundle, key) = (
-            read_text(&folder.join(AUTHORITY_FILE))?,
-            read_text(&folder.join(AUTHORITY_KEY_FILE))?,
-        );
+        let bundle = read_text(&folder.join(AUTHORITY_FILE))?;
+        let key = read_text(&folder.join(AUTHORITY_KEY_FILE))?;
         match (bundle, key) {
             (Some(bundle), Some(key)) => Ok(Some(Authority::from_pem(&bundle, &key)?)),
             _ => Ok(None),

@@ -166,7 +166,8 @@ impl Ledger {
 
     /// `reads_file` says whether the nodes get the entries of the spec's `admin.tokens_file` by themselves.
     fn administrators_text(&self, reads_file: bool) -> Option<String> {
-        let (mut all, wanted) = (self.administrators.clone()?, &self.wanted.1);
+        let mut all = self.administrators.clone()?;
+        let wanted = &self.wanted.1;
         all.tokens
             .retain(|token| wanted.administrators.tokens.contains(token));
         all.users

@@ -70,7 +70,9 @@ pub fn assess(map: &[Range], weights: &Weights, load: Histogram<'_>) -> Verdict 
     names.sort();
     names.dedup();
     // A piece is the part of a bucket that lies in one range.
-    let (mut starts, mut loads, mut owners) = (Vec::new(), Vec::new(), Vec::new());
+    let mut starts = Vec::new();
+    let mut loads = Vec::new();
+    let mut owners = Vec::new();
     let width = load.width();
     for (range, end) in with_ends(map) {
         let owner = names.partition_point(|name| **name < range.database);

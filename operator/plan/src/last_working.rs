@@ -274,7 +274,8 @@ fn follow_access(
 ) -> SecretData {
     let intent = Intent::of(observed);
     let current = with_current_revisions(observed, &intent);
-    let (nodes, ledger) = (&current.nodes, &mut record.access);
+    let nodes = &current.nodes;
+    let ledger = &mut record.access;
     let templates = record
         .revision
         .iter()

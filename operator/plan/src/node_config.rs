@@ -267,7 +267,8 @@ pub fn check_secrets(
 /// Parses the text as the node will, so that a mistake is reported before any node restarts.
 fn read(text: &str) -> Result<NodeConfig, Report> {
     toml::from_str(text).map_err(|error| {
-        let (path, reason) = (errors::path(&error), first_line(error.message()));
+        let path = errors::path(&error);
+        let reason = first_line(error.message());
         match errors::unknown_key(&error) {
             Some(key) => Report::new(
                 &configuration::UNKNOWN_FIELD,

@@ -237,10 +237,8 @@ impl Desired {
     /// Points the directory's Service at the node that runs the directory.
     pub fn follow_directory(&mut self, cluster: &TimCluster, nodes: &[Node]) {
         let name = cluster.metadata.name.as_deref().unwrap_or_default();
-        let (id, ordinal) = (
-            ObjectId::new("Service", names::directory_service(name)),
-            directory_ordinal(nodes),
-        );
+        let id = ObjectId::new("Service", names::directory_service(name));
+        let ordinal = directory_ordinal(nodes);
         // It already selects the first node, and its hash must not change for a healthy cluster.
         if let Some(service) = self.objects.get_mut(&id).filter(|_| ordinal != 0) {
             services::select_pod(service, names::node(name, ordinal));

@@ -118,7 +118,8 @@ pub(super) fn count_failure(failures: &Failures, uid: String) -> u32 {
 
 /// Returns the number of objects that wait to retry an action or a reconciliation.
 pub(crate) fn objects_in_backoff(failures: &Failures, retries: &ClusterRetries) -> u64 {
-    let (failures, retries) = (failures.lock(), retries.0.lock());
+    let failures = failures.lock();
+    let retries = retries.0.lock();
     let failures = failures.iter().map(|(uid, (_, last))| (uid, last));
     let all = failures.chain(retries.iter().map(|(uid, (_, last))| (uid, last)));
     let live: HashSet<&String> = all
@@ -135,7 +136,8 @@ mod tests {
 
     #[test]
     fn each_action_backs_off_on_its_own_until_the_spec_changes() {
-        let (all, now) = (ClusterRetries::default(), Instant::now());
+        let all = ClusterRetries::default();
+        let now = Instant::now();
         let write = |version: &str| Action::ApplyWorkload {
             replicas: 2,
             resource_version: Some(version.into()),

@@ -73,10 +73,8 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
     if planner::is_settled(&backup) {
         return Ok(Action::await_change());
     }
-    let (namespace, name) = (
-        backup.namespace().unwrap_or_default(),
-        &backup.spec.cluster_ref.name,
-    );
+    let namespace = backup.namespace().unwrap_or_default();
+    let name = &backup.spec.cluster_ref.name;
     let clusters = Api::<TimCluster>::namespaced(context.client.clone(), &namespace);
     let cluster = clusters.get_opt(name).await;
     let cluster = cluster.map_err(Failure::api(format!("read TimCluster {name}")))?;
@@ -144,7 +142,8 @@ async fn call(context: &Context, nodes: &Nodes, backup: &TimBackup, request: &Re
     let (Some(trust), Some((_, address))) = (&nodes.trust, node) else {
         return Err("the operator has no certificate yet".to_owned());
     };
-    let (method, name) = (request.call, request.backup_name.clone());
+    let method = request.call;
+    let name = request.backup_name.clone();
     let verification_id = planner::verification_id(backup).unwrap_or_default();
     if !matches!(method, Call::Status | Call::Verify) {
         tracing::info!(cluster_id = trust.cluster_id, ?request, "applying action");

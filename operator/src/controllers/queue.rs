@@ -58,7 +58,8 @@ where
     where
         F: Future<Output = Result<Action, E>> + Send + 'static,
     {
-        let (queue, key) = (Arc::clone(self), ObjectRef::from_obj(object));
+        let queue = Arc::clone(self);
+        let key = ObjectRef::from_obj(object);
         Box::pin(async move {
             let permit = queue.stop.run_until_cancelled(queue.permits.acquire()).await;
             match (&permit, queue.objects.get(&key)) {
@@ -95,7 +96,8 @@ mod tests {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let waiting = ["c", "deleted", "a", "last", "late"].map(|name| {
             writer.apply_watcher_event(&Event::Apply(version(name, 1)));
-            let (seen, stop) = (Arc::clone(&seen), stop.clone());
+            let seen = Arc::clone(&seen);
+            let stop = stop.clone();
             queue.run(&version(name, 1), move |cluster| async move {
                 seen.lock().push(format!(
                     "{} {:?}",

@@ -178,7 +178,8 @@ async fn carry_out(
             }
             planner::Action::Start(start) => {
                 let request = control_api::start_request(start);
-                let (links, (trust, node)) = (&context.links, driver(nodes)?);
+                let links = &context.links;
+                let (trust, node) = driver(nodes)?;
                 let start = links.call(trust, node, "start a repartition at", |mut control| async move {
                     control.start_repartition(request).await
                 });
@@ -189,7 +190,8 @@ async fn carry_out(
                 settings,
             } => {
                 let request = control_api::update_request(operation_id, settings);
-                let (links, (trust, node)) = (&context.links, driver(nodes)?);
+                let links = &context.links;
+                let (trust, node) = driver(nodes)?;
                 let update = links.call(trust, node, "update a repartition at", |mut control| async move {
                     control.update_repartition(request).await
                 });
@@ -199,7 +201,8 @@ async fn carry_out(
                 let request = CancelRepartitionRequest {
                     operation_id: operation_id.clone(),
                 };
-                let (links, (trust, node)) = (&context.links, driver(nodes)?);
+                let links = &context.links;
+                let (trust, node) = driver(nodes)?;
                 let cancel = links.call(trust, node, "cancel a repartition at", |mut control| async move {
                     control.cancel_repartition(request).await
                 });

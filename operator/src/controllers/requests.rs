@@ -25,7 +25,8 @@ fn parse(kind: NodeRequest, value: &str) -> Result<Call, &'static str> {
     if kind == SWITCHOVER_REQUEST {
         let form = "DATABASE/SECONDS, such as d0/600";
         let (database, seconds) = value.split_once('/').ok_or(form)?;
-        let (database, seconds) = (database.to_owned(), seconds.parse().map_err(|_| form)?);
+        let database = database.to_owned();
+        let seconds = seconds.parse().map_err(|_| form)?;
         Ok(Call::Switchover(AnnounceSwitchoverRequest { database, seconds }))
     } else if kind == RECOVER_REQUEST {
         let force = value == labels::RECOVER_FORCE;

@@ -57,7 +57,8 @@ pub(crate) async fn write_cluster(
     let conditions = before
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();
-    let (events, object) = (&context.events, crate::events::reference(cluster));
+    let events = &context.events;
+    let object = crate::events::reference(cluster);
     let changes = tim_plan::events::of_cluster(before.unwrap_or(&TimClusterStatus::default()), status);
     events.publish(&object, changes).await;
     if let Some(rewind) = tim_plan::cluster::further_rewind(conditions, &status.conditions) {

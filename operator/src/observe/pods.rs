@@ -395,7 +395,8 @@ mod tests {
             let container = json!({"name": "node", "restartCount": 3, "started": started, "state": state, "lastState": last});
             cause("containerStatuses", container)
         };
-        let (backoff, running) = (json!({"waiting": {"reason": CRASHING}}), json!({"running": {}}));
+        let backoff = json!({"waiting": {"reason": CRASHING}});
+        let running = json!({"running": {}});
         for state in [&backoff, &running, &exit] {
             assert_eq!(of(state, &exit, false).unwrap(), "TIM-C101 a.b is not a key");
         }

@@ -22,7 +22,8 @@ pub(super) async fn read(
     context: &Context,
     cluster: &TimCluster,
 ) -> Result<BTreeMap<ObjectId, DynamicObject>, Failure> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let name = cluster.name_any();
+    let namespace = cluster.namespace().unwrap_or_default();
     let mut found = BTreeMap::new();
     for id in [
         ObjectId::new("ServiceAccount", names::node_objects(&name)),

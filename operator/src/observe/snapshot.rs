@@ -72,10 +72,8 @@ impl Snapshot {
         let claims = claims
             .into_iter()
             .filter_map(|claim| Some((names::node_of_claim(&claim.name_any())?.to_owned(), claim)));
-        let (pods, claims) = (
-            pods.filter(|(node, _)| is_node(node)).collect(),
-            claims.filter(|(node, _)| is_node(node)).collect(),
-        );
+        let pods = pods.filter(|(node, _)| is_node(node)).collect();
+        let claims = claims.filter(|(node, _)| is_node(node)).collect();
         let mut snapshot = Self {
             secrets: ClusterSecrets::read(context, cluster).await?,
             databases: references::databases(context, cluster).await?,
@@ -134,10 +132,8 @@ impl Snapshot {
 
     /// Returns a patch for each pod, volume claim and generated key whose `spec.commonMetadata` is out of date.
     pub(crate) fn metadata_patches(&self, cluster: &TimCluster) -> BTreeMap<ObjectId, serde_json::Value> {
-        let (common, of_pods) = (
-            &common_metadata::of_retained(cluster),
-            common_metadata::of_pods(cluster),
-        );
+        let common = &common_metadata::of_retained(cluster);
+        let of_pods = common_metadata::of_pods(cluster);
         let pods = self.pods.values().map(|pod| ("Pod", &of_pods, &pod.metadata));
         let claims = self
             .claims

@@ -46,7 +46,8 @@ fn start(directory: &Path, program: Vec<String>) -> Result<Supervisor> {
 
 impl Etcd {
     fn start() -> Result<Self> {
-        let (port, peer_port) = (free_port()?, free_port()?);
+        let port = free_port()?;
+        let peer_port = free_port()?;
         let program = vec![
             // The user `postgres` cannot run the Kubernetes test cluster's etcd, which may be first on `PATH`.
             text(binary("/usr/bin/etcd", "etcd-server")?),
@@ -77,9 +78,12 @@ fn configuration(directory: &Path) -> PathBuf {
 }
 
 fn member(etcd: &Etcd, index: usize) -> Result<Server> {
-    let (directory, port, api) = (new_directory()?, free_port()?, free_port()?);
+    let directory = new_directory()?;
+    let port = free_port()?;
+    let api = free_port()?;
     let programs = text(postgres_binary("postgres")?.parent().context("no directory")?);
-    let (folder, etcd) = (text(&directory), etcd.port);
+    let folder = text(&directory);
+    let etcd = etcd.port;
     let yaml = format!(
         "scope: tim
 name: db{index}

@@ -19,8 +19,10 @@ pub struct PgBouncer {
 impl PgBouncer {
     /// Pools all databases of the PostgreSQL server at `server_port`, with its defaults except for the `settings` lines.
     pub fn start(server_port: u16, settings: &str) -> Result<Self> {
-        let (directory, port) = (new_directory()?, crate::free_port()?);
-        let (configuration, folder) = (directory.join("pgbouncer.ini"), text(&directory));
+        let directory = new_directory()?;
+        let port = crate::free_port()?;
+        let configuration = directory.join("pgbouncer.ini");
+        let folder = text(&directory);
         fs::write(directory.join("users"), "\"postgres\" \"\"\n")?;
         fs::write(
             &configuration,

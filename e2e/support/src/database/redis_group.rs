@@ -55,7 +55,8 @@ impl RedisSentinels {
     /// Returns when a failover is possible.
     pub fn start() -> Result<Self> {
         let primary = Redis::start(&[])?;
-        let (port, password) = (primary.port(), Redis::PASSWORD);
+        let port = primary.port();
+        let password = Redis::PASSWORD;
         let replica = Redis::start(&["--replicaof", "127.0.0.1", &port.to_string()])?;
         replica.await_replication()?;
         let mut sentinels = Vec::new();
@@ -80,7 +81,8 @@ impl RedisSentinels {
     /// The URL with both passwords.
     #[must_use]
     pub fn url(&self) -> String {
-        let (hosts, password) = (hosts(&self.sentinels), Redis::PASSWORD);
+        let hosts = hosts(&self.sentinels);
+        let password = Redis::PASSWORD;
         format!("redis+sentinel://:{password}@{hosts}/main?sentinel_password={password}")
     }
 }
@@ -127,7 +129,8 @@ impl RedisCluster {
 
     /// Moves the slot of an existing key to the primary `to`, one key at a time, in the steps of `redis-cli --cluster reshard`.
     pub fn move_slot(&self, key: &str, to: usize) -> Result<()> {
-        let (primaries, target) = (&self.servers[..3], &self.servers[to]);
+        let primaries = &self.servers[..3];
+        let target = &self.servers[to];
         let has_key = |server: &&Redis| server.command(&["KEYS", key]).is_ok_and(|found| found == key);
         let source = primaries
             .iter()
@@ -137,10 +140,12 @@ impl RedisCluster {
             return Ok(());
         }
         let slot = source.command(&["CLUSTER", "KEYSLOT", key])?;
-        let (source_id, target_id) = (source.line("CLUSTER MYID")?, target.line("CLUSTER MYID")?);
+        let source_id = source.line("CLUSTER MYID")?;
+        let target_id = target.line("CLUSTER MYID")?;
         target.line(&format!("CLUSTER SETSLOT {slot} IMPORTING {source_id}"))?;
         source.line(&format!("CLUSTER SETSLOT {slot} MIGRATING {target_id}"))?;
-        let (port, password) = (target.port(), Redis::PASSWORD);
+        let port = target.port();
+        let password = Redis::PASSWORD;
         loop {
             let key = source.line(&format!("CLUSTER GETKEYSINSLOT {slot} 1"))?;
             if key.is_empty() {

@@ -26,7 +26,8 @@ impl Seaweed {
 
     /// Starts a server.
     pub fn start() -> Result<Self> {
-        let (weed, directory) = (binary("weed", "seaweedfs")?, new_directory()?);
+        let weed = binary("weed", "seaweedfs")?;
+        let directory = new_directory()?;
         let file = |name: &str| text(directory.join(name));
         let identities = format!(
             r#"{{"identities": [{{"name": "tim", "actions": ["Admin"],
@@ -44,7 +45,8 @@ impl Seaweed {
             -master.volumeSizeLimitMB=256 -volume.minFreeSpace=0 -filer.localSocket=filer.sock \
             -s3 -s3.config=s3.json -s3.iam=false -s3.port.iceberg=0 -s3.localSocket=s3.sock";
         program.extend(options.split_whitespace().map(str::to_owned));
-        let (mut port, mut sockets) = (0, Vec::new());
+        let mut port = 0;
+        let mut sockets = Vec::new();
         for service in ["master", "volume", "filer", "s3"] {
             let grpc = crate::free_port()?;
             port = crate::free_port()?;
@@ -104,10 +106,8 @@ impl Seaweed {
         let versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
         let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
             <Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
-        let (xml, unsigned) = (
-            "content-type: application/xml",
-            "x-amz-content-sha256: UNSIGNED-PAYLOAD",
-        );
+        let xml = "content-type: application/xml";
+        let unsigned = "x-amz-content-sha256: UNSIGNED-PAYLOAD";
         for (query, body) in [("?versioning=", versioning), ("?object-lock=", lock)] {
             self.request_with(
                 "PUT",

@@ -17,7 +17,8 @@ impl Server {
         let old = postgres_binary("postgres")?;
         let new = fs::canonicalize(format!("{TOOLS}/pg_upgrade-18"))
             .with_context(|| format!("run TIM_TEST_BIN={TOOLS} e2e/install-tools pg_upgrade-18"))?;
-        let (data, new_data) = (self.directory.join("data"), self.directory.join("new"));
+        let data = self.directory.join("data");
+        let new_data = self.directory.join("new");
         let checksums = if self.sql("SHOW data_checksums")? == "on" {
             "--data-checksums"
         } else {

@@ -126,7 +126,8 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
     let mut chat = Chat::start(&plan, |_| server.clone()).await?;
     chat.until_all_chat(SOME).await?;
 
-    let (acknowledged, begin) = (chat.acknowledged(), Instant::now());
+    let acknowledged = chat.acknowledged();
+    let begin = Instant::now();
     proxy.block(Some(&format!("PUT /{}/eu/chat/", Seaweed::BUCKET)));
     let backing_up = Box::pin(sandbox.tim(&["backup", "chat", NO_TIMEOUT]));
     let (output, ()) = tokio::try_join!(backing_up, Box::pin(interrupt(sandbox, proxy)))?;
@@ -142,10 +143,8 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
     ensure!(status.attempts > 1, "{status:?}");
     let point = status.point_in_time.context("no point in time")?;
     Box::pin(until_metrics(sandbox, point.0.as_second())).await?;
-    let (backup_name, key) = (
-        status.backup_name.context("no name")?,
-        status.storage_key.context("no key")?,
-    );
+    let backup_name = status.backup_name.context("no name")?;
+    let key = status.storage_key.context("no key")?;
     ensure!(status.location == Some(format!("s3://{}/eu/chat/{backup_name}", Seaweed::BUCKET)));
     ensure!(
         output.stdout.contains(&backup_name) && output.stdout.contains(&key.id),
@@ -300,7 +299,8 @@ async fn until_metrics(sandbox: &Sandbox, point: i64) -> anyhow::Result<()> {
 
 /// A scheduled backup replaces an earlier one, and leaves the one taken on request.
 async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Seaweed) -> anyhow::Result<()> {
-    let (backups, uid) = (sandbox.api::<TimBackup>(), cluster.get().await?.uid());
+    let backups = sandbox.api::<TimBackup>();
+    let uid = cluster.get().await?.uid();
     let metadata = json!({"name": "earlier", "labels": {labels::LABEL_SCHEDULED_BY: uid}});
     let spec = json!({"clusterRef": {"name": "chat"}});
     let earlier = json!({"apiVersion": API_VERSION, "kind": "TimBackup", "metadata": metadata, "spec": spec});
@@ -418,7 +418,8 @@ async fn compare(server: &Server, saved: &Saved) -> anyhow::Result<()> {
             .send_text(&restored[person ^ 1].0, "after the restore")
             .await?;
     }
-    let (author, mut content) = (connect(server, AUTHOR).await?, Vec::new());
+    let author = connect(server, AUTHOR).await?;
+    let mut content = Vec::new();
     let chat = messenger::Chat::Peer(author.node().to_owned());
     author
         .download(&chat, saved.attachment.0, .., &mut content)
@@ -459,7 +460,8 @@ async fn histories(clients: &[Client]) -> anyhow::Result<Vec<(String, Vec<TimMes
     for (person, client) in clients.iter().enumerate() {
         let mut messages = BTreeMap::<Option<i64>, TimMessage>::new();
         loop {
-            let (known, oldest) = (messages.len(), messages.keys().next().copied().flatten());
+            let known = messages.len();
+            let oldest = messages.keys().next().copied().flatten();
             let page = client.history(clients[person ^ 1].node(), oldest, 100).await?;
             messages.extend(page.into_iter().map(|message| (message.mid, message)));
             if messages.len() == known {

@@ -89,7 +89,8 @@ impl Device {
 
     /// Sends a text once, waits until `other` has decrypted it, and returns its `mid`.
     async fn tell(&self, other: &mut Self, text: &str) -> anyhow::Result<i64> {
-        let (chat, text) = (other.chat(), format!("{TEXT_CANARY} {text}"));
+        let chat = other.chat();
+        let text = format!("{TEXT_CANARY} {text}");
         let sent = Box::pin(self.encryption.send(&chat, Content::text(text.as_str()))).await;
         let sent = sent.with_context(|| format!("send {text}"))?.sent;
         let is_it = |message: &TimMessage| {
@@ -116,7 +117,8 @@ impl Device {
 /// Runs the drill on a restored cluster with the database d1, and backs up to `s3`.
 pub(super) async fn run(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> anyhow::Result<()> {
     let server = Box::pin(publish(sandbox, cluster, s3)).await?;
-    let (alice_key, bob_key) = (RecoveryKey::generate(), RecoveryKey::generate());
+    let alice_key = RecoveryKey::generate();
+    let bob_key = RecoveryKey::generate();
     let mut alice = Box::pin(Device::open(&server, "alice", &alice_key, "laptop")).await?;
     let mut bob = Box::pin(Device::open(&server, "bob", &bob_key, "laptop")).await?;
     drop(Box::pin(Device::open(&server, "bob", &bob_key, "phone")).await?);

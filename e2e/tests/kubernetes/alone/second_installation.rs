@@ -12,7 +12,8 @@ use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
 
 async fn install(sandbox: &Sandbox, release: &str) -> anyhow::Result<()> {
-    let (image, node_image) = (operator_image_values(), format!("nodeImage={}", node_image()));
+    let image = operator_image_values();
+    let node_image = format!("nodeImage={}", node_image());
     let values = "crds.install=false,rbac.scope=namespaced,replicas=1";
     let mut arguments = vec![
         "install",
@@ -38,7 +39,8 @@ async fn install(sandbox: &Sandbox, release: &str) -> anyhow::Result<()> {
 }
 
 async fn scale_first_installation(replicas: u8) -> anyhow::Result<()> {
-    let (deployment, replicas) = (format!("deployment/{OPERATOR}"), format!("--replicas={replicas}"));
+    let deployment = format!("deployment/{OPERATOR}");
+    let replicas = format!("--replicas={replicas}");
     kubectl(&["--namespace", OPERATOR_NAMESPACE, "scale", &deployment, &replicas]).await?;
     kubectl(&[
         "--namespace",

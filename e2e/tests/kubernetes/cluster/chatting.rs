@@ -126,7 +126,8 @@ async fn administer(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> 
 
 /// Waits until every node has within 25% of its share, without requesting a run.
 pub(crate) async fn until_spread(sandbox: &Sandbox, nodes: u64, sessions: u64) -> anyhow::Result<()> {
-    let (begin, mut last) = (Instant::now(), serde_json::Value::Null);
+    let begin = Instant::now();
+    let mut last = serde_json::Value::Null;
     loop {
         let changed = while_progressing(async {
             loop {

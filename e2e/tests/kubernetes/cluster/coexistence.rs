@@ -53,7 +53,8 @@ async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::R
         let restored = Cluster::apply(&target, json!({"replicas": 0, "clusterId": cluster.get().await?.cluster_id()})).await?;
         restored.until_condition("Reconciled", "True", "").await?;
 
-        let (uid, after) = (restored.get().await?.uid(), objects(&target, &restored, KINDS).await?);
+        let uid = restored.get().await?.uid();
+        let after = objects(&target, &restored, KINDS).await?;
         anyhow::ensure!(after.len() == before.len(), "{after:#?}");
         for (before, after) in before.iter().zip(&after) {
             let metadata = &after["metadata"];

@@ -22,12 +22,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Registers an account, joins the network and logs in as the new address.
 async fn join(cluster: &Cluster, account: &str) -> anyhow::Result<(Encryption, Events)> {
-    let (server, credentials) = (
-        cluster.service().await?,
-        Credentials::password(account, "correct horse", ""),
-    );
+    let server = cluster.service().await?;
+    let credentials = Credentials::password(account, "correct horse", "");
     ensure_account(&server, &credentials, Encoding::Thrift).await?;
-    let (options, key) = (Options::new(server, credentials), RecoveryKey::generate());
+    let options = Options::new(server, credentials);
+    let key = RecoveryKey::generate();
     let (owner, _events) = Client::connect(options.clone()).await?;
     let new = Join {
         mode: JoinMode::New,
@@ -62,7 +61,8 @@ async fn chat(one: &Cluster, other: &Cluster, account: &str) -> anyhow::Result<(
 async fn exchange(one: &Cluster, other: &Cluster, account: &str) -> anyhow::Result<()> {
     let (caller, mut caller_events) = Box::pin(join(one, account)).await?;
     let (callee, mut callee_events) = Box::pin(join(other, account)).await?;
-    let (from, to) = (caller.client().node(), callee.client().node());
+    let from = caller.client().node();
+    let to = callee.client().node();
     while caller.client().find_address(to).await?.is_none() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }

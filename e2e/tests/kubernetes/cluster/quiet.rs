@@ -46,7 +46,8 @@ async fn full_a_settled_operator_writes_nothing_under_chat() -> anyhow::Result<(
                 .map(tim_e2e::kubernetes::audit::Request::shown)
                 .collect())
         };
-        let (written, read) = (requests(true).await?, requests(false).await?);
+        let written = requests(true).await?;
+        let read = requests(false).await?;
         anyhow::ensure!(!written.is_empty(), "the audit log shows nothing of the operator");
         // The test measures a fixed period, so it must sleep.
         tokio::time::sleep(QUIET).await;

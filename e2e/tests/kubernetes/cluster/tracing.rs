@@ -119,7 +119,9 @@ fn check(spans: &[&Span]) -> anyhow::Result<()> {
             after.name
         );
     }
-    let (frame, append, commit) = (stages[0], stages[1], stages[2]);
+    let frame = stages[0];
+    let append = stages[1];
+    let commit = stages[2];
     let within = |inner: &Span, outer: &Span| {
         inner.start_nanos + TOLERANCE_NANOS >= outer.start_nanos
             && inner.end_nanos <= outer.end_nanos + TOLERANCE_NANOS

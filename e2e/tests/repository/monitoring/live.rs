@@ -211,7 +211,8 @@ fn captures(pattern: &str, haystack: &str) -> Vec<String> {
 async fn alert_queries() -> Vec<Query> {
     let rules = render("prometheusrule", json!({"prometheusRule": {"enabled": true}})).await;
     let query = |alert: &Value| {
-        let (owner, expr) = (text(&alert["alert"]).to_owned(), text(&alert["expr"]).to_owned());
+        let owner = text(&alert["alert"]).to_owned();
+        let expr = text(&alert["expr"]).to_owned();
         let labels = promql::groupings(&expr).next().unwrap();
         for label in captures(r"\$labels\.(\w+)", &alert["annotations"].to_string()) {
             assert!(labels.contains(&label.as_str()), "{owner} has no label {label}");

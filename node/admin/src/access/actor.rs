@@ -41,7 +41,8 @@ impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
             let principal = caller.confine(Principal::administered(account, None));
             return Ok(Self { caller, principal });
         };
-        let (service, from) = (started(state)?, address(parts)?);
+        let service = started(state)?;
+        let from = address(parts)?;
         let account = account
             .ok()
             .flatten()

@@ -129,10 +129,8 @@ pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
     })?;
     let data_centers = service.runtime.data_centers.as_ref();
     if data_centers.is_some_and(|data_centers| data_centers.is_incomplete()) {
-        let (cause, observed) = (
-            &node_causes::DATA_CENTER_NOT_ACTIVE,
-            "this data centre has not caught up; see /readyz",
-        );
+        let cause = &node_causes::DATA_CENTER_NOT_ACTIVE;
+        let observed = "this data centre has not caught up; see /readyz";
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, cause, observed));
     }
     Ok(service)
@@ -248,7 +246,8 @@ impl<N> Caller<N> {
         if !applies || self.role >= Role::Admin {
             return Ok(());
         }
-        let (name, role) = (&self.name, self.role.as_str());
+        let name = &self.name;
+        let role = self.role.as_str();
         let observed = format!("token {name} has role {role}; admin is required to {purpose}");
         Err(Problem::new(
             StatusCode::FORBIDDEN,
@@ -296,7 +295,8 @@ impl<N> Caller<N> {
         work: impl Future<Output = Result<T, Problem>> + Send + 'static,
         name_it: fn(Concerned, &T) -> Concerned,
     ) -> Call<'_, T> {
-        let (call, work) = ((self.interface, operation), Box::pin(work));
+        let call = (self.interface, operation);
+        let work = Box::pin(work);
         Box::pin(audit(
             &self.service,
             &self.name,
@@ -384,7 +384,8 @@ fn spawn_audited(
     (operation, observed): (&'static str, Observed),
     work: BoxFuture<'static, (Concerned, Option<&'static str>, Respond)>,
 ) {
-    let (service, caller) = (Arc::clone(service), caller.to_owned());
+    let service = Arc::clone(service);
+    let caller = caller.to_owned();
     tokio::spawn(async move {
         let (concerned, cause, respond) = work.await;
         observed.end(&service, cause);

@@ -69,7 +69,8 @@ fn first_token(path: &Path) -> Result<Option<Token>, Report> {
     }
     let is_token = token.bytes().all(|byte| byte.is_ascii_graphic());
     if !is_token || !FIRST_TOKEN_LENGTH.contains(&token.len()) {
-        let (least, most) = (FIRST_TOKEN_LENGTH.start(), FIRST_TOKEN_LENGTH.end());
+        let least = FIRST_TOKEN_LENGTH.start();
+        let most = FIRST_TOKEN_LENGTH.end();
         let reason = format!("a token must be {least} to {most} ASCII characters without spaces");
         return Err(unreadable(path, key, &reason));
     }
@@ -116,7 +117,8 @@ impl Access {
         };
         let known = known.usable(self.has_tenants);
         if known != **self.known.load() {
-            let (tokens, users) = (known.tokens.len(), known.users.len());
+            let tokens = known.tokens.len();
+            let users = known.users.len();
             tracing::info!(tokens, users, "admin credentials reloaded");
             self.known.store(Arc::new(known));
         }

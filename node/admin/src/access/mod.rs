@@ -263,7 +263,8 @@ impl Access {
     /// Takes a request's places from the shares of its tenant. A bot's domain is not verified yet, but a forged credential holds
     /// them only until it is refused.
     pub(super) fn take_shares(&self, headers: &HeaderMap) -> Option<[Share; 2]> {
-        let (known, limit) = (self.known.load(), self.config.requests_max as usize);
+        let known = self.known.load();
+        let limit = self.config.requests_max as usize;
         let token = caller::bearer(headers).filter(|_| self.has_tenants);
         let of_token = token.and_then(|token| known.by_token(token)?.tenant.clone());
         let claims = token.and_then(|token| credentials::claims(Purpose::Bot, token));

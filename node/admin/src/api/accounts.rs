@@ -201,10 +201,8 @@ pub(super) async fn bind_name(
     Path(account): Path<String>,
     Body(given): Body<Named>,
 ) -> Result<StatusCode, Problem> {
-    let (service, account) = (
-        Arc::clone(&caller.service),
-        operations::account("account", &account)?,
-    );
+    let service = Arc::clone(&caller.service);
+    let account = operations::account("account", &account)?;
     let name = operations::login_name(&service, &given.name, given.domain.as_deref());
     let name = name.filter(|name| name.id == account);
     let observed = "this name and domain have another account ID; an account cannot be renamed";
@@ -224,7 +222,8 @@ pub(super) async fn set_password(
     Body(given): Body<Password>,
 ) -> Result<StatusCode, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, id) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let id = account.clone();
     let work = async move {
         if given.temporary != Some(true) {
             return operations::set_password(service, id, given.password).await;
@@ -261,7 +260,8 @@ pub(super) async fn peer_profile(
     Actor { caller, principal }: Actor<Read>,
     Path((_, peer)): Path<(String, String)>,
 ) -> Result<Json<Profile>, Problem> {
-    let (service, peer) = (&caller.service, operations::account("peer", &peer)?);
+    let service = &caller.service;
+    let peer = operations::account("peer", &peer)?;
     let work = async {
         let visible = service
             .access

@@ -182,7 +182,8 @@ pub(super) async fn begin_upload(
     actor: Actor,
     Body(given): Body<NewUpload>,
 ) -> Result<(StatusCode, Json<Attachment>), Problem> {
-    let (caller, sender) = (actor.caller, actor.principal);
+    let caller = actor.caller;
+    let sender = actor.principal;
     let service = Arc::clone(&caller.service);
     let (chat, concerned) = target(&service, &sender, (given.peer, given.room))?;
     let work = async move {
@@ -207,10 +208,8 @@ pub(super) async fn copy(
     Path(account): Path<String>,
     Body(given): Body<NewCopy>,
 ) -> Result<(StatusCode, Json<Attachment>), Problem> {
-    let (service, sender) = (
-        Arc::clone(&caller.service),
-        rooms::actor("account", &account, None)?,
-    );
+    let service = Arc::clone(&caller.service);
+    let sender = rooms::actor("account", &account, None)?;
     let (source, _) = target(&service, &sender, (given.peer, given.room))?;
     if given.to_peer.is_some() == given.to_room.is_some() {
         return Err(Problem::field("toPeer", "set either toPeer or toRoom"));
@@ -236,10 +235,8 @@ pub(super) async fn send(
     Path((account, id)): Path<(String, String)>,
     Body(given): Body<UploadMessage>,
 ) -> Result<Json<SentUpload>, Problem> {
-    let (service, sender) = (
-        Arc::clone(&caller.service),
-        rooms::actor("account", &account, None)?,
-    );
+    let service = Arc::clone(&caller.service);
+    let sender = rooms::actor("account", &account, None)?;
     let (chat, concerned) = target(&service, &sender, (given.peer, given.room))?;
     let mut message = TimMessage {
         od_type: operation::NORMAL,
@@ -322,7 +319,8 @@ async fn download(
     (viewer, chat): (Principal, Chat),
     number: &str,
 ) -> Result<Json<Attachment>, Problem> {
-    let (service, mid) = (Arc::clone(&caller.service), operations::message_number(number)?);
+    let service = Arc::clone(&caller.service);
+    let mid = operations::message_number(number)?;
     let work = async move { Ok(service.download(&viewer, &chat, mid).await?) };
     Ok(Json(
         caller.change("read_attachment", concerned, work).await?.into(),

@@ -59,7 +59,8 @@ impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Body<T> {
         let Some(confinement) = confinement else {
             return read(&bytes).map(Self);
         };
-        let (mut body, has_domain) = (members::<T>(&bytes)?, has_domain(T::schema()));
+        let mut body = members::<T>(&bytes)?;
+        let has_domain = has_domain(T::schema());
         confinement.apply_to_body(&mut body, has_domain).await?;
         from_members(body).map(Self)
     }
@@ -73,7 +74,8 @@ impl<T: DeserializeOwned + PartialSchema + Send> FromRequestParts<AdminState> fo
         let Some(confinement) = parts.extensions.get::<Confinement>().cloned() else {
             return params(query).map(Self);
         };
-        let (mut given, has_domain) = (pairs::<T>(query)?, has_domain(T::schema()));
+        let mut given = pairs::<T>(query)?;
+        let has_domain = has_domain(T::schema());
         confinement.apply_to_params(&mut given, has_domain).await?;
         from_pairs(given).map(Self)
     }

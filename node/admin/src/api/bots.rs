@@ -137,7 +137,8 @@ pub(super) async fn set_webhook(
     Body(given): Body<NewWebhook>,
 ) -> Result<Json<WebhookSecret>, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, bot) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let bot = account.clone();
     let work = async move { Ok(service.set_bot_webhook(&bot, given.url).await?) };
     let secret = caller.change("set_bot_webhook", &account, work).await?;
     Ok(Json(WebhookSecret { secret }))
@@ -152,7 +153,8 @@ pub(super) async fn remove_webhook(
     Path(account): Path<String>,
 ) -> Result<StatusCode, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, bot) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let bot = account.clone();
     let work = async move { Ok(service.remove_bot_webhook(&bot).await?) };
     caller.change("remove_bot_webhook", &account, work).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -171,7 +173,8 @@ pub(super) async fn issue(
     Body(given): Body<NewBotCredential>,
 ) -> Result<(StatusCode, Json<BotCredential>), Problem> {
     let account = operations::account("account", &account)?;
-    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let owner = account.clone();
     let work = async move {
         let seconds = given.seconds.unwrap_or(LIFETIME_SECONDS_MAX);
         let issued = service

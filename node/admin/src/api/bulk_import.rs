@@ -78,7 +78,8 @@ pub(super) async fn records(
     body: Body,
 ) -> Result<Json<BatchResult>, Problem> {
     let service = Arc::clone(&caller.service);
-    let (mode, options) = (options.mode()?, options.options()?);
+    let mode = options.mode()?;
+    let options = options.options()?;
     let permit = service.importer.admit_import()?;
     let lines = whole(body).await?;
     let work = async move {

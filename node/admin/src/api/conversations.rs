@@ -251,7 +251,8 @@ pub(super) async fn list(
     Body(query): Body<ConversationQuery>,
 ) -> Result<Json<Conversations>, Problem> {
     let limit = page_size(query.limit, 50, lists::PAGE_MAX)?;
-    let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&actor.account));
+    let service = Arc::clone(&caller.service);
+    let concerned = Concerned::from(&actor.account);
     let work = async move {
         service.access.require_messenger()?;
         let query = lists::Query {
@@ -298,10 +299,8 @@ pub(super) async fn search(
         (None, Some(room)) => Some(Chat::Room(rooms::room_id(&caller.service, "room", room)?)),
         (Some(_), Some(_)) => return Err(Problem::field("peer", "cannot be combined with room")),
     };
-    let (service, concerned) = (
-        Arc::clone(&caller.service),
-        concerned(&actor.account, chat.as_ref()),
-    );
+    let service = Arc::clone(&caller.service);
+    let concerned = concerned(&actor.account, chat.as_ref());
     let work = async move {
         service.access.require_messenger()?;
         let page = service.search.page(
@@ -409,7 +408,8 @@ async fn list_receipts(
     query: ReceiptQuery,
 ) -> Result<Json<Receipts>, Problem> {
     let actor = rooms::actor("account", account, None)?;
-    let (service, limit) = (&caller.service, page_size(query.limit, 100, receipts::PAGE_MAX)?);
+    let service = &caller.service;
+    let limit = page_size(query.limit, 100, receipts::PAGE_MAX)?;
     let work = async {
         service.access.require_messenger()?;
         Ok(service

@@ -50,7 +50,8 @@ pub(super) async fn list(
     caller: Caller<Read>,
     Path(account): Path<String>,
 ) -> Result<Json<Devices>, Problem> {
-    let (account, service) = (operations::account("account", &account)?, &caller.service);
+    let account = operations::account("account", &account)?;
+    let service = &caller.service;
     let work = async {
         service.access.require_messenger()?;
         service.accounts.require(&account).await?;
@@ -91,7 +92,8 @@ pub(super) async fn remove(
     Path((account, device)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let owner = account.clone();
     let work = async move {
         service.access.require_messenger()?;
         if service.accounts.remove_device(&owner, &device).await? {

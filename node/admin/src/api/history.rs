@@ -162,7 +162,8 @@ pub(super) async fn of_accounts(
     let account = principal.account;
     let concerned = Concerned::from(&account).account(&peer);
     let peer = operations::account("peer", &peer)?;
-    let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
+    let service = Arc::clone(&caller.service);
+    let asked = part.asked()?;
     let work = async move {
         let with = HistoryScope::Peer(peer.clone());
         service.accounts.require(&account).await?;
@@ -186,7 +187,8 @@ pub(super) async fn of_member(
     Path((_, room)): Path<(String, String)>,
     Params(part): Params<Part>,
 ) -> Result<Json<History>, Problem> {
-    let (service, asked) = (Arc::clone(&caller.service), part.asked()?);
+    let service = Arc::clone(&caller.service);
+    let asked = part.asked()?;
     let concerned = Concerned::from(&principal.account).room(&room);
     let scope = HistoryScope::Room(rooms::room_id(&service, "room", &room)?);
     let work = async move {

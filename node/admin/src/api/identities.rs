@@ -67,7 +67,8 @@ pub(super) async fn list(
     caller: Caller<Read>,
     Path(account): Path<String>,
 ) -> Result<Json<LinkedIdentities>, Problem> {
-    let (account, service) = (operations::account("account", &account)?, &caller.service);
+    let account = operations::account("account", &account)?;
+    let service = &caller.service;
     let work = async {
         service.accounts.require(&account).await?;
         let databases = &service.runtime.databases;
@@ -103,9 +104,11 @@ pub(super) async fn link(
     Body(given): Body<NewIdentity>,
 ) -> Result<Json<LinkedIdentity>, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let owner = account.clone();
     let work = async move {
-        let (provider, issuer) = (given.provider.as_deref(), given.issuer.as_deref());
+        let provider = given.provider.as_deref();
+        let issuer = given.issuer.as_deref();
         let identity = service
             .accounts
             .link_subject(&owner, provider, issuer, given.claim.as_deref(), &given.subject)
@@ -127,7 +130,8 @@ pub(super) async fn unlink(
     Path((account, id)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let owner = account.clone();
     let work = async move {
         service.accounts.require(&owner).await?;
         let list = service

@@ -102,7 +102,8 @@ pub(super) async fn import(
 /// Imports the lines. Returns the summary and the created accounts.
 #[crate::boxed]
 async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<AccountId>), Problem> {
-    let (mut imported, mut made) = (Imported::default(), Vec::new());
+    let mut imported = Imported::default();
+    let mut made = Vec::new();
     for (index, line) in lines
         .iter()
         .enumerate()

@@ -92,7 +92,8 @@ pub(super) async fn create(
     Body(given): Body<NewInvitationCode>,
 ) -> Result<(StatusCode, Json<InvitationCode>), Problem> {
     let service = Arc::clone(&caller.service);
-    let (uses, seconds) = (given.uses.unwrap_or(1), given.seconds.unwrap_or(DEFAULT_SECONDS));
+    let uses = given.uses.unwrap_or(1);
+    let seconds = given.seconds.unwrap_or(DEFAULT_SECONDS);
     let note = given.note.unwrap_or_default();
     let tenant = given.domain.as_deref().map(Tenant::new);
     let concerned = concerning(tenant.as_ref());

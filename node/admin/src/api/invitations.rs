@@ -159,10 +159,8 @@ pub(super) async fn join_by_link(
     Path(account): Path<String>,
     Body(given): Body<LinkToken>,
 ) -> Result<Json<JoinedRoom>, Problem> {
-    let (service, actor) = (
-        Arc::clone(&caller.service),
-        caller.confine(rooms::actor("account", &account, None)?),
-    );
+    let service = Arc::clone(&caller.service);
+    let actor = caller.confine(rooms::actor("account", &account, None)?);
     let concerned = Concerned::from(&actor.account);
     let work = async move { Ok(service.join_by_link(&actor, &given.token).await?.to_string()) };
     let joined = caller.make("join_by_link", concerned, work, |concerned, room: &String| {

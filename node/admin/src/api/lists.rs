@@ -217,7 +217,8 @@ impl RoomItem {
 
 async fn accounts(caller: &Caller<Read>, kind: Kind, query: &PageQuery) -> Result<AccountPage, Problem> {
     let tenant = query.domain.as_deref().map(Tenant::new);
-    let (account_index, selection) = (&caller.service.account_index, query.selection(tenant.as_ref())?);
+    let account_index = &caller.service.account_index;
+    let selection = query.selection(tenant.as_ref())?;
     let search = query.name_query()?;
     let page = match &search {
         Some(search) => account_index.search_accounts(kind, search, selection).await?,
@@ -259,10 +260,8 @@ async fn named_room(
     let Some(id) = caller.service.importer.room_named(name, domain) else {
         return Ok(None);
     };
-    let (databases, conversation) = (
-        &caller.service.runtime.databases,
-        placement::room_conversation(&id),
-    );
+    let databases = &caller.service.runtime.databases;
+    let conversation = placement::room_conversation(&id);
     let room = databases.room(&id).await.map_err(Problem::database)?;
     let tenant = databases
         .recorded_room_tenant(&conversation)
@@ -291,7 +290,8 @@ pub(super) async fn rooms(
                 next: None,
             });
         }
-        let (account_index, selection) = (&caller.service.account_index, query.selection(tenant.as_ref())?);
+        let account_index = &caller.service.account_index;
+        let selection = query.selection(tenant.as_ref())?;
         let search = query.name_query()?;
         let page = match &search {
             Some(search) => account_index.search_rooms(search, selection).await?,

@@ -112,7 +112,8 @@ pub(super) async fn tell(
     Body(given): Body<SystemMessage>,
 ) -> Result<Json<ToldAccounts>, Problem> {
     let accounts = operations::targets("accounts", &given.accounts)?;
-    let (count, message) = (accounts.len(), given.message()?);
+    let count = accounts.len();
+    let message = given.message()?;
     let concerned = Concerned::from(&accounts[..]);
     let mut missing = accounts.clone();
     let accounts = caller.visible(accounts).await?;

@@ -98,7 +98,8 @@ async fn delete(
     (account, chat): (AccountId, Chat),
     number: &str,
 ) -> Result<StatusCode, Problem> {
-    let (service, mid) = (Arc::clone(&caller.service), operations::message_number(number)?);
+    let service = Arc::clone(&caller.service);
+    let mid = operations::message_number(number)?;
     let work = async move {
         let deleted = service.delete_message(&account, &chat, mid).await;
         deleted.map_err(Problem::of_message)
@@ -133,7 +134,8 @@ pub(super) async fn erase_recent(
         .map_or(Some(Position::start()), Position::parse);
     let from =
         from.ok_or_else(|| Problem::field("after", "must be next of an erasure that began within a day"))?;
-    let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&account));
+    let service = Arc::clone(&caller.service);
+    let concerned = Concerned::from(&account);
     let work = async move { Ok(service.erase_recent_messages(&account, seconds, from).await?) };
     let (erased, next) = caller.change("erase_recent_messages", concerned, work).await?;
     let next = next.as_ref().map(Position::to_string);
@@ -151,10 +153,8 @@ pub(super) async fn remove_reaction(
     Path((room, number, account)): Path<(String, String, String)>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let (room, mid) = (
-        rooms::room_id(&service, "room", &room)?,
-        operations::message_number(&number)?,
-    );
+    let room = rooms::room_id(&service, "room", &room)?;
+    let mid = operations::message_number(&number)?;
     let concerned = Concerned::from(&room).account(&account);
     let author = operations::account("account", &account)?;
     let work = async move {

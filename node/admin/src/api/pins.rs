@@ -112,7 +112,8 @@ async fn change(
     number: &str,
     pinned: bool,
 ) -> Result<StatusCode, Problem> {
-    let (service, mid) = (Arc::clone(&caller.service), operations::message_number(number)?);
+    let service = Arc::clone(&caller.service);
+    let mid = operations::message_number(number)?;
     let concerned = match &chat {
         Chat::Peer(peer) => Concerned::from(&actor.account).account(peer.as_str()),
         Chat::Room(room) => Concerned::from(room),

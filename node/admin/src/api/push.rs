@@ -56,7 +56,8 @@ pub(super) async fn list(
     caller: Caller<Read>,
     Path(account): Path<String>,
 ) -> Result<Json<PushRegistrations>, Problem> {
-    let (account, service) = (operations::account("account", &account)?, &caller.service);
+    let account = operations::account("account", &account)?;
+    let service = &caller.service;
     let work = async {
         service.accounts.require(&account).await?;
         let found = service.push_registrations(&account).await?;
@@ -91,7 +92,8 @@ pub(super) async fn register(
     Body(body): Body<PushAddress>,
 ) -> Result<StatusCode, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let owner = account.clone();
     let work = async move {
         let device = find_device(&service, owner, &device).await?;
         service
@@ -113,7 +115,8 @@ pub(super) async fn unregister(
     Path((account, device)): Path<(String, String)>,
 ) -> Result<StatusCode, Problem> {
     let account = operations::account("account", &account)?;
-    let (service, owner) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let owner = account.clone();
     let work = async move {
         service
             .unregister_push(find_device(&service, owner, &device).await?)

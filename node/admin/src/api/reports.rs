@@ -335,7 +335,8 @@ pub(super) async fn count(caller: Caller<Operate>) -> Result<Json<ReportCount>, 
     operation_id = "getReport", params(("report" = String, Path, description = "Report ID.")),
     responses((status = 200, description = "The report.", body = Report), OrProblem))]
 pub(super) async fn find(caller: Caller<Operate>, Path(id): Path<String>) -> Result<Json<Report>, Problem> {
-    let (service, tenant) = (Arc::clone(&caller.service), caller.tenant().cloned());
+    let service = Arc::clone(&caller.service);
+    let tenant = caller.tenant().cloned();
     let work = async move { load(&service, tenant.as_ref(), &id).await };
     let filed = caller
         .make("read_report", Concerned::default(), work, subjects)
@@ -373,7 +374,8 @@ pub(super) async fn message(
     operation_id = "getReportedFile", params(("report" = String, Path, description = "Report ID.")),
     responses((status = 200, description = "The content.", body = String, content_type = "application/octet-stream"), OrProblem))]
 pub(super) async fn file(caller: Caller<Operate>, Path(id): Path<String>) -> Result<Response, Problem> {
-    let (service, tenant) = (Arc::clone(&caller.service), caller.tenant().cloned());
+    let service = Arc::clone(&caller.service);
+    let tenant = caller.tenant().cloned();
     let work = async move {
         let filed = load(&service, tenant.as_ref(), &id).await?;
         let (size, content) = service.read_reported_file(&filed).await?;
@@ -420,7 +422,8 @@ pub(super) async fn resolve(
             &format!("longer than {NOTE_BYTES_MAX} bytes"),
         ));
     }
-    let (service, tenant) = (Arc::clone(&caller.service), caller.tenant().cloned());
+    let service = Arc::clone(&caller.service);
+    let tenant = caller.tenant().cloned();
     let work = async move {
         let filed = load(&service, tenant.as_ref(), &id).await?;
         service

@@ -110,10 +110,8 @@ pub(super) async fn switchover(
     caller: Caller<Operate>,
     Body(request): Body<Switchover>,
 ) -> Result<Json<AnnouncedSwitchover>, Problem> {
-    let (runtime, seconds) = (
-        Arc::clone(&caller.service.runtime),
-        request.seconds.unwrap_or(SWITCHOVER_SECONDS),
-    );
+    let runtime = Arc::clone(&caller.service.runtime);
+    let seconds = request.seconds.unwrap_or(SWITCHOVER_SECONDS);
     let work = async move {
         let announced = rewinds::announce_switchover(&runtime, &request.database, seconds).await;
         announced.map_err(problem)

@@ -126,7 +126,8 @@ fn serve(filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> 
 /// [`Caller`] does so for the operation itself.
 fn watch(state: &AdminState, call: BoxFuture<'static, Response>) -> BoxFuture<'static, Response> {
     let Ok(service) = started(state) else { return call };
-    let (health, kind) = (&service.runtime.health, RequestKind::Admin("lookup"));
+    let health = &service.runtime.health;
+    let kind = RequestKind::Admin("lookup");
     Box::pin(health.watch_request(kind, call, |response| {
         Outcome::of_http(response.status().as_u16())
     }))

@@ -71,7 +71,8 @@ impl References {
         self,
         mut extend: BTreeMap<String, String>,
     ) -> Result<Option<BTreeMap<String, String>>, Problem> {
-        let (reply_to, mentions) = (self.reply_to.map(|number| number.0), self.mentions);
+        let reply_to = self.reply_to.map(|number| number.0);
+        let mentions = self.mentions;
         if reply_to.is_some_and(|number| number.cast_signed() <= 0) {
             return Err(Problem::field("replyTo", "must be the number of a message"));
         }
@@ -131,7 +132,8 @@ pub(super) async fn send(
     Actor { caller, principal }: Actor,
     Body(mut given): Body<NewMessage>,
 ) -> Result<(StatusCode, Json<SentMessage>), Problem> {
-    let (service, concerned) = (Arc::clone(&caller.service), Concerned::from(&principal.account));
+    let service = Arc::clone(&caller.service);
+    let concerned = Concerned::from(&principal.account);
     let recipient = (given.peer.take(), given.room.take());
     let mut message = given.content()?;
     let concerned = match recipient {

@@ -31,7 +31,8 @@ pub(super) async fn usage(
     caller: Caller<Read>,
     Path(account): Path<String>,
 ) -> Result<Json<AccountStorage>, Problem> {
-    let (account, service) = (operations::account("account", &account)?, &caller.service);
+    let account = operations::account("account", &account)?;
+    let service = &caller.service;
     let work = async {
         service.accounts.require(&account).await?;
         Ok(service.budgets.usage(&account).await?)

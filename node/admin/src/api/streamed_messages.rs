@@ -154,14 +154,14 @@ pub(super) async fn write(
     body: Body,
 ) -> Result<Json<StreamedMessage>, Problem> {
     let upload = Upload(Some(body.into_data_stream()), LINGER);
-    let (
-        Actor {
-            caller, principal, ..
-        },
-        Params(target),
-    ) = (actor?, target?);
-    let (service, start) = (Arc::clone(&caller.service), target.start(&caller.service)?);
-    let (id, concerned) = (start.id.to_string(), Concerned::from(&principal.account));
+    let Actor {
+        caller, principal, ..
+    } = actor?;
+    let Params(target) = target?;
+    let service = Arc::clone(&caller.service);
+    let start = target.start(&caller.service)?;
+    let id = start.id.to_string();
+    let concerned = Concerned::from(&principal.account);
     let concerned = match &start.chat {
         Chat::Peer(peer) => concerned.account(peer.as_str()),
         Chat::Room(room) => concerned.room(room.as_str()),
@@ -189,7 +189,8 @@ pub(super) async fn write(
 
 /// An early return drops the writer, which leaves an incomplete message.
 async fn copy(mut upload: Upload, mut writer: Writer) -> Result<Mid, Problem> {
-    let (mut offset, mut undecoded) = (0, Vec::new());
+    let mut offset = 0;
+    let mut undecoded = Vec::new();
     loop {
         let chunk = tokio::select! {
             outcome = writer.outcome() => return ended(&mut upload, &writer, outcome),

@@ -118,7 +118,8 @@ pub(super) async fn summary(
     caller: Caller<Read>,
     Params(query): Params<SummaryQuery>,
 ) -> Result<Json<TenantSummary>, Problem> {
-    let (tenant, account_index) = (tenant(query.domain.as_deref())?, &caller.service.account_index);
+    let tenant = tenant(query.domain.as_deref())?;
+    let account_index = &caller.service.account_index;
     let work = async {
         let counts = account_index.count([Kind::People, Kind::Bots, Kind::Rooms, Kind::Deletions], &tenant);
         let (counts, codes) = join(counts, caller.service.accounts.invitation_codes(Some(&tenant))).await;
@@ -145,7 +146,8 @@ pub(super) async fn export(
     caller: Caller<Admin>,
     Params(query): Params<ExportQuery>,
 ) -> Result<Json<TenantExport>, Problem> {
-    let (service, tenant) = (Arc::clone(&caller.service), tenant(query.domain.as_deref())?);
+    let service = Arc::clone(&caller.service);
+    let tenant = tenant(query.domain.as_deref())?;
     let concerned = Concerned::default().tenant(&tenant);
     let version = query.version.unwrap_or(2);
     let work = async move {
@@ -196,7 +198,8 @@ pub(super) async fn file(
         }
         _ => return Err(Problem::field("room", "give either room, or account and peer")),
     };
-    let (mid, offset) = (Mid(query.number), query.offset.unwrap_or(0));
+    let mid = Mid(query.number);
+    let offset = query.offset.unwrap_or(0);
     let work = async move { Ok(service.export_file(&conversation, mid, offset).await?) };
     caller.change("export_file", concerned, work).await
 }
@@ -210,7 +213,8 @@ pub(super) async fn erase(
     caller: Caller<Admin>,
     Body(given): Body<TenantErasure>,
 ) -> Result<Json<TenantErasureStep>, Problem> {
-    let (service, tenant) = (Arc::clone(&caller.service), tenant(given.domain.as_deref())?);
+    let service = Arc::clone(&caller.service);
+    let tenant = tenant(given.domain.as_deref())?;
     if given.confirm != tenant.as_str() {
         return Err(Problem::field("confirm", "must repeat the tenant's domain"));
     }

@@ -150,7 +150,8 @@ pub(super) async fn infer(
     caller: Caller<Admin>,
     Params(query): Params<InferenceQuery>,
 ) -> Result<Json<InferredDomains>, Problem> {
-    let (service, after) = (Arc::clone(&caller.service), position(query.after.as_deref())?);
+    let service = Arc::clone(&caller.service);
+    let after = position(query.after.as_deref())?;
     let is_dry_run = query.dry_run == Some(true);
     let work = async move {
         let (inferred, next) = service.accounts.infer_domains(after, is_dry_run).await?;

@@ -359,7 +359,8 @@ pub(super) async fn tell(
     accounts: Vec<AccountId>,
     body: Body,
 ) -> Result<Vec<(AccountId, Problem)>, Problem> {
-    let (service, body) = (&service, &body);
+    let service = &service;
+    let body = &body;
     let sent = accounts.into_iter().map(|to| async move {
         let command = service::Command::Notify {
             to: to.clone(),

@@ -44,10 +44,8 @@ pub(crate) async fn roster(
     operation: Operation,
     (peer, text): (String, Option<String>),
 ) -> Result<(), Problem> {
-    let (peer, text) = (
-        tim::account(&service.runtime.ids, Some(&peer), "request.node")?,
-        text.unwrap_or_default(),
-    );
+    let peer = tim::account(&service.runtime.ids, Some(&peer), "request.node")?;
+    let text = text.unwrap_or_default();
     service
         .send_path
         .submit(

@@ -159,10 +159,8 @@ async fn token(caller: &Caller<Admin>, given: AdmToken) -> Result<Ack, Problem> 
 #[crate::boxed]
 async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
-    let (name, password) = (
-        text("username", given.username)?,
-        text("password", given.password)?,
-    );
+    let name = text("username", given.username)?;
+    let password = text("password", given.password)?;
     let id = operations::id_of(&service, &name, given.domain.as_deref());
     let auth = operations::credentials(name, password, given.domain);
     let work = operations::register(service, auth);
@@ -180,7 +178,8 @@ async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Proble
 async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack, Problem> {
     let whose = account("fromnode", given.node)?;
     let new = text("newpwd", given.newpwd)?;
-    let (service, account) = (Arc::clone(&caller.service), whose.clone());
+    let service = Arc::clone(&caller.service);
+    let account = whose.clone();
     let Some(old) = given.oldpwd.filter(|old| !old.is_empty()) else {
         let work = operations::set_password(service, account, new);
         caller.change("set_password", Some(&whose), work).await?;
@@ -224,7 +223,8 @@ async fn block(caller: &Caller<Admin>, given: AdmSysBlockUser) -> Result<Ack, Pr
             (operation, done, Some(until_ms))
         }
     };
-    let (count, mut left) = (names.len(), Vec::new());
+    let count = names.len();
+    let mut left = Vec::new();
     for name in names {
         // An unknown or invalid account does not stop the others.
         if let Err(problem) = block_one(caller, &name, operation, ends).await {
@@ -242,7 +242,8 @@ async fn block_one(
     ends: Option<i64>,
 ) -> Result<(), Problem> {
     let account = operations::account("nodelist", name)?;
-    let (service, whose) = (Arc::clone(&caller.service), account.clone());
+    let service = Arc::clone(&caller.service);
+    let whose = account.clone();
     let work = async move {
         match ends {
             Some(until_ms) => operations::block(service, whose, until_ms).await.map(|_| ()),
@@ -262,7 +263,9 @@ async fn online(service: &Service, given: &AdmOnlineUser) -> AdmTidList {
     } else {
         wanted.min(ONLINE_PAGE_MAX)
     };
-    let (mut tidlist, mut count, mut after) = (Vec::new(), 0_usize, None);
+    let mut tidlist = Vec::new();
+    let mut count = 0_usize;
+    let mut after = None;
     loop {
         let page = online::list(&service.runtime, after.as_ref(), ASKED_AT_ONCE).await;
         after = page.accounts.last().map(|(account, _)| account.clone());
@@ -289,7 +292,8 @@ async fn tell(caller: &Caller<Admin>, given: AdmMessageBroadcast) -> Result<Ack,
     let accounts = operations::any_targets("nodes", &given.nodes.unwrap_or_default())?;
     let message = convert::message(given.message.unwrap_or_default());
     let message = tim::system_message(message)?;
-    let (count, concerned) = (accounts.len(), Concerned::from(&accounts[..]));
+    let count = accounts.len();
+    let concerned = Concerned::from(&accounts[..]);
     let work = operations::tell(Arc::clone(&caller.service), accounts, message);
     let untold = caller.change("send_system_message", concerned, work).await?;
     Ok(Ack::of_untold(count, &untold))

@@ -53,7 +53,8 @@ pub async fn serve(bound: BoundListener, door: ApiContext) {
                 .limit_reached("listeners.server_api.connections_max");
             continue;
         };
-        let (door, proxies) = (door.clone(), Arc::clone(&proxies));
+        let door = door.clone();
+        let proxies = Arc::clone(&proxies);
         tokio::spawn(async move {
             if let Some(remote) = proxies.source(&mut socket, peer).await {
                 connection(socket, remote, &door).await;
@@ -147,10 +148,8 @@ async fn authenticate(
     bean: AuthBean,
     from: IpAddr,
 ) -> Result<(String, Credential), Problem> {
-    let (name, password) = (
-        bean.username.unwrap_or_default(),
-        bean.password.unwrap_or_default(),
-    );
+    let name = bean.username.unwrap_or_default();
+    let password = bean.password.unwrap_or_default();
     let fits = door.access.by_password(&door.service, (&name, &password), from);
     match fits.await {
         Ok(credential) => Ok((name, credential)),

@@ -170,7 +170,8 @@ async fn history(
 #[crate::boxed]
 async fn waiting(caller: &Caller<Admin>, message: &Message, given: OfflineMsg) -> Result<Answer, Problem> {
     let actor = actor(given.node, given.domain)?;
-    let (service, account) = (Arc::clone(&caller.service), actor.account.clone());
+    let service = Arc::clone(&caller.service);
+    let account = actor.account.clone();
     let wanted = usize::try_from(given.limit.unwrap_or_default()).unwrap_or_default();
     let wanted = if wanted == 0 {
         WAITING_MAX
@@ -212,7 +213,8 @@ fn may(is: bool) -> Ack {
 
 #[crate::boxed]
 async fn are_friends(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem> {
-    let (one, other) = (account("fromnode", given.node)?, account("tonode", given.to)?);
+    let one = account("fromnode", given.node)?;
+    let other = account("tonode", given.to)?;
     let work = async { Ok(caller.service.accounts.are_friends(&one, &other).await?) };
     Ok(may(caller.read("look_up_friendship", work).await?))
 }
@@ -302,7 +304,8 @@ async fn virtual_rooms(caller: &Caller<Admin>, call: Call) -> Result<Ack, Proble
 
 #[crate::boxed]
 async fn let_push(caller: &Caller<Admin>, given: WithRoom, may: bool) -> Result<Ack, Problem> {
-    let (owner, other) = (account("fromnode", given.node)?, account("tonode", given.to)?);
+    let owner = account("fromnode", given.node)?;
+    let other = account("tonode", given.to)?;
     let room = operations::virtual_room("vNode", &text("vNode", given.room)?)?;
     let told = other.as_str().to_owned();
     let concerned = Concerned::from(&owner).account(&told).room(room.as_str());

@@ -52,7 +52,8 @@ async fn caller(parts: &Parts, state: &AdminState) -> Result<Caller<Admin>, Resp
     let service = started(state).map_err(|problem| refused(&problem))?;
     let from = address(parts).map_err(|problem| refused(&problem))?;
     let text = |name| header_text(&parts.headers, name);
-    let (name, password) = (&*text("username"), &*text("password"));
+    let name = &*text("username");
+    let password = &*text("password");
     let fits = state.access.by_password(&service, (name, password), from);
     if let Err(problem) = fits.await {
         Observed::refused(Interface::Tim20, &service, (None, from), problem.name());
@@ -223,7 +224,8 @@ async fn register(call: Call) -> Response {
 #[crate::boxed]
 async fn try_register(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
-    let (name, domain) = (input.text("username")?, input.optional_text("domain")?);
+    let name = input.text("username")?;
+    let domain = input.optional_text("domain")?;
     let id = operations::id_of(&service, &name, domain.as_deref());
     let auth = operations::credentials(name, input.text("password")?, domain);
     let work = operations::register(service, auth);
@@ -388,7 +390,8 @@ async fn system_message(call: Call) -> Response {
 async fn try_system_message(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let accounts = operations::any_targets("nodes", &input.accounts("nodes")?)?;
     let message = tim::system_message(input.message("message")?)?;
-    let (count, concerned) = (accounts.len(), Concerned::from(&accounts[..]));
+    let count = accounts.len();
+    let concerned = Concerned::from(&accounts[..]);
     let work = operations::tell(Arc::clone(&caller.service), accounts, message);
     let untold = caller.change("send_system_message", concerned, work).await?;
     Ok(Ack::of_untold(count, &untold))

@@ -74,7 +74,8 @@ async fn change_room(call: Call) -> Response {
 async fn try_change_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
     // The field is required but unused, because the administrator makes the change.
     rooms::actor("unode", &input.text("unode")?, None)?;
-    let (room, given) = (input.text("gnode")?, input.room("roombean")?);
+    let room = input.text("gnode")?;
+    let given = input.room("roombean")?;
     let concerned = Concerned::default().room(&room);
     let work = rooms::change_any(Arc::clone(&caller.service), room, given);
     caller.change("change_room", concerned, work).await?;
@@ -84,7 +85,8 @@ async fn try_change_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
 impl Call {
     /// Returns the account to act as.
     fn actor(&self) -> Result<Principal, Problem> {
-        let (name, domain) = (self.input.text("fromnode")?, self.input.optional_text("domain")?);
+        let name = self.input.text("fromnode")?;
+        let domain = self.input.optional_text("domain")?;
         rooms::actor("fromnode", &name, domain)
     }
 }

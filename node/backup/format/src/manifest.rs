@@ -266,7 +266,8 @@ mod tests {
     fn newer_format_and_an_id_that_is_a_path_are_refused() {
         let cipher = Cipher::new(&[1; 32]).unwrap();
         let error = |manifest: Manifest| ManifestFile::decode(&manifest.encode(&cipher).unwrap()).err();
-        let (format, id) = (FORMAT + 1, "../other".to_owned());
+        let format = FORMAT + 1;
+        let id = "../other".to_owned();
         assert_eq!(
             error(Manifest { format, ..manifest() }),
             Some(Error::Format(format))

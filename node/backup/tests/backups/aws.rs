@@ -176,7 +176,8 @@ impl Aws {
 #[tokio::test]
 async fn locked_bucket_needs_the_checksum_setting() {
     let aws = Aws::start().await;
-    let (source, mut config) = (aws.site("old"), aws.backups("monday"));
+    let source = aws.site("old");
+    let mut config = aws.backups("monday");
     let store = source.fill(&[100]).await;
     aws.change(BACKUPS, |bucket| bucket.is_locked = true);
     let refused = source
@@ -193,7 +194,8 @@ async fn locked_bucket_needs_the_checksum_setting() {
 #[tokio::test]
 async fn documented_permissions_suffice_and_a_missing_one_is_named() {
     let aws = Aws::start().await;
-    let (source, target) = (aws.site("old"), aws.site("new"));
+    let source = aws.site("old");
+    let target = aws.site("new");
     let store = source.fill(&[100, 50]).await;
     let place = Place::open(&aws.backups("monday")).unwrap();
     // The second file is lost.

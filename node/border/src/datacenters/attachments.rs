@@ -37,7 +37,8 @@ pub(super) async fn run(border: Border) {
 /// Queues the files of the messages that this node stores, without waiting for a comparison.
 #[crate::boxed]
 async fn follow_arrivals(border: &Border) {
-    let (databases, attachments) = (&border.runtime.databases, &border.service.attachments);
+    let databases = &border.runtime.databases;
+    let attachments = &border.service.attachments;
     loop {
         for (conversation, seq) in databases.attachment_arrivals.take().await.into_keys() {
             let queued = async {

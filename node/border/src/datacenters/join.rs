@@ -49,7 +49,8 @@ pub(crate) async fn run(runtime: Arc<Runtime>) {
         n_rows: 0,
         logged: Instant::now(),
     };
-    let (mut failures, mut attempts_without_progress) = (0, 0);
+    let mut failures = 0;
+    let mut attempts_without_progress = 0;
     loop {
         let n_rows = join.n_rows;
         let attempt = join
@@ -92,7 +93,8 @@ impl Drop for Join<'_> {
 impl Join<'_> {
     #[crate::boxed]
     async fn attempt(&mut self, failures: usize) -> Result<(), Interrupted> {
-        let (databases, token) = (&self.runtime.databases, CopyToken::random());
+        let databases = &self.runtime.databases;
+        let token = CopyToken::random();
         let mut position = self.resume(token).await?;
         if position.stage == Stage::Done {
             return Ok(());

@@ -226,7 +226,8 @@ impl mailboxes_server::Mailboxes for Receiver {
         &self,
         request: Request<MergeMailboxesRequest>,
     ) -> Result<Response<MergeMailboxesResponse>, Status> {
-        let (peer, mailboxes) = (crate::caller(&request)?, &self.0.service.mailboxes);
+        let peer = crate::caller(&request)?;
+        let mailboxes = &self.0.service.mailboxes;
         if !mailboxes.may_exist() {
             return Err(Status::unavailable("feature level 3 is not active yet"));
         }
@@ -236,7 +237,8 @@ impl mailboxes_server::Mailboxes for Receiver {
         });
         let changes: Option<Vec<_>> = shipments.collect();
         let changes = changes.filter(|changes| changes.len() <= SHIPMENTS_MAX);
-        let (changes, context) = (changes.ok_or_else(malformed)?, mailboxes.context());
+        let changes = changes.ok_or_else(malformed)?;
+        let context = mailboxes.context();
         let outcomes = self
             .0
             .runtime

@@ -140,7 +140,8 @@ impl Shared {
             }
             let submit = |arrival| self.submit(&member.name, arrival);
             let submitted: Vec<Submitted> = arrivals.into_iter().map(submit).collect();
-            let (shared, id) = (Arc::clone(&self), request.id);
+            let shared = Arc::clone(&self);
+            let id = request.id;
             tokio::spawn(async move {
                 let answers = shared.answers(&member.name, submitted).await;
                 let results = answers.into_iter().map(encode_answer).collect();

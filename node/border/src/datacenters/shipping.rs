@@ -67,7 +67,8 @@ fn observe_backlog(border: &Border) {
 
 /// Starts and stops this node's gateways to one peer.
 async fn serve(border: &Border, peer: Member) {
-    let (runtime, mut tasks) = (&border.runtime, JoinSet::new());
+    let runtime = &border.runtime;
+    let mut tasks = JoinSet::new();
     let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
     let assign = || {
         let mut owned = runtime.databases.migrated();
@@ -140,7 +141,8 @@ impl Gateway {
     /// Ships while the peer is connected, and leaves the database alone while it is not.
     #[crate::boxed]
     async fn ship_events(self: &Arc<Self>) {
-        let (data_centers, peer) = (&self.border.data_centers, self.peer.number);
+        let data_centers = &self.border.data_centers;
+        let peer = self.peer.number;
         loop {
             data_centers.connected(peer).await;
             let own = data_centers.number();

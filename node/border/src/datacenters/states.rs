@@ -65,7 +65,8 @@ impl Pass<'_> {
 
     #[crate::boxed]
     async fn run(&self) -> Result<(), Report> {
-        let (begun_ns, mut after) = (clock::wall_ns(), None);
+        let begun_ns = clock::wall_ns();
+        let mut after = None;
         let kind = match self.kind {
             Kind::Cursors => OwedKind::Cursor,
             Kind::MemberStates => OwedKind::MemberState,

@@ -72,7 +72,8 @@ impl Access {
         conversation: Conversation,
         evidence: Evidence<'_>,
     ) -> Result<Self, Answer> {
-        let (databases, id) = (&federation.runtime.databases, conversation.id());
+        let databases = &federation.runtime.databases;
+        let id = conversation.id();
         let state = databases.conversation_state(&id).await.map_err(unavailable)?;
         let (mut guests, members) = participants(federation, conversation, &state).await?;
         // Only a copy has guests besides the founder.
@@ -196,7 +197,8 @@ async fn participants(
         Conversation::Room(name) => name,
     };
     let databases = &federation.runtime.databases;
-    let (mut guests, mut members) = (vec![name.founder], Vec::new());
+    let mut guests = vec![name.founder];
+    let mut members = Vec::new();
     guests.extend(
         databases
             .copy_members(&conversation.id())

@@ -23,7 +23,8 @@ impl Accounts for Handler {
         &self,
         request: Request<FetchAccountsRequest>,
     ) -> Result<Response<FetchAccountsReply>, Status> {
-        let (peer, federation) = (caller(&request)?, &self.0);
+        let peer = caller(&request)?;
+        let federation = &self.0;
         let request = request.into_inner();
         let addresses: Option<Vec<Address>> =
             request.addresses.iter().map(|key| decode_address(key)).collect();

@@ -104,7 +104,8 @@ impl Attachments for Handler {
         &self,
         request: Request<ReadPieceRequest>,
     ) -> Result<Response<ReadPieceResponse>, Status> {
-        let (peer, federation) = (caller(&request)?, &self.0);
+        let peer = caller(&request)?;
+        let federation = &self.0;
         let request = request.into_inner();
         let conversation = decode_name(request.conversation.as_ref()).ok_or_else(malformed)?;
         let address = decode_address(&request.sender).ok_or_else(malformed)?;

@@ -66,11 +66,13 @@ struct Attempt<'a> {
 /// Runs the due tasks for as long as the node does.
 #[crate::boxed]
 pub(super) async fn run(federation: Federation) {
-    let (mut running, mut keys) = (JoinSet::new(), HashMap::<Id, Vec<u8>>::new());
+    let mut running = JoinSet::new();
+    let mut keys = HashMap::<Id, Vec<u8>>::new();
     loop {
         let mut wait_ms = POLL_MS;
         for queued in next_tasks(&federation).await {
-            let (key, due_in_ms) = (queued.key().to_vec(), queued.due_ms - clock::wall_ms());
+            let key = queued.key().to_vec();
+            let due_in_ms = queued.due_ms - clock::wall_ms();
             if due_in_ms > 0 {
                 wait_ms = wait_ms.min(due_in_ms);
             } else if keys.len() < RUNNING_MAX && !keys.values().any(|other| *other == key) {
@@ -90,7 +92,8 @@ pub(super) async fn run(federation: Federation) {
 
 /// Returns the first tasks of the databases that this node is responsible for, the earliest first.
 async fn next_tasks(federation: &Federation) -> Vec<Queued> {
-    let (runtime, mut tasks) = (&federation.runtime, Vec::new());
+    let runtime = &federation.runtime;
+    let mut tasks = Vec::new();
     for name in runtime.databases.migrated() {
         if !runtime.owns(Duty::Hosting(&name)) || runtime.databases.error_at(&name).is_some() {
             continue;
@@ -125,7 +128,8 @@ async fn run_task(federation: Federation, queued: Queued) {
 
 #[crate::boxed]
 async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
-    let (address, kind) = (task.address, task.work.kind());
+    let address = task.address;
+    let kind = task.work.kind();
     let attempt = Attempt {
         federation,
         address,

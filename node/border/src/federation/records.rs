@@ -22,7 +22,8 @@ pub(super) fn service(federation: &Federation) -> RecordsServer<Server> {
 #[tim_macros::boxed_impl]
 impl Records for Server {
     async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<HelloReply>, Status> {
-        let (network, caller) = (&self.0.network, caller(&request)?);
+        let network = &self.0.network;
+        let caller = caller(&request)?;
         // Any cluster can call, so its clock counts only if this node's has been reset.
         let clock = &self.0.runtime.databases.event_clock;
         if clock.now_ns() < Mid::FIRST_EVENT.timestamp_ns() {
@@ -43,7 +44,8 @@ impl Records for Server {
     }
 
     async fn lookup(&self, request: Request<LookupRequest>) -> Result<Response<LookupReply>, Status> {
-        let (network, caller) = (&self.0.network, caller(&request)?);
+        let network = &self.0.network;
+        let caller = caller(&request)?;
         let address = request.into_inner().address[..].try_into().map(Address);
         let address = address.map_err(|_| Status::invalid_argument("an address has 32 bytes"))?;
         let host = self
@@ -69,7 +71,8 @@ impl Records for Server {
     }
 
     async fn announce(&self, request: Request<AnnounceRequest>) -> Result<Response<AnnounceReply>, Status> {
-        let (network, caller) = (&self.0.network, caller(&request)?);
+        let network = &self.0.network;
+        let caller = caller(&request)?;
         let offered = request.into_inner().host_records;
         if offered.len() > ANNOUNCED_MAX {
             return Err(Status::invalid_argument(format!(

@@ -67,14 +67,16 @@ pub(super) async fn run(federation: Federation) {
 #[crate::boxed]
 async fn serve_databases(federation: &Federation) {
     let total = Arc::new(Mutex::new((0_u64, Duration::ZERO)));
-    let (rows, oldest) = (Arc::clone(&total), Arc::clone(&total));
+    let rows = Arc::clone(&total);
+    let oldest = Arc::clone(&total);
     observe_f64(&names::FEDERATION_BACKLOG, move || {
         vec![(rows.lock().0 as f64, Vec::new())]
     });
     observe_f64(&names::FEDERATION_BACKLOG_AGE, move || {
         vec![(oldest.lock().1.as_secs_f64(), Vec::new())]
     });
-    let (runtime, mut tasks) = (&federation.runtime, JoinSet::new());
+    let runtime = &federation.runtime;
+    let mut tasks = JoinSet::new();
     let mut running: HashMap<DatabaseName, (Arc<Gateway>, AbortHandle)> = HashMap::new();
     let assign = || {
         let mut owned = runtime.databases.migrated();

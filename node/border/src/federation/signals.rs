@@ -25,7 +25,8 @@ impl Signals for Handler {
         &self,
         request: Request<SendSignalsRequest>,
     ) -> Result<Response<SendSignalsResponse>, Status> {
-        let (peer, federation) = (caller(&request)?, &self.0);
+        let peer = caller(&request)?;
+        let federation = &self.0;
         let signals = request.into_inner().signals;
         if signals.len() > SIGNALS_MAX {
             let reason = format!("expected at most {SIGNALS_MAX} signals in a request");

@@ -38,7 +38,8 @@ enum Role {
 pub(super) async fn send(gateway: &Gateway, cluster: ClusterId) -> Result<(), Report> {
     let queue = gateway.queue(OwedPeer::Cluster(cluster));
     for kind in [OwedKind::Cursor, OwedKind::MemberState] {
-        let (mut after, mut has_more) = (None, true);
+        let mut after = None;
+        let mut has_more = true;
         while has_more {
             let rows = queue.list(kind, OwedOrder::Oldest(after), ITEMS_MAX).await?;
             after = rows.last().map(Owed::position);
@@ -69,7 +70,8 @@ pub(super) async fn push(
     address: &Address,
     conversation: &ConversationId,
 ) -> Result<bool, Status> {
-    let (account, conversation) = (address.account(), *conversation);
+    let account = address.account();
+    let conversation = *conversation;
     let cursors = federation
         .runtime
         .databases
@@ -89,7 +91,9 @@ pub(super) async fn push(
 /// Sends rows of one kind. Returns for each whether it can be cleared.
 #[crate::boxed]
 async fn send_rows(gateway: &Gateway, cluster: ClusterId, rows: &[Owed]) -> Result<Vec<bool>, Status> {
-    let (mut cursors, mut states, mut subjects) = (Vec::new(), Vec::new(), Vec::new());
+    let mut cursors = Vec::new();
+    let mut states = Vec::new();
+    let mut subjects = Vec::new();
     for row in rows {
         if let Subject::Cursor(id) = &row.subject {
             subjects.push((id.conversation, Address::of(&id.account)));
@@ -118,7 +122,8 @@ async fn send_cursors(
     let accounts: Vec<AccountId> = ids.iter().map(|id| id.account.clone()).collect();
     let positions = databases.cursor_positions(ids).await.map_err(status)?;
     let devices = databases.device_lists(&accounts).await.map_err(status)?;
-    let (mut sent, mut request) = (Vec::new(), DeviceCursors::default());
+    let mut sent = Vec::new();
+    let mut request = DeviceCursors::default();
     for (index, id) in ids.iter().enumerate() {
         if let (Role::OtherHost, Some(position)) = (roles[index], &positions[index]) {
             let device = devices[index].identity_of(id.class);
@@ -149,7 +154,8 @@ async fn send_member_states(
         .member_states(ids)
         .await
         .map_err(status)?;
-    let (mut sent, mut request) = (Vec::new(), MergeMemberStatesRequest::default());
+    let mut sent = Vec::new();
+    let mut request = MergeMemberStatesRequest::default();
     for (index, id) in ids.iter().enumerate() {
         if let Some(state) = stored[index].and_then(|state| roles[index].share(state)) {
             request.states.push(member_states::encode(id, state));

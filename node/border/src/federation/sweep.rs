@@ -321,7 +321,8 @@ async fn request(
     all: &[&Holders],
     wants_records: bool,
 ) -> Result<CompareRequest, Report> {
-    let (databases, local) = (&federation.runtime.databases, federation.network.id());
+    let databases = &federation.runtime.databases;
+    let local = federation.network.id();
     let ids: Vec<ConversationId> = all.iter().map(|holders| holders.conversation.id()).collect();
     let mut comparisons = Vec::new();
     for (holders, log) in all.iter().zip(databases.signed_logs(&ids).await?) {
@@ -356,7 +357,9 @@ async fn evaluate(
     results: &[ComparisonResult],
 ) -> Result<Vec<Compared>, Report> {
     let databases = &federation.runtime.databases;
-    let (mut compared, mut behind, mut empty) = (Vec::new(), Vec::new(), Vec::new());
+    let mut compared = Vec::new();
+    let mut behind = Vec::new();
+    let mut empty = Vec::new();
     for (id, result) in ids.iter().zip(results) {
         let heads = decode_heads(&result.heads).filter(|heads| heads.len() <= tim_federation::MAX_HEADS);
         compared.push(match (result.status(), heads) {

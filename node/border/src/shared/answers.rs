@@ -16,7 +16,9 @@ pub(crate) struct Awaited {
 
 /// Returns the final answers: a shipment is present only if its heads are stored too.
 pub(crate) async fn look_for_heads(databases: &Databases, shipments: Vec<Awaited>) -> Vec<Answer> {
-    let (mut answers, mut places, mut wanted) = (Vec::new(), Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut places = Vec::new();
+    let mut wanted = Vec::new();
     for (place, shipment) in shipments.into_iter().enumerate() {
         if shipment.answer == Answer::Present && !shipment.heads.is_empty() {
             places.push(place);

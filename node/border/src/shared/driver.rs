@@ -63,7 +63,8 @@ pub(crate) async fn run(mut shipper: Shipper, queue: Queue, link: impl Link) {
         tasks: JoinSet::new(),
         position: Arc::default(),
     };
-    let (mut effects, mut busy_at) = (Vec::new(), Instant::now());
+    let mut effects = Vec::new();
+    let mut busy_at = Instant::now();
     while driver.link.is_open(busy_at.elapsed()) {
         let wait = shipper.deadline().map(|deadline| deadline.since_ms(clock::now()));
         let event = match wait.map_or(SLEEP_MAX, Duration::from_millis).min(SLEEP_MAX) {

@@ -208,7 +208,8 @@ pub struct Calls {
 impl Calls {
     /// Waits for the next event. It is cancel safe.
     pub async fn next_event(&self) -> Result<CallEvent> {
-        let (mut events, mut is_closed) = (self.events.lock().await, self.is_closed.clone());
+        let mut events = self.events.lock().await;
+        let mut is_closed = self.is_closed.clone();
         tokio::select! {
             event = events.recv() => event.ok_or(Error::Closed),
             _ = is_closed.wait_for(|is_closed| *is_closed) => Err(Error::Closed),
@@ -296,7 +297,9 @@ impl Calls {
         let (queue, queued) = mpsc::channel(QUEUED_MAX);
         let (announce, events) = mpsc::channel(EVENTS_MAX);
         let driver = Arc::new(Driver::new(core, queue, announce));
-        let (running, mut closed, mut task) = (Arc::clone(&driver), is_closed.clone(), JoinSet::new());
+        let running = Arc::clone(&driver);
+        let mut closed = is_closed.clone();
+        let mut task = JoinSet::new();
         let run = async move {
             tokio::select! {
                 () = running.receive(&mut inbox) => {}

@@ -105,7 +105,8 @@ impl Core {
 
     /// Reconnects until a login is refused.
     pub(crate) async fn run(self: Arc<Self>, mut first: Option<Session>) {
-        let (mut failures, mut refusals) = (0, 0);
+        let mut failures = 0;
+        let mut refusals = 0;
         for attempt in 0.. {
             let started = Instant::now();
             let session = match first.take() {
@@ -308,8 +309,10 @@ impl Link {
 
     /// Runs one job of each kind per conversation, and retries failed ones. Only a store error ends it.
     async fn work(self: Arc<Self>) -> Result<()> {
-        let (mut running, mut waiting) = (JoinSet::new(), JoinSet::new());
-        let (mut busy, mut failures) = (HashSet::new(), HashMap::<_, u32>::new());
+        let mut running = JoinSet::new();
+        let mut waiting = JoinSet::new();
+        let mut busy = HashSet::new();
+        let mut failures = HashMap::<_, u32>::new();
         loop {
             for key in self.shared.with(jobs).await? {
                 if running.len() < JOBS_MAX && busy.insert(key.clone()) {

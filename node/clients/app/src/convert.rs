@@ -98,7 +98,8 @@ pub(crate) fn message(message: &TimMessage) -> Option<Message> {
 
 /// Returns the effect of a delivery to the account `me` on a timeline, if it has one.
 pub(crate) fn input(delivery: &TimMessage, me: &str) -> Option<(Chat, Input)> {
-    let (chat, message) = (Chat::of_message(delivery, me)?, message(delivery)?);
+    let chat = Chat::of_message(delivery, me)?;
+    let message = message(delivery)?;
     let mid = message.mid;
     let input = match (delivery.od_type, Update::of_message(delivery, me)) {
         (operation::NORMAL, _) => Input::Message(message),

@@ -17,7 +17,8 @@ pub(crate) fn diff<'a, T: Clone + PartialEq, K: Eq + Hash>(
     key: impl Fn(&'a T) -> K,
 ) -> Vec<Step<T>> {
     let wanted: HashSet<K> = new.iter().map(&key).collect();
-    let (mut steps, mut list) = (Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut list = Vec::new();
     for entry in old {
         if wanted.contains(&key(entry)) {
             list.push(entry);
@@ -60,7 +61,8 @@ mod tests {
                 .collect()
         };
         for _ in 0..2000 {
-            let (old, new) = (list(), list());
+            let old = list();
+            let new = list();
             let mut shown = old.clone();
             for step in diff(&old, &new, |entry| entry.0) {
                 match step {

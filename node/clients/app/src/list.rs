@@ -71,7 +71,8 @@ fn entries(state: &mut State) -> Result<Vec<Conversation>> {
 }
 
 fn entry(state: &State, id: &ConversationId, local: &Local) -> Conversation {
-    let (listed, unsent) = (local.listed.as_ref(), &local.timeline.unsent);
+    let listed = local.listed.as_ref();
+    let unsent = &local.timeline.unsent;
     let mut entry = listed
         .map(|listed| listed.conversation.clone())
         .unwrap_or_default();

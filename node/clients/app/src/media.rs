@@ -64,7 +64,8 @@ fn voice_of(item: &Item) -> Option<u32> {
 }
 
 fn thumbnail_of(item: &Item) -> Option<Thumbnail> {
-    let (media_type, bytes) = (item.extend.get(THUMBNAIL_KEY)?, item.data.as_ref()?);
+    let media_type = item.extend.get(THUMBNAIL_KEY)?;
+    let bytes = item.data.as_ref()?;
     let is_valid = item.attachment.is_some()
         && bytes.len() <= THUMBNAIL_BYTES_MAX
         && THUMBNAIL_PIXELS.contains(&pixels(bytes, media_type)?);
@@ -143,7 +144,9 @@ mod tests {
             ("image/png", None, png(&[0, 9, 0, 0]), false),
             ("image/png", None, png(&[0, 0, 0, 2].repeat(5000)), false),
         ] {
-            let (name, media_type, size) = (String::new(), file_type.to_owned(), 1);
+            let name = String::new();
+            let media_type = file_type.to_owned();
+            let size = 1;
             let mut item = Item {
                 attachment: Some(Attachment {
                     name,

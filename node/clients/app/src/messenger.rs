@@ -97,10 +97,8 @@ impl Messenger {
         password: String,
         invitation_code: Option<String>,
     ) -> Result<()> {
-        let (server, secret) = (
-            &self.core.server,
-            Credentials::password(&name, &password, &self.core.config.domain),
-        );
+        let server = &self.core.server;
+        let secret = Credentials::password(&name, &password, &self.core.config.domain);
         match invitation_code {
             Some(code) => tim_client::register_with_code(server, &secret, &code, ENCODING).await?,
             None => tim_client::register(server, &secret, ENCODING).await?,
@@ -118,7 +116,9 @@ impl Messenger {
     ///
     /// If the server is unreachable, the messenger is `Offline` and keeps trying. The call then fails only for a new store.
     pub async fn login_with_token(&self, token: String) -> Result<()> {
-        let (token, name, domain) = (Token::Text(token), None, None);
+        let token = Token::Text(token);
+        let name = None;
+        let domain = None;
         self.log_in(Credentials::Token { token, name, domain }).await
     }
 
@@ -203,10 +203,12 @@ impl Messenger {
     ///
     /// Each message is announced as an event. A suspended messenger disconnects again afterwards.
     pub async fn fetch(&self, timeout_millis: u32) -> Result<bool> {
-        let (core, task) = (Arc::clone(&self.core), Arc::clone(&self.task));
+        let core = Arc::clone(&self.core);
+        let task = Arc::clone(&self.task);
         // In a task, so that a cancelled call leaves no connection behind.
         let fetch = tokio::spawn(async move {
-            let (mut task, limit) = (task.lock().await, Duration::from_millis(timeout_millis.into()));
+            let mut task = task.lock().await;
+            let limit = Duration::from_millis(timeout_millis.into());
             let deadline = Instant::now() + limit;
             let was_suspended = task.is_empty();
             core.is_fetching.store(was_suspended, Ordering::Relaxed);
@@ -248,10 +250,8 @@ impl Messenger {
     /// Opens the store, and does not connect.
     async fn load(config: Config, options: Options) -> Result<Self> {
         let open = move || {
-            let (server, login_options) = (
-                server::at(&config.server, &config)?,
-                login::options(&config, &options)?,
-            );
+            let server = server::at(&config.server, &config)?;
+            let login_options = login::options(&config, &options)?;
             let mut state = State::open(Path::new(&config.store_path), &config.store_key)?;
             state.options = options.clone();
             Ok::<_, Error>(Core {

@@ -43,7 +43,8 @@ async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
         let keys = keys
             .filter(|_| !state.account.id.is_empty())
             .ok_or(Error::LoginRequired)?;
-        let (device, server) = (login::device_state(&state)?, server::at(&config.server, &config)?);
+        let device = login::device_state(&state)?;
+        let server = server::at(&config.server, &config)?;
         Ok::<_, Error>((server, device, state.account, keys, state.local))
     };
     let (mut server, device, account, keys, mut local) = spawn_blocking(load).await??;

@@ -19,7 +19,8 @@ pub(crate) async fn send_plain(
     unsent: &Unsent,
     upload: Option<String>,
 ) -> Result<Item, SendError> {
-    let (mut extend, item) = (app_keys(&unsent.item), &unsent.item);
+    let mut extend = app_keys(&unsent.item);
+    let item = &unsent.item;
     if unsent.action == Action::Message {
         extend.extend(mentions(item));
         extend.extend(

@@ -266,11 +266,9 @@ impl State {
 
     /// Caches the file of a message, unless that has been erased or replaced meanwhile.
     pub(crate) fn cache(&self, id: &ConversationId, item: &Item, file: LocalFile) -> Result<()> {
-        let (messages, mid, bytes_max) = (
-            self.messages(id),
-            item.mid.unwrap_or(0),
-            self.options.media_cache_bytes,
-        );
+        let messages = self.messages(id);
+        let mid = item.mid.unwrap_or(0);
+        let bytes_max = self.options.media_cache_bytes;
         let is_stored = messages
             .get(mid)?
             .is_some_and(|stored| stored.id == item.id && stored.attachment.is_some());
@@ -300,10 +298,8 @@ impl State {
     /// Applies an input to a conversation's timeline, and keeps its preview equal to the stored message.
     pub(crate) fn apply(&mut self, id: &ConversationId, input: Input) -> Result<()> {
         self.edit(id)?;
-        let (local, mut stored) = (
-            self.local.entry(id.clone()).or_default(),
-            messages(&self.store, id),
-        );
+        let local = self.local.entry(id.clone()).or_default();
+        let mut stored = messages(&self.store, id);
         if let Some(live) = self.live.get_mut(id) {
             live.update_pins(&input);
         }
@@ -333,7 +329,9 @@ impl State {
 
     /// Stores a delivery or an echo, announces it, and predicts the list's entry.
     pub(crate) fn deliver(&mut self, id: &ConversationId, message: Message) -> Result<()> {
-        let (mid, item, me) = (message.mid, message.item.clone(), self.account.id.clone());
+        let mid = message.mid;
+        let item = message.item.clone();
+        let me = self.account.id.clone();
         self.delivered_since_sync.insert(id.clone());
         let known = self.messages(id).get(mid)?;
         let is_unknown = known.is_none_or(|known| known.id != item.id);
@@ -366,7 +364,8 @@ impl State {
         }
         self.is_list_stale |= is_unlisted;
         if is_news {
-            let (conversation, item) = (id.clone(), media::decode(item));
+            let conversation = id.clone();
+            let item = media::decode(item);
             self.events.push(Event::Message { conversation, item });
         }
         Ok(())
@@ -470,7 +469,8 @@ impl State {
     fn persist(&mut self) -> Result<bool> {
         let mut has_list_changed = false;
         for (id, old) in &self.undo {
-            let (new, scope) = (self.local.entry(id.clone()).or_default(), self.store.scope(id));
+            let new = self.local.entry(id.clone()).or_default();
+            let scope = self.store.scope(id);
             report_failures(
                 id,
                 &old.timeline.unsent,
@@ -490,7 +490,8 @@ impl State {
                 self.store
                     .put(Kind::Announced, scope, 0, &new.announced.unwrap_or(0))?;
             }
-            let (before, after) = (&old.timeline.unsent, &new.timeline.unsent);
+            let before = &old.timeline.unsent;
+            let after = &new.timeline.unsent;
             for gone in before.iter().filter(|unsent| find(after, unsent).is_none()) {
                 self.store
                     .remove(Kind::Unsent, scope, gone.number..=gone.number)?;

@@ -119,7 +119,8 @@ pub(crate) struct Store {
 
 impl Store {
     pub(crate) fn open(path: &Path, key: &[u8]) -> Result<Self> {
-        let (keys, lock) = (Keys::derive(key)?, lock(path)?);
+        let keys = Keys::derive(key)?;
+        let lock = lock(path)?;
         // SQLite gives the journal the permissions of this file.
         private_file(path)?;
         let database = Connection::open(path)?;
@@ -197,10 +198,8 @@ impl Store {
 
     /// Opens a store that a messenger may be using.
     pub(crate) fn open_read_only(path: &Path, key: &[u8]) -> Result<Self> {
-        let (keys, database) = (
-            Keys::derive(key)?,
-            Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?,
-        );
+        let keys = Keys::derive(key)?;
+        let database = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
         if has_other_key(&database, &keys)? {
             return Err(Error::WrongKey);
         }
@@ -379,7 +378,8 @@ fn has_other_key(database: &Connection, keys: &Keys) -> Result<bool> {
 
 /// Replaces a store with one that holds its readable rows of the table `own`.
 pub(crate) fn repair(path: &Path, key: &[u8]) -> Result<Repair> {
-    let (_lock, new_path) = (lock(path)?, path.with_added_extension("new"));
+    let _lock = lock(path)?;
+    let new_path = path.with_added_extension("new");
     fs::metadata(path)?;
     let old = Connection::open(path)?;
     if has_other_key(&old, &Keys::derive(key)?) == Ok(true) {
@@ -417,7 +417,8 @@ pub(crate) fn repair(path: &Path, key: &[u8]) -> Result<Repair> {
 /// Returns whether every row was intact.
 fn copy_rows(old: &Connection, new: &Store, order: &str) -> Result<bool> {
     let mut statement = old.prepare(&format!("SELECT * FROM own ORDER BY {order}"))?;
-    let (mut rows, mut is_intact) = (statement.query([])?, true);
+    let mut rows = statement.query([])?;
+    let mut is_intact = true;
     while let Some(row) = rows.next()? {
         if new.keys.decrypt(row).is_ok() {
             let values: (u8, Vec<u8>, i64, Vec<u8>) = row.try_into()?;

@@ -166,17 +166,13 @@ impl Timeline {
     pub async fn mark_read_up_to(&self, mid: i64) -> Result<()> {
         let id = self.id.clone();
         let mark = move |state: &mut State| {
-            let (me, mut later) = (
-                &state.account.id,
-                state
-                    .messages(&id)
-                    .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?,
-            );
+            let me = &state.account.id;
+            let mut later = state
+                .messages(&id)
+                .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?;
             later.retain(|item| item.sender != *me && item.state == ItemState::Sent);
-            let (unread, mentions) = (
-                later.len() as u32,
-                later.iter().filter(|item| is_mention(item, me)).count() as u32,
-            );
+            let unread = later.len() as u32;
+            let mentions = later.iter().filter(|item| is_mention(item, me)).count() as u32;
             let local = state.edit(&id)?;
             let (newest, Some(listed)) = (local.timeline.newest.min(mid), &mut local.listed) else {
                 return Ok(());
@@ -245,7 +241,8 @@ impl Timeline {
             id => id,
         };
         let window = Arc::new(Mutex::new(Span::newest(PAGE_SIZE)));
-        let (name, handle) = (id.clone(), Arc::downgrade(&window));
+        let name = id.clone();
+        let handle = Arc::downgrade(&window);
         let register = |state: &mut State| {
             let live = state.live.entry(name).or_default();
             live.windows.retain(|window| window.strong_count() > 0);
@@ -253,7 +250,8 @@ impl Timeline {
             live.has_all_receipts = false;
             Ok(live.changed.subscribe())
         };
-        let (changed, shown) = (core.shared.with(register).await?, Mutex::default());
+        let changed = core.shared.with(register).await?;
+        let shown = Mutex::default();
         core.shared.work.notify_one();
         Ok(Self {
             core,
@@ -267,7 +265,8 @@ impl Timeline {
     async fn queue(&self, mut unsent: Unsent, copy: Option<NewFile>) -> Result<i64> {
         self.id.chat()?;
         check_content(&mut unsent.item)?;
-        let (id, message_id) = (self.id.clone(), unsent.item.id);
+        let id = self.id.clone();
+        let message_id = unsent.item.id;
         let queue = move |state: &mut State| {
             if state.account.id.is_empty() {
                 return Err(Error::LoginRequired);
@@ -297,17 +296,16 @@ impl Timeline {
 
     /// Also returns when the next typing indicator ends.
     async fn read(&self) -> Result<(TimelineSnapshot, Option<Instant>)> {
-        let (id, span) = (self.id.clone(), *self.window.lock());
+        let id = self.id.clone();
+        let span = *self.window.lock();
         self.core.shared.with(move |state| read(state, &id, span)).await
     }
 }
 
 fn read(state: &mut State, id: &ConversationId, span: Span) -> Result<(TimelineSnapshot, Option<Instant>)> {
     let window = state.window(id, span)?;
-    let (local, live) = (
-        state.local.entry(id.clone()).or_default(),
-        state.live.entry(id.clone()).or_default(),
-    );
+    let local = state.local.entry(id.clone()).or_default();
+    let live = state.live.entry(id.clone()).or_default();
     live.typing.retain(|_, until| *until > Instant::now());
     let mut receipts = live.receipts.clone();
     if let (ConversationId::Direct { account }, Some(listed)) = (id, &local.listed) {
@@ -344,7 +342,8 @@ fn read(state: &mut State, id: &ConversationId, span: Span) -> Result<(TimelineS
 }
 
 fn entry(action: Action, text: Option<String>) -> Unsent {
-    let (id, timestamp) = (new_message_id(), now());
+    let id = new_message_id();
+    let timestamp = now();
     let item = Item {
         id,
         timestamp,

@@ -248,7 +248,8 @@ impl TimelineState {
     pub(crate) fn items(&self, mut items: Vec<Item>) -> Vec<Item> {
         let mut last = self.growing.clone();
         for unsent in &self.unsent {
-            let (item, is_queued) = (&unsent.item, unsent.item.state == ItemState::Sending);
+            let item = &unsent.item;
+            let is_queued = unsent.item.state == ItemState::Sending;
             let Some(mid) = unsent.action.target().filter(|_| is_queued) else {
                 let shown = if unsent.anchor.is_some() {
                     &mut items
@@ -322,12 +323,14 @@ impl TimelineState {
 
     /// A page is authoritative for its range, except for the changes that have arrived since it was requested.
     fn merge(&mut self, stored: &mut impl Messages, mut page: Page) -> Result<()> {
-        let (log, mut mids) = (self.log.take(), HashSet::new());
+        let log = self.log.take();
+        let mut mids = HashSet::new();
         page.messages.retain(|message| mids.insert(message.mid));
         for message in &page.messages {
             self.check_reuse(stored, message)?;
         }
-        let (lowest, highest) = (mids.iter().min().copied(), mids.iter().max().copied());
+        let lowest = mids.iter().min().copied();
+        let highest = mids.iter().max().copied();
         let end = page.before.map_or(END, |before| before.saturating_sub(1));
         let range = match (page.after.map(|after| after.saturating_add(1)), page.more) {
             (Some(start), true) => highest.map(|highest| (start, highest)),

@@ -158,7 +158,8 @@ impl Transcript {
 
     /// Takes a delivery or another device's echo, other than a notice. Returns nothing for a duplicate or an outdated change.
     pub fn receive(&mut self, delivery: &TimMessage) -> Option<Entry> {
-        let (item, input) = (convert::item(delivery), convert::input(delivery, &self.account));
+        let item = convert::item(delivery);
+        let input = convert::input(delivery, &self.account);
         let is_readable = !matches!(item.protection, Protection::Unreadable { .. });
         let kind = match (delivery.od_type, &input) {
             (operation::REVOKE, _) => Kind::Revoke,
@@ -208,7 +209,8 @@ impl Transcript {
     pub fn queue(&mut self, line: Line) {
         let is_in_flight = self.in_flight.as_ref().is_some_and(|other| other.id == line.id);
         if !is_in_flight && self.unsent().all(|(_, item)| item.id != line.id) {
-            let (chat, unsent) = (line.chat.clone(), line.into_unsent(&self.account));
+            let chat = line.chat.clone();
+            let unsent = line.into_unsent(&self.account);
             self.log(&chat).apply(Input::Queue(Box::new(unsent)));
         }
     }

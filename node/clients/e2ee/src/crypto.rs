@@ -181,7 +181,8 @@ impl Olm {
 
     /// Encrypts `bytes` to `address`. Returns `None` if the address has a low-order point.
     pub(crate) fn make_box(&self, address: Address, bytes: &[u8]) -> Option<Vec<u8>> {
-        let (identity, fallback) = (address.identity.0.into(), address.fallback.0.into());
+        let identity = address.identity.0.into();
+        let fallback = address.fallback.0.into();
         let mut session = self
             .0
             .create_outbound_session(SessionConfig::version_1(), identity, fallback)

@@ -153,7 +153,8 @@ pub async fn status<H: Host>(host: &H) -> Result<Network, Error> {
 /// Returns the hosts of an address or invitation, or `None` if the network has no such address. Works in both sessions.
 pub async fn find<H: Host>(host: &H, text: &str) -> Result<Option<Network>, Error> {
     // Servers before 0.3.0 do not read the checksummed form.
-    let (address, peer) = (read_address(text)?, parse(text)?.with_id());
+    let address = read_address(text)?;
+    let peer = parse(text)?.with_id();
     let network = match host::call(host, &Request::FindAddress { peer: &peer }).await {
         Err(error) if error.is_unknown_address() => return Ok(None),
         response => Network::verified(response?)?,
@@ -205,7 +206,8 @@ pub async fn join<H: Host>(
         _ => Bytes(next_record(host, current.as_ref(), hosts).sign(&here.name, key)),
     };
     let proof = Bytes(documents::join_proof(&here.name, here.cluster.key, account, key));
-    let (mut accounts, mut rooms) = (accounts.chunks(SOURCES_MAX), rooms.chunks(SOURCES_MAX));
+    let mut accounts = accounts.chunks(SOURCES_MAX);
+    let mut rooms = rooms.chunks(SOURCES_MAX);
     loop {
         let request = Request::JoinNetwork {
             record: &record,
@@ -270,7 +272,8 @@ fn next_record<H: Host>(host: &H, current: Option<&HostRecord>, hosts: Vec<Key>)
 
 /// Returns the other addresses and the rooms that a device knows.
 fn sources(state: &State, key: &RecoveryKey) -> (Vec<String>, Vec<String>) {
-    let (vault, own) = (&state.vault, key.address());
+    let vault = &state.vault;
+    let own = key.address();
     let rooms = vault.rooms.keys().filter(|room| founder_of(room).is_some());
     let mut accounts: Vec<String> = Vec::new();
     for account in vault.peers.keys().chain(vault.contacts.keys()) {

@@ -177,7 +177,8 @@ impl Client {
     /// # Errors
     /// As [`Self::send_message`].
     pub async fn send_for_echo(&self, message: TimMessage) -> Result<(Sent, TimMessage), SendError> {
-        let ((mut outgoing, outcome), (sender, echo)) = (self.outgoing(message)?, oneshot::channel());
+        let (mut outgoing, outcome) = self.outgoing(message)?;
+        let (sender, echo) = oneshot::channel();
         outgoing.echo = Some(sender);
         let sent = self.enqueue(outgoing, outcome).await?.await?;
         Ok((sent, echo.await.map_err(|_| SendError::Closed)?))
@@ -416,7 +417,8 @@ impl Client {
     }
 
     pub(crate) fn checked(&self, frame: Bytes) -> Result<Bytes, SendError> {
-        let (length, limit) = (frame.len(), self.sent_frame_bytes_max);
+        let length = frame.len();
+        let limit = self.sent_frame_bytes_max;
         if length > limit {
             Err(SendError::TooLarge { length, limit })
         } else {

@@ -176,7 +176,8 @@ async fn registration_response_has_its_own_timeout() {
 
 #[tokio::test]
 async fn takes_the_next_address_when_one_is_dead() {
-    let (dead, alive) = (FakeServer::start().await, FakeServer::start().await);
+    let dead = FakeServer::start().await;
+    let alive = FakeServer::start().await;
     dead.stop();
     // Aborting does not close the listener at once. Only a refused connection proves that it is closed.
     while tokio::net::TcpStream::connect((dead.address.host(), dead.address.port()))
@@ -210,7 +211,8 @@ async fn transient_login_refusal_is_read_from_the_close_frame() {
 
 #[tokio::test]
 async fn a_refused_login_is_not_tried_elsewhere() {
-    let (first, second) = (FakeServer::start().await, FakeServer::start().await);
+    let first = FakeServer::start().await;
+    let second = FakeServer::start().await;
     let connecting = tokio::spawn(Client::connect(options(&[&first, &second])));
     let mut session = first.accept().await;
     session.request().await;
@@ -304,7 +306,8 @@ async fn confirms_after_a_delay_or_on_request() {
 
 #[tokio::test]
 async fn reconnect_resends_pending_messages_in_order_with_their_ids() {
-    let (first, second) = (FakeServer::start().await, FakeServer::start().await);
+    let first = FakeServer::start().await;
+    let second = FakeServer::start().await;
     let (client, mut events, mut session) = connect(&first, options(&[&first, &second])).await;
     let mut receipts = Vec::new();
     for text in ["a", "b", "c"] {
@@ -334,7 +337,8 @@ async fn reconnect_resends_pending_messages_in_order_with_their_ids() {
 
 #[tokio::test]
 async fn a_draining_server_is_left_without_waiting() {
-    let (draining, other) = (FakeServer::start().await, FakeServer::start().await);
+    let draining = FakeServer::start().await;
+    let other = FakeServer::start().await;
     let mut options = options(&[&draining, &other]);
     // Longer than the test may take, so only an attempt without a delay can succeed.
     let hour = Duration::from_secs(3600);
@@ -415,7 +419,8 @@ async fn a_forced_logout_is_final() {
 
 #[tokio::test]
 async fn address_follows_its_move_although_the_first_check_is_evicted() {
-    let (old, new) = (FakeServer::start().await, FakeServer::start().await);
+    let old = FakeServer::start().await;
+    let new = FakeServer::start().await;
     let standby = options(&[&new]);
     let login = AddressLogin::new(NODE)
         .token("first".to_owned())

@@ -253,7 +253,8 @@ mod tests {
     #[test]
     fn derived_keys_differ_by_secret_and_purpose() {
         let ring = ring("k1", &[("k1", ONE), ("k2", TWO)]).unwrap();
-        let (one, two) = (&ring.keys[0], &ring.keys[1]);
+        let one = &ring.keys[0];
+        let two = &ring.keys[1];
         assert_ne!(one.gossip(), two.gossip());
         assert_ne!(one.tag(), two.tag());
         assert_ne!(one.gossip()[..KEY_TAG_BYTES], one.tag());

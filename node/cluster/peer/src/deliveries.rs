@@ -64,10 +64,8 @@ fn addressee(push: &peer::Push) -> Option<Addressee> {
     let Some(fan_out) = &push.fan_out else {
         return Some(Addressee::Session(SessionId(push.session)));
     };
-    let (accounts, except) = (
-        audience(&fan_out.accounts)?,
-        fan_out.except_session.map(SessionId),
-    );
+    let accounts = audience(&fan_out.accounts)?;
+    let except = fan_out.except_session.map(SessionId);
     Some(match fan_out.members_since.map(Seq) {
         Some(since) => Addressee::Room {
             removals: Arc::new(Removals { since, accounts }),

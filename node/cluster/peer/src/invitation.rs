@@ -44,7 +44,8 @@ impl FromStr for Invitation {
         let via = parsed
             .route
             .map(|route| parse_via(route).ok_or(InvalidInvitation::Route));
-        let (address, via) = (Address(parsed.key), via.transpose()?);
+        let address = Address(parsed.key);
+        let via = via.transpose()?;
         Ok(Self { address, via })
     }
 }
@@ -74,7 +75,8 @@ mod tests {
 
     #[test]
     fn invitations_round_trip_and_malformed_ones_are_refused() {
-        let (address, cluster) = (Address([1; 32]), ClusterId([2; 32]));
+        let address = Address([1; 32]);
+        let cluster = ClusterId([2; 32]);
         for border in ["chat.example:5084", "[2001:db8::1]:5084"] {
             let text = format!("tim:{address}?via={cluster}@{border}");
             assert_eq!(text.parse::<Invitation>().unwrap().to_string(), text);

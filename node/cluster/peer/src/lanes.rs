@@ -176,7 +176,8 @@ fn operation(operation: peer::Operation, target: u64) -> Option<Operation> {
 /// Decodes a lane's message to a home, with its trace context.
 pub fn append_request(request: peer::AppendRequest) -> Option<(PeerMessage, Option<peer::TraceContext>)> {
     let header = request.lane.as_ref()?;
-    let (lane, attempt) = (lane(header)?, header.attempt);
+    let lane = lane(header)?;
+    let attempt = header.attempt;
     let message = match request.request? {
         Request::Open(_) => PeerMessage::Open(lane, attempt),
         Request::Submit(submit) => {
@@ -277,7 +278,8 @@ fn to_answer(answer: Answer) -> AnswerKind {
 /// Decodes a home's message to a lane.
 pub fn append_reply(reply: peer::AppendReply) -> Option<PeerMessage> {
     let header = reply.lane.as_ref()?;
-    let (lane, attempt) = (lane(header)?, header.attempt);
+    let lane = lane(header)?;
+    let attempt = header.attempt;
     Some(match reply.reply? {
         Reply::Opened(opened) => PeerMessage::Opened(lane, attempt, Tenure(opened.tenure)),
         Reply::OpenRefused(refused) if refused.busy => {

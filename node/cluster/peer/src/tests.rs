@@ -233,7 +233,9 @@ fn deliveries_carry_an_entry_once() {
         entries,
         cursor: Some(Seq(1)),
     };
-    let (since, accounts, except) = (Seq(0), vec![account("bob")], Some(SessionId(0)));
+    let since = Seq(0);
+    let accounts = vec![account("bob")];
+    let except = Some(SessionId(0));
     let named = Addressee::Accounts {
         accounts: accounts.clone().into(),
         except: None,
@@ -285,7 +287,9 @@ fn deliveries_are_split_into_calls_within_the_size_limit() {
         entries,
         cursor: Some(Seq(1)),
     };
-    let (two, three, four) = (sized(2, 60), sized(3, 30), sized(4, 500));
+    let two = sized(2, 60);
+    let three = sized(3, 30);
+    let four = sized(4, 500);
     let batches = || {
         let many = vec![two.clone(), three.clone(), four.clone()];
         let first = vec![push(1, many), push(2, vec![four.clone()])];

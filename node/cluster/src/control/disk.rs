@@ -163,7 +163,8 @@ fn file_error(path: &Path, error: &dyn std::fmt::Display) -> ControlError {
 /// The writer's thread.
 fn run(database: &Database, mut queue: mpsc::Receiver<(Change, Done)>) {
     while let Some(first) = queue.blocking_recv() {
-        let (mut changes, mut waiting) = (vec![first.0], vec![first.1]);
+        let mut changes = vec![first.0];
+        let mut waiting = vec![first.1];
         while changes.len() < BATCH_MAX
             && let Ok((change, done)) = queue.try_recv()
         {

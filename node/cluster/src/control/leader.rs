@@ -245,7 +245,8 @@ pub(super) async fn hand_over_to(shared: &Shared, nodes: &[NodeName]) {
     let Ok(_one_at_a_time) = shared.changes.try_lock() else {
         return;
     };
-    let (raft, heirs) = (shared.raft(), Successors::Among(nodes));
+    let raft = shared.raft();
+    let heirs = Successors::Among(nodes);
     if heir(shared, &raft, heirs).is_none() {
         let up_to_date = up_to_date(&raft);
         let learner = membership(&raft).into_iter().find(|(id, node, _)| {

@@ -59,7 +59,8 @@ mod tests {
 
     /// Returns the first second without a leader that has a report, and whether the report advises recovery.
     fn first_report(has_seen_leader: bool, quorum: Option<Quorum>) -> (u64, bool) {
-        let (mut detector, start) = (OutageDetector::default(), Instant::now());
+        let mut detector = OutageDetector::default();
+        let start = Instant::now();
         let mut status = ControlStatus {
             quorum,
             ..ControlStatus::default()

@@ -83,10 +83,13 @@ pub(super) fn assess(group: u64, reports: &[MemberReport]) -> Quorum {
             Quorum::Unknown
         };
     };
-    let (mut unreachable, mut lost) = (BTreeSet::new(), BTreeSet::new());
-    let (mut is_available, mut is_possible) = (true, true);
+    let mut unreachable = BTreeSet::new();
+    let mut lost = BTreeSet::new();
+    let mut is_available = true;
+    let mut is_possible = true;
     for voters in &newest.voter_sets {
-        let (mut n_alive, mut n_lost) = (0, 0);
+        let mut n_alive = 0;
+        let mut n_lost = 0;
         for (raft_id, node) in voters {
             match reports.iter().find(|report| report.node == *node) {
                 Some(report) if report.raft_id != *raft_id => {

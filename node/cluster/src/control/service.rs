@@ -182,7 +182,8 @@ impl Raft for RaftService {
     }
 
     async fn read_map(&self, _request: Request<proto::ReadMapRequest>) -> Reply<proto::ReadMapReply> {
-        let (view, status) = (self.shared.view(), self.shared.status());
+        let view = self.shared.view();
+        let status = self.shared.status();
         Ok(Response::new(proto::ReadMapReply {
             version: VERSION,
             state: encode(&view.state).map_err(failed)?.into(),

@@ -224,11 +224,9 @@ impl Cluster {
         ))
         .unwrap();
         let handshaker = Handshaker::new("chat", name(index), Arc::new(ArcSwap::from_pointee(ring)));
-        let (members, database, settings) = (
-            self.members.subscribe(),
-            self.database.clone(),
-            self.settings.clone(),
-        );
+        let members = self.members.subscribe();
+        let database = self.database.clone();
+        let settings = self.settings.clone();
         let folder = self.nodes[index].folder.path().to_owned();
         let (address, group) = runtime.block_on(async move {
             let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

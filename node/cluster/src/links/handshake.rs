@@ -248,7 +248,8 @@ impl Link for Handshaker {
                     Refused::Secret => &node::WRONG_CLUSTER_SECRET,
                     Refused::Version => &node::UNSUPPORTED_VERSION,
                 };
-                let (code, peer) = (cause.code, connection.identity());
+                let code = cause.code;
+                let peer = connection.identity();
                 tracing::warn!(code, %peer, remote = %connection.remote(), "{code}: {}", cause.what);
                 // Only a caller that holds the secret learns that the version is the reason.
                 Err(if reason == Refused::Version {

@@ -117,7 +117,8 @@ impl Acceptor {
             tracing::warn!(code, %remote, "{code}: too many peer connections; closing the new one");
             return;
         };
-        let (trust, accepted) = (self.trust.clone(), self.accepted.clone());
+        let trust = self.trust.clone();
+        let accepted = self.accepted.clone();
         tokio::spawn(async move {
             match tokio::time::timeout(CONNECT_TIMEOUT, secure(stream, remote, &trust, connection)).await {
                 Ok(Ok(stream)) => {

@@ -147,7 +147,8 @@ async fn a_node_of_the_cluster_calls_another_over_one_link() {
     let (links, _members) = links(authority.trust(NODE_1), 1, served.address);
     let node = name("chat-0");
     let (one, two) = tokio::join!(links.link(&node), links.link(&node));
-    let (one, two) = (one.unwrap(), two.unwrap());
+    let one = one.unwrap();
+    let two = two.unwrap();
     assert_eq!(one.peer(), two.peer());
     let reply = one
         .delivery()
@@ -182,7 +183,8 @@ async fn unimplemented_call_keeps_the_link_open() {
     let served = serve(authority.trust(NODE_0), 1).await;
     let (links, _members) = links(authority.trust(NODE_1), 1, served.address);
     let link = links.link(&name("chat-0")).await.unwrap();
-    let (mut passwords, mut delivery) = (link.passwords(), link.delivery());
+    let mut passwords = link.passwords();
+    let mut delivery = link.delivery();
     let (unknown, known) = tokio::join!(
         passwords.is_remembered(peer::IsRememberedRequest::default()),
         delivery.deliver(peer::DeliverRequest::default()),
@@ -253,7 +255,8 @@ async fn an_operator_calls_node_control_and_nothing_else() {
 
 #[tokio::test]
 async fn another_cluster_gets_no_link_either_way() {
-    let (ours, theirs) = (Authority::new(), Authority::new());
+    let ours = Authority::new();
+    let theirs = Authority::new();
     let served = serve(ours.trust(NODE_0), 1).await;
     for stranger in [theirs.trust(NODE_1), ours.trust("tim://other/node/chat-1")] {
         let (links, _members) = links(stranger, 1, served.address);
@@ -297,7 +300,8 @@ async fn expired_certificate_blocks_only_new_links() {
 
 #[tokio::test]
 async fn a_replaced_authority_is_used_for_the_next_link() {
-    let (old, new) = (Authority::new(), Authority::new());
+    let old = Authority::new();
+    let new = Authority::new();
     let served = serve(old.trust(NODE_0), 1).await;
     let client = old.trust(NODE_1);
     let (links, members_sender) = links(client.clone(), 1, served.address);
@@ -337,14 +341,16 @@ async fn attempt_at_an_old_address_is_abandoned_when_the_node_moves() {
     let (links, members_sender) = links(authority.trust(NODE_1), 1, silent.local_addr().unwrap());
     let node = name("chat-0");
     let attempt = tokio::spawn({
-        let (links, node) = (links.clone(), node.clone());
+        let links = links.clone();
+        let node = node.clone();
         async move { links.link(&node).await }
     });
     let (_connection, _) = silent.accept().await.unwrap();
     let served = serve(authority.trust(NODE_0), 1).await;
     members_sender.send_replace(members(served.address, 2));
     // An attempt that had waited for the old address would end with an error.
-    let (link, of_before) = (links.link(&node).await, attempt.await.unwrap());
+    let link = links.link(&node).await;
+    let of_before = attempt.await.unwrap();
     assert_eq!(link.unwrap().address(), served.address);
     assert_eq!(of_before.unwrap().address(), served.address);
 }

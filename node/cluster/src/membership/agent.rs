@@ -234,7 +234,8 @@ impl Agent {
     }
 
     fn look_for_seeds(&self, found: mpsc::Sender<Vec<SocketAddr>>) {
-        let (resolver, seeds) = (self.gossip.resolver.clone(), self.gossip.seeds.clone());
+        let resolver = self.gossip.resolver.clone();
+        let seeds = self.gossip.seeds.clone();
         // Resolve in a separate task, so that a slow name server does not block the protocol. One result can be queued,
         // and further ones are dropped.
         tokio::spawn(async move {
@@ -294,10 +295,8 @@ impl Agent {
             let code = tim_catalogue::node::WRONG_CLUSTER_SECRET.code;
             tracing::warn!(code, %from, "{code}: gossip encrypted with an unknown key; check for a node from another cluster or with a different key ring");
         } else if rejection == Rejection::FeatureLevel {
-            let (code, level) = (
-                tim_catalogue::node::UNSUPPORTED_VERSION.code,
-                self.gossip.features.level(),
-            );
+            let code = tim_catalogue::node::UNSUPPORTED_VERSION.code;
+            let level = self.gossip.features.level();
             tracing::warn!(code, %from, "{code}: ignoring a node that does not support feature level {level}; upgrade it");
         } else {
             tracing::info!(%from, error.type = rejection.error_type(), "gossip refused");

@@ -291,7 +291,8 @@ impl LiveAccount {
 
     /// Merges two versions. Ties are broken by value, so the result does not depend on the order of the arguments.
     fn merge(&self, other: &Self) -> Self {
-        let (ours, theirs) = (&self.stamps, &other.stamps);
+        let ours = &self.stamps;
+        let theirs = &other.stamps;
         let (credential, password_hash) =
             (ours.credential, &self.password_hash).max((theirs.credential, &other.password_hash));
         let (profile_stamp, profile) = profile::merge(
@@ -469,10 +470,8 @@ impl AccountRecord {
     /// # Errors
     /// As for [`Self::decode`].
     pub fn decode_with_additions(bytes: &[u8], additions: &[u8]) -> Result<Self, MalformedRecord> {
-        let (mut record, invalid) = (
-            Self::decode(bytes)?,
-            MalformedRecord("invalid name binding, credentials or domain"),
-        );
+        let mut record = Self::decode(bytes)?;
+        let invalid = MalformedRecord("invalid name binding, credentials or domain");
         if let AccountState::Live(account) = &mut record.state
             && !additions.is_empty()
         {

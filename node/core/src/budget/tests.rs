@@ -46,7 +46,8 @@ proptest! {
     fn only_stored_data_causes_refusals_and_the_overshoot_is_bounded(
         steps in vec((0..8_u8, 0..NODES, 0..18_u32, any::<u64>()), 0..400),
     ) {
-        let (mut world, mut begun) = (World::default(), Vec::new());
+        let mut world = World::default();
+        let mut begun = Vec::new();
         for (step, node, bits, random) in steps {
             let bytes = 1 + random % (1_u64 << bits);
             match step {
@@ -90,7 +91,8 @@ fn protection_has_a_bounded_reserve_however_far_over_the_limit() {
 
 #[test]
 fn small_messages_share_a_lease_and_a_count_begins_at_half() {
-    let (mut usage, charge) = (Usage::default(), Charge::new(Operation::Message, 100));
+    let mut usage = Usage::default();
+    let charge = Charge::new(Operation::Message, 100);
     let granted = |needs_count| Lease::Granted {
         credit: (1 << 20) - charge.bytes,
         needs_count,

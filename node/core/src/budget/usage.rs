@@ -59,7 +59,8 @@ impl Usage {
                 charge.bytes.min(RESERVE_BYTES / 2),
             ),
         };
-        let (free, estimated) = (allowed.saturating_sub(self.counted), self.leased - self.covered);
+        let free = allowed.saturating_sub(self.counted);
+        let estimated = self.leased - self.covered;
         if needed > free {
             return Lease::Full { used: self.counted };
         }

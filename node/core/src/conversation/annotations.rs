@@ -49,7 +49,9 @@ pub struct Annotations {
 impl Annotations {
     /// Records an edit entry. Returns the `seq` of the superseded edit, which may be this one.
     pub fn edit(&mut self, entry: &Entry) -> Option<Seq> {
-        let (mid, id, before) = (entry.mid(), entry.key, self.latest_edit());
+        let mid = entry.mid();
+        let id = entry.key;
+        let before = self.latest_edit();
         self.edits.insert(EventRef { mid, id }, entry.seq);
         before
             .into_iter()

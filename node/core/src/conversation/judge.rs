@@ -321,7 +321,8 @@ impl Decider<'_> {
         if let Some(allowed) = self.own_removal(submission) {
             return Ok(allowed);
         }
-        let (sender, peer) = (&submission.sender, &submission.peer);
+        let sender = &submission.sender;
+        let peer = &submission.peer;
         let relations = self.state.relations;
         let on_target = |kind| {
             Ok(Allowed {
@@ -383,7 +384,8 @@ impl Decider<'_> {
     }
 
     fn may_send(&self, submission: &Submission) -> Result<(), Refusal> {
-        let (sender, peer) = (&submission.sender, &submission.peer);
+        let sender = &submission.sender;
+        let peer = &submission.peer;
         if submission.vouched {
             return may_send_preauthorised(&self.state, sender, peer);
         }

@@ -135,7 +135,8 @@ mod tests {
 
             #[test]
             fn pins_are_a_bounded_set_whose_changes_win_at_any_time(changes in any_changes()) {
-                let (mut pins, mut expected) = (Pins::default(), BTreeSet::new());
+                let mut pins = Pins::default();
+                let mut expected = BTreeSet::new();
                 for (change, now_ns) in changes {
                     let before = pins.clone();
                     let result = if expected.contains(&change.mid) == change.pinned {

@@ -99,7 +99,8 @@ impl Locations {
         if self.newer.len() >= self.config.max_accounts / 2 {
             self.older = std::mem::take(&mut self.newer);
         }
-        let (found, sessions) = (now, sessions.to_vec());
+        let found = now;
+        let sessions = sessions.to_vec();
         self.newer.insert(account.clone(), Location { found, sessions });
     }
 

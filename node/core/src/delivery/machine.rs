@@ -171,7 +171,8 @@ impl Delivery {
 
     /// Adds a copy of a room's entries for every node. Returns `false` if the recipients must be looked up instead.
     fn send_to_nodes(&self, committed: &Committed, sends: &mut BTreeMap<NodeName, Vec<Push>>) -> bool {
-        let (members, entries) = (&committed.members, &committed.entries);
+        let members = &committed.members;
+        let entries = &committed.entries;
         if !committed.others.is_empty() || !self.level.enables(Feature::NodeFanOut) {
             return false;
         }

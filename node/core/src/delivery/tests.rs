@@ -107,7 +107,8 @@ fn room_goes_to_serving_and_draining_nodes_if_that_is_cheaper_and_understood() {
         let mut rig = Rig::new();
         rig.event(Event::ViewChanged(view_with_leaving(&["n0"], &["n1", "n2"])));
         rig.event(Event::LevelChanged(FeatureLevel(level)));
-        let (since, accounts) = (Seq(0), Vec::new());
+        let since = Seq(0);
+        let accounts = Vec::new();
         let room = Committed {
             members: (0..members).map(|number| account(&number.to_string())).collect(),
             removals: Some(Arc::new(Removals { since, accounts })),

@@ -116,7 +116,8 @@ impl Index {
         &mut self,
         room: ConversationId,
     ) -> impl Iterator<Item = (SessionId, &AccountId, &mut Follower)> {
-        let (sessions, followers) = (&self.sessions, self.by_room.range_mut(any_session(room)));
+        let sessions = &self.sessions;
+        let followers = self.by_room.range_mut(any_session(room));
         followers.filter_map(move |((_, session), follower)| {
             Some((*session, &sessions.get(session)?.account, follower))
         })

@@ -67,7 +67,8 @@ impl Rig {
     }
 
     fn found(&mut self, session: SessionId, joined_after: Option<u64>, head: u64) -> Vec<String> {
-        let (mut windows, mut posts) = (Windows::default(), Posts::new());
+        let mut windows = Windows::default();
+        let mut posts = Posts::new();
         if let Some(after) = joined_after {
             windows.open(Seq(after));
         }
@@ -77,7 +78,9 @@ impl Rig {
     }
 
     fn route(&mut self, to: Addressee, entries: Vec<Arc<Entry>>) -> Vec<String> {
-        let (conversation, cursor, mut posts) = (CHAT, None, Posts::new());
+        let conversation = CHAT;
+        let cursor = None;
+        let mut posts = Posts::new();
         self.0.route(
             Push {
                 to,
@@ -110,7 +113,9 @@ impl Rig {
                     .collect(),
             ),
         };
-        let (conversation, seq, mut record) = (CHAT, Seq(seq), Record::default());
+        let conversation = CHAT;
+        let seq = Seq(seq);
+        let mut record = Record::default();
         record.deliveries.push(DeliveryRecord {
             conversation,
             seq,
@@ -127,7 +132,8 @@ impl Rig {
 }
 
 fn room(since: u64, removed: &[&str]) -> Addressee {
-    let (since, accounts) = (Seq(since), removed.iter().map(|name| account(name)).collect());
+    let since = Seq(since);
+    let accounts = removed.iter().map(|name| account(name)).collect();
     let removals = Arc::new(Removals { since, accounts });
     Addressee::Room {
         removals,
@@ -173,7 +179,8 @@ fn late_pushes_lengthen_the_grace_period_while_they_last() {
 fn copy_for_accounts_skips_other_accounts_and_the_sender() {
     let mut rig = Rig::new();
     rig.0.open(SessionId(3), account("a"));
-    let (accounts, except) = ([account("a"), account("offline")].into(), Some(A));
+    let accounts = [account("a"), account("offline")].into();
+    let except = Some(A);
     let entries = vec![entry(2, EntryKind::RoomMessage)];
     assert_eq!(
         rig.route(Addressee::Accounts { accounts, except }, entries),

@@ -18,11 +18,9 @@ fn cut(view: &View, nodes: impl IntoIterator<Item = NodeName>, from: &Dependency
 
 #[test]
 fn duty_has_its_released_owner_until_that_is_cut_off_from_what_it_needs() {
-    let (d0, alice, west) = (
-        &database("d0"),
-        &AccountId::new("alice").unwrap(),
-        DataCenterNumber(2),
-    );
+    let d0 = &database("d0");
+    let alice = &AccountId::new("alice").unwrap();
+    let west = DataCenterNumber(2);
     let hook = Dependency::new(Kind::Webhook, "webhooks.url");
     let dependencies = [
         ("d0", Dependency::database(d0)),
@@ -92,7 +90,8 @@ fn duty_has_its_released_owner_until_that_is_cut_off_from_what_it_needs() {
 
 #[test]
 fn duty_follows_its_own_database_if_no_node_reaches_all() {
-    let (d0, d1) = (database("d0"), database("d1"));
+    let d0 = database("d0");
+    let d1 = database("d1");
     for [first, second] in [["a", "b"], ["b", "a"]] {
         let lacks = |name, database| {
             (
@@ -135,7 +134,8 @@ fn only_the_homes_that_cannot_commit_move() {
 
 #[test]
 fn node_without_a_database_keeps_its_sessions_but_no_presence_shard() {
-    let (view, lost) = (view(&["a", "b"]), node("b"));
+    let view = view(&["a", "b"]);
+    let lost = node("b");
     let without = cut(&view, [lost.clone()], &Dependency::database(&database("d0")));
     assert_eq!(without.owners(ShardId(7)), [Some(&node("a")), None]);
     assert!(without.may_have_sessions(&lost) && without.hash() != view.hash());

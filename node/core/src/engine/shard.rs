@@ -400,7 +400,8 @@ impl Shard {
     fn delivery_event(&mut self, now: Moment, event: delivery::Event, sink: &mut impl Sink) {
         use delivery::Effect::{Ask, Send};
         let mut effects = take(&mut self.delivery_effects);
-        let (lookups, before) = (&self.shared.lookups, self.delivery.pending());
+        let lookups = &self.shared.lookups;
+        let before = self.delivery.pending();
         let elsewhere = lookups.load(Ordering::Relaxed) - before;
         let available = self.shared.lookups_max.saturating_sub(elsewhere);
         self.delivery.set_max_pending(available);

@@ -26,7 +26,8 @@ struct Rig {
 impl Rig {
     fn new(config: Config) -> Self {
         let databases = [(DatabaseName::new("d0").unwrap(), HomePlacement::PerConversation)];
-        let (map, now) = (Arc::new(PartitionMap::even(&databases).unwrap()), Moment(0));
+        let map = Arc::new(PartitionMap::even(&databases).unwrap());
+        let now = Moment(0);
         let shards = |name, count| Shard::all(count, &config, &node(name), &view(&NODES), &map, now, 7);
         let nodes = [shards("n0", 3), shards("n1", 2)];
         let mut rig = Self {
@@ -43,7 +44,8 @@ impl Rig {
     fn post(&mut self, at: usize, input: Input) {
         let mut inputs = VecDeque::from([(at, input)]);
         while let Some((at, input)) = inputs.pop_front() {
-            let (count, mut effects) = (self.nodes[at].len(), Vec::new());
+            let count = self.nodes[at].len();
+            let mut effects = Vec::new();
             for shard in input.shard(count).map_or(0..count, |shard| shard..shard + 1) {
                 self.nodes[at][shard].handle(self.now, input.clone(), &mut effects);
             }
@@ -94,7 +96,8 @@ impl Rig {
     /// A session of node 0 sends to many accounts that are logged in on both nodes. Session `n` is on node `n % 2`.
     fn chat(&mut self) {
         for number in 100..100 + CONVERSATIONS {
-            let (sender, peer) = (account("a"), account(&format!("b{number}")));
+            let sender = account("a");
+            let peer = account(&format!("b{number}"));
             self.log_in(number as usize % 2, peer.as_str(), number);
             let submission = Submission {
                 key: MessageKey([number as u8; 16]),
@@ -118,7 +121,8 @@ impl Rig {
 
     /// How many messages were acknowledged, and how many reached the node of their recipient.
     fn progress(&self) -> (u64, u64) {
-        let (mut stored, mut delivered) = (0, 0);
+        let mut stored = 0;
+        let mut delivered = 0;
         for (at, effect) in &self.seen {
             match effect {
                 Effect::Outcome(SENDER, _, _, Outcome::Stored { .. }) if *at == 0 => stored += 1,

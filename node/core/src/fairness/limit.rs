@@ -128,7 +128,8 @@ impl Limit {
         }
         self.period.is_probe =
             !is_alone && !is_calm && period.samples >= SAMPLES_MIN && now_us >= self.probe_due_us;
-        let (window, allowed_us) = (self.window, self.allowed_us().unwrap_or(0));
+        let window = self.window;
+        let allowed_us = self.allowed_us().unwrap_or(0);
         self.window = match mean_us {
             Some(mean_us) if mean_us > allowed_us => (window * allowed_us / mean_us).max(WINDOW_MIN),
             _ if period.is_limited => window + window.div_ceil(8),

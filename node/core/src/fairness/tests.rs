@@ -66,7 +66,8 @@ impl Model {
     }
 
     fn send(&mut self, is_quiet: bool) {
-        let (now_us, tenant) = (self.now_us, &self.tenants[usize::from(is_quiet)]);
+        let now_us = self.now_us;
+        let tenant = &self.tenants[usize::from(is_quiet)];
         let message = Message {
             grant: None,
             is_quiet,
@@ -127,7 +128,8 @@ impl Model {
     }
 
     fn run(&mut self, seconds: u64, quiet_per_second: u64, floods: bool) -> Measured {
-        let (mut latencies, mut flooded) = (Vec::new(), 0);
+        let mut latencies = Vec::new();
+        let mut flooded = 0;
         for _ in 0..seconds * SECOND_US / STEP_US {
             if self.below(SECOND_US / STEP_US) < quiet_per_second {
                 self.send(true);
@@ -189,13 +191,15 @@ fn flood_is_not_throttled_below_a_latency_that_others_hardly_notice() {
 
 #[test]
 fn tenant_is_limited_only_while_another_is_active() {
-    let (mut model, mut unlimited) = (Model::new(0), Model::new(0));
+    let mut model = Model::new(0);
+    let mut unlimited = Model::new(0);
     unlimited.fairness = None;
     let capacity = unlimited.run(3, 0, true).flood_per_second;
     assert_eq!(model.run(3, 0, true).flood_per_second, capacity);
     // The node has never seen the latency without a flood.
     model.run(SETTLE_SECONDS, 20, true);
-    let (beside, alone) = (model.run(20, 20, true), Model::new(0).run(20, 20, false));
+    let beside = model.run(20, 20, true);
+    let alone = Model::new(0).run(20, 20, false);
     assert!(is_within_thrice(&beside, &alone), "{beside:?}, {alone:?}");
     model.run(ACTIVE_US / SECOND_US + 1, 0, true);
     assert!(model.run(3, 0, true).flood_per_second >= capacity * 9 / 10);

@@ -55,7 +55,8 @@ impl Members {
 
     /// Returns the removals among these entries, and the last one before them.
     pub(super) fn removals(&self, entries: RangeInclusive<Seq>) -> Removals {
-        let (mut since, mut accounts) = (self.known_since, Vec::new());
+        let mut since = self.known_since;
+        let mut accounts = Vec::new();
         for (at, moves) in &self.moves {
             match moves {
                 RoomMove::Left(_) if at < entries.start() => since = since.max(*at),

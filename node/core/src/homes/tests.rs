@@ -133,7 +133,8 @@ fn weights_cover_every_database_with_few_writers_and_overload_no_node() {
 
 #[test]
 fn homes_follow_the_weights() {
-    let (view, shares) = (nodes(0..3, true), [100, 300, 600]);
+    let view = nodes(0..3, true);
+    let shares = [100, 300, 600];
     for (node, share) in view.nodes().iter().zip(shares) {
         let homes =
             conversations().filter(|one| weights::choose(&one.0, view.nodes(), &shares) == Some(node));

@@ -185,7 +185,8 @@ impl Scan {
     }
 
     fn count(&mut self, entry: &Entry) {
-        let (mid, id) = (entry.mid(), entry.key);
+        let mid = entry.mid();
+        let id = entry.key;
         let mentioner = (self.is_mention)(entry, &self.viewer).then(|| entry.sender.clone());
         self.unread.insert(EventRef { mid, id }, mentioner);
         if self.unread() > MAX_UNREAD {
@@ -206,7 +207,8 @@ impl Scan {
         if self.is_finished || !self.shows(entry) {
             return false;
         }
-        let (is_own, is_imported) = (entry.sender == self.viewer, entry.is_imported());
+        let is_own = entry.sender == self.viewer;
+        let is_imported = entry.is_imported();
         // An imported message was written elsewhere, so it answers none of the messages here.
         let is_answered = (is_own && !is_imported) || self.answered.is_some();
         self.is_counted |= is_answered || self.is_marked(entry.mid());

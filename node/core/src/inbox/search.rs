@@ -148,7 +148,8 @@ impl<T> Search<T> {
         let Some((.., index)) = self.bounds.pop() else {
             return;
         };
-        let (conversation, started_ns) = (&mut self.conversations[index], self.started_ns);
+        let conversation = &mut self.conversations[index];
+        let started_ns = self.started_ns;
         let is_old = |(position, _): &(Position, T)| position.timestamp_ns <= started_ns;
         conversation.matches.extend(matches.into_iter().filter(is_old));
         conversation.rest = last.map(|last| Position {

@@ -223,7 +223,8 @@ mod tests {
 
         #[test]
         fn paging_while_conversations_change_misses_nothing(steps in prop::collection::vec(step(), 0..120)) {
-            let (mut server, mut client) = (List::new(), Client::new());
+            let mut server = List::new();
+            let mut client = Client::new();
             for (version, step) in (0..).zip(steps) {
                 match step {
                     Step::Change(number, pinned, time) => {
@@ -253,7 +254,9 @@ mod tests {
                 0..30,
             ),
         ) {
-            let (mut whole, mut items, mut keys) = (Token::default(), Vec::<Item>::new(), Vec::new());
+            let mut whole = Token::default();
+            let mut items = Vec::<Item>::new();
+            let mut keys = Vec::new();
             for (number, (known, present, [pinned, is_extra], time)) in (0..).zip(conversations) {
                 let with = |fingerprint| item(number, fingerprint, pinned, time);
                 if let Some(known) = known {
@@ -264,7 +267,8 @@ mod tests {
                     keys.push(with(0).key);
                 }
             }
-            let (mut part, mut some) = (whole.clone(), items.clone());
+            let mut part = whole.clone();
+            let mut some = items.clone();
             some.retain(|item| !keys.contains(&item.key));
             let resolve = |Changes { removed, pending }, items: &[Item]| {
                 (removed, Vec::from_iter(pending.into_iter().map(|index| items[index])))
@@ -280,7 +284,8 @@ mod tests {
             for number in 0..count {
                 token.cover(&item(number, number.into(), false, 0));
             }
-            let (me, mut bytes) = (account("me"), token.encode(&account("me")));
+            let me = account("me");
+            let mut bytes = token.encode(&account("me"));
             prop_assert_eq!(Token::decode(&bytes, &me), Ok(token));
             prop_assert_eq!(Token::decode(&bytes, &account("other")), Err(BadToken::Damaged));
             let at = at.index(bytes.len());
@@ -296,7 +301,8 @@ mod tests {
         let numbered = |number: u16| item(number, 0, false, number.into());
         let entry = |number| (numbered(number).key, numbered(number));
         let limit = u16::try_from(MAX_CONVERSATIONS).unwrap();
-        let (mut server, mut client): (List, _) = ((0..limit).map(entry).collect(), Client::new());
+        let mut server: List = (0..limit).map(entry).collect();
+        let mut client = Client::new();
         assert_eq!(client.page(&server, usize::MAX).len(), MAX_CONVERSATIONS);
         server.extend([entry(limit)]);
         assert_eq!(client.page(&server, usize::MAX), [numbered(limit)]);

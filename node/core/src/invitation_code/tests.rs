@@ -49,7 +49,8 @@ fn codes_and_reservations_are_bounded_and_make_room_when_they_end() {
     for number in 0..CODES_MAX {
         assert!(codes.add(&code(&number.to_string(), 1_000)));
     }
-    let (mut late, first) = (code("late", 1), CodeHash::of("0"));
+    let mut late = code("late", 1);
+    let first = CodeHash::of("0");
     assert!(!codes.add(&late));
     for attempt in 0..RESERVATIONS_MAX as u64 {
         assert!(codes.reserve(&first, &reservation(attempt)));
@@ -71,8 +72,10 @@ proptest! {
         uses_max in 1_u32..4,
         steps in prop::collection::vec((0_u64..6, prop::option::of(any::<bool>())), 0..40),
     ) {
-        let (mut codes, hash) = (Codes(vec![code("other", 1), code("a", uses_max)]), CodeHash::of("a"));
-        let (mut pending, mut created) = (BTreeSet::new(), 0);
+        let mut codes = Codes(vec![code("other", 1), code("a", uses_max)]);
+        let hash = CodeHash::of("a");
+        let mut pending = BTreeSet::new();
+        let mut created = 0;
         for (attempt, outcome) in steps {
             match outcome {
                 None => {

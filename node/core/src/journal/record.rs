@@ -50,7 +50,8 @@ impl Record {
     /// Adds the delivery records of a stored batch: for the accounts that receive an entry, and for each account that joins or leaves.
     /// A batch without recipients gets an invalidation instead.
     pub fn add_entries(&mut self, batch: &ConversationBatch, verdicts: &[Verdict]) {
-        let (conversation, deliveries_before) = (batch.conversation, self.deliveries.len());
+        let conversation = batch.conversation;
+        let deliveries_before = self.deliveries.len();
         let direct = batch
             .submissions
             .first()
@@ -118,8 +119,9 @@ impl Record {
     /// Encodes it as rows of limited size: usually one, and none if it is empty.
     #[must_use]
     pub fn encode(&self) -> Vec<Vec<u8>> {
-        let (mut invalidations, mut deliveries, mut rows) =
-            (&self.invalidations[..], &self.deliveries[..], Vec::new());
+        let mut invalidations = &self.invalidations[..];
+        let mut deliveries = &self.deliveries[..];
+        let mut rows = Vec::new();
         let mut queued = self.queued.iter();
         while !invalidations.is_empty() || !deliveries.is_empty() || queued.len() > 0 {
             let n_invalidations = invalidations.len().min(ROW_ITEMS_MAX);
@@ -223,7 +225,8 @@ mod tests {
     #[test]
     fn large_record_is_split_without_loss() {
         let accounts = Vec::from_iter((0..2_500).map(|number| AccountId::new(format!("a{number}")).unwrap()));
-        let (mut record, mut decoded) = (Record::default(), Record::default());
+        let mut record = Record::default();
+        let mut decoded = Record::default();
         assert!(record.encode().is_empty());
         record.add_delivery(ConversationId([1; 16]), Seq(1), &accounts);
         for (number, account) in (0..).zip(&accounts) {

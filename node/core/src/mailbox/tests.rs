@@ -36,13 +36,15 @@ impl Site {
     }
 
     fn created(origin: u8, last_day: Option<u32>) -> Self {
-        let (mut site, key) = (Self::empty(origin), WRITER);
+        let mut site = Self::empty(origin);
+        let key = WRITER;
         site.apply(&Operation::Create { key, last_day }).unwrap();
         site
     }
 
     fn apply(&mut self, operation: &Operation) -> Result<(), Refusal> {
-        let (before, mut effects) = (self.mailbox.clone(), Effects::default());
+        let before = self.mailbox.clone();
+        let mut effects = Effects::default();
         let result = apply(&mut self.mailbox, operation, &self.context, &mut effects);
         assert!(result.is_ok() || (self.mailbox == before && effects.appended.is_empty()));
         for Entry { stamp, data } in effects.appended {
@@ -92,7 +94,8 @@ fn contains(span: Span, stamp: Stamp) -> bool {
 
 #[test]
 fn invitation_admits_one_guest_who_can_repeat_its_put() {
-    let (guest, rival) = (Some([2; 32]), Some([3; 32]));
+    let guest = Some([2; 32]);
+    let rival = Some([3; 32]);
     let mut site = Site::created(0, Some(DAY + 1));
     assert_eq!(site.put(Some(WRITER), None, b"a"), Err(Refusal::Denied));
     assert_eq!(site.put(Some(WRITER), Some(WRITER), b"a"), Err(Refusal::Denied));
@@ -153,7 +156,8 @@ fn entries_and_mailboxes_expire_and_a_tombstone_outlives_the_token() {
     assert_eq!(on(&mut site, 11), (true, 1, false));
     assert_eq!(on(&mut site, 30), (true, 0, false));
     assert_eq!(on(&mut site, 31), (true, 0, true));
-    let (key, last_day) = (WRITER, None);
+    let key = WRITER;
+    let last_day = None;
     assert_eq!(
         site.apply(&Operation::Create { key, last_day }),
         Err(Refusal::Deleted)
@@ -175,7 +179,8 @@ fn reader_gets_new_entries_after_a_restore() {
 
 #[test]
 fn deletion_wins_in_both_directions() {
-    let (mut east, mut west) = (Site::created(1, None), Site::created(2, None));
+    let mut east = Site::created(1, None);
+    let mut west = Site::created(2, None);
     west.put(None, None, b"a").unwrap();
     east.apply(&Operation::Delete).unwrap();
     west.ship_to(&mut east, 9);
@@ -190,10 +195,12 @@ fn deletion_wins_in_both_directions() {
 
 #[test]
 fn expired_tombstone_spares_a_new_mailbox_with_its_id() {
-    let (mut east, mut west) = (Site::empty(1), Site::created(2, None));
+    let mut east = Site::empty(1);
+    let mut west = Site::created(2, None);
     west.apply(&Operation::Delete).unwrap();
     east.context.today = DAY + TOMBSTONE_DAYS + 1;
-    let (key, last_day) = (WRITER, None);
+    let key = WRITER;
+    let last_day = None;
     east.apply(&Operation::Create { key, last_day }).unwrap();
     east.put(None, None, b"a").unwrap();
     west.ship_to(&mut east, 9);
@@ -213,7 +220,9 @@ proptest! {
         steps in prop::collection::vec((0..7_u8, 0..3_usize, 1..3_usize, 0..3_usize), 0..80),
     ) {
         let mut sites = [Site::created(1, None), Site::empty(2), Site::empty(3)];
-        let (mut position, mut sent, mut received) = (Position::default(), Vec::new(), Vec::new());
+        let mut position = Position::default();
+        let mut sent = Vec::new();
+        let mut received = Vec::new();
         let flush = (0..12).map(|turn| (2, turn % 3, 1 + turn / 3 % 2, 99)).chain([(5, 0, 0, 99)]);
         for (number, (kind, at, distance, limit)) in (0_u8..).zip(steps.into_iter().chain(flush)) {
             match kind {

@@ -101,7 +101,8 @@ impl DeviceLimits {
             return Vec::new();
         }
         sessions.sort_by_key(|entry| std::cmp::Reverse((entry.logged_in_ms, entry.session)));
-        let (mut kept, mut yielding): (Vec<SessionEntry>, _) = (Vec::new(), Vec::new());
+        let mut kept: Vec<SessionEntry> = Vec::new();
+        let mut yielding = Vec::new();
         for entry in sessions {
             let of_class = kept.iter().filter(|other| other.class == entry.class).count();
             if of_class >= self.per_class || kept.len() >= self.per_account {

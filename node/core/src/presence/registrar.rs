@@ -138,7 +138,8 @@ impl Registrar {
     ) {
         let mut sessions = Vec::new();
         for registration in registrations {
-            let (session, at) = (registration.entry.session, None);
+            let session = registration.entry.session;
+            let at = None;
             self.sessions.insert(session, Held { registration, at });
             sessions.push(session);
         }
@@ -162,7 +163,8 @@ impl Registrar {
         }
         for (to, registrations) in by_owner {
             for part in registrations.chunks(self.config.max_batch) {
-                let (to, registrations) = (to.clone(), part.to_vec());
+                let to = to.clone();
+                let registrations = part.to_vec();
                 effects.push(RegistrarEffect::Unregister { to, registrations });
             }
         }

@@ -107,7 +107,8 @@ fn heartbeat_with_missing_sessions_leaves_shards_incomplete() {
 fn primary_accepts_and_replicates_writes() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
-    let (mut primary, mut follower) = (complete("n0", &view), complete("n1", &view));
+    let mut primary = complete("n0", &view);
+    let mut follower = complete("n1", &view);
     let refused = register(&mut follower, 0, registration(&account, 1, "n1", 1));
     assert!(matches!(&refused[..], [OwnerEffect::Registered { refused, .. }] if *refused == [SessionId(1)]));
     let effects = register(&mut primary, 0, registration(&account, 1, "n1", 1));
@@ -541,10 +542,8 @@ fn entry_of_a_node_outside_the_view_is_removed_by_the_next_sweep() {
 #[test]
 fn accounts_with_colliding_hashes_stay_separate() {
     let view = view(&["n0"]);
-    let (one, other) = (
-        account_of("n0", &view),
-        AccountId::new("another account with the same hash").unwrap(),
-    );
+    let one = account_of("n0", &view);
+    let other = AccountId::new("another account with the same hash").unwrap();
     let place = placement::of_account(&one);
     let mut shard = Shard::default();
     for (account, session) in [(&one, 1), (&other, 2), (&one, 3)] {

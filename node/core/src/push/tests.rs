@@ -74,7 +74,8 @@ fn postponement_grows_with_age_and_is_no_attempt() {
 
 #[test]
 fn device_that_has_not_caught_up_waits_for_the_interval() {
-    let (soon, later) = (START_MS + 10, START_MS + INTERVAL_MS + 10);
+    let soon = START_MS + 10;
+    let later = START_MS + INTERVAL_MS + 10;
     let deferred = miss(&woken(), message(1, 2), false, soon);
     assert_eq!(due(&deferred), Some(START_MS + INTERVAL_MS));
     assert_eq!(due(&miss(&woken(), message(1, 2), false, later)), Some(later));

@@ -154,7 +154,8 @@ fn flapping_route_stops_moving_the_duty_and_a_stable_one_gets_it_back() {
 
 #[test]
 fn endpoints_that_users_choose_are_limited_and_displace_no_database() {
-    let (mut monitor, mut effects) = (Monitor::default(), Vec::new());
+    let mut monitor = Monitor::default();
+    let mut effects = Vec::new();
     for kind in [Kind::FederatedCluster, Kind::Database] {
         for number in 0..100 {
             monitor.handle(
@@ -189,7 +190,8 @@ fn newest_report_arrives_around_a_broken_link_and_ends_with_its_generation() {
 
 #[test]
 fn node_keeps_its_duties_while_an_older_version_serves() {
-    let (view, mut reports) = (view(&NAMES), Reports::default());
+    let view = view(&NAMES);
+    let mut reports = Reports::default();
     reports.set_outdated(node("b"));
     reports.set_own(&node("a"), cut_off(), &view);
     assert!(reports.cutoffs(&view).is_empty());

@@ -16,7 +16,8 @@ impl Band {
     /// Returns the counts within `percent` of the mean, or within one session.
     #[must_use]
     pub fn around_mean(counts: &[u64], percent: u64) -> Self {
-        let (nodes, total) = (counts.len().max(1) as u64, counts.iter().sum::<u64>());
+        let nodes = counts.len().max(1) as u64;
+        let total = counts.iter().sum::<u64>();
         let mean = total / nodes;
         if mean < MEAN_MIN {
             return Self {
@@ -58,7 +59,8 @@ fn above(counts: &[u64], level: u64) -> u64 {
 /// Divides up to `moves` among the fullest nodes, and leaves each at least `floor` sessions.
 pub(super) fn take_from_fullest(counts: &[u64], moves: u64, floor: u64) -> Vec<u64> {
     // Bisects for the lowest level to which `moves` can cut all nodes.
-    let (mut level, mut top) = (floor, counts.iter().copied().max().unwrap_or(0));
+    let mut level = floor;
+    let mut top = counts.iter().copied().max().unwrap_or(0);
     while level < top {
         let middle = level.midpoint(top);
         if above(counts, middle) <= moves {

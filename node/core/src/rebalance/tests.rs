@@ -61,7 +61,8 @@ impl World {
 
     /// Large numbers of clients travel in groups, which is faster and only adds noise.
     fn reconnect(&mut self, from: usize, mut clients: u64) {
-        let (nodes, mut groups) = (self.loads.len(), 32);
+        let nodes = self.loads.len();
+        let mut groups = 32;
         while clients > 0 {
             self.turn += 1;
             let serving =
@@ -88,7 +89,8 @@ impl World {
 
     /// Returns the sessions that were closed.
     fn run(&mut self, duration_ms: u64) -> u64 {
-        let (end, mut moves) = (self.now.plus_ms(duration_ms), 0);
+        let end = self.now.plus_ms(duration_ms);
+        let mut moves = 0;
         while self.now < end {
             if self.machine.needs_survey(self.now) {
                 moves += self.round();

@@ -388,7 +388,8 @@ fn cancel_unmarks_the_source_at_once_and_abandons_an_unreachable_target() {
     let unreachable = || Err(StepError::Retry("unreachable".to_owned()));
     drive.lead(1);
     drive.event(Event::Persisted);
-    let (step, result) = (Step::CopyChunk, unreachable());
+    let step = Step::CopyChunk;
+    let result = unreachable();
     drive.event(Event::StepDone { step, result });
     let effects = drive.event(Event::Cancel);
     assert!(drive.run(effects, 100, |step, _| match step {

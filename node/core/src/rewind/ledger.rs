@@ -110,10 +110,8 @@ impl Record {
             cause: Cause::from_code(words.next()?.parse().ok()?)?,
             intact_ms: words.next()?.parse().ok()?,
         };
-        let (states, state) = (
-            [State::Unconfirmed, State::Confirmed, State::Undone],
-            words.next()?,
-        );
+        let states = [State::Unconfirmed, State::Confirmed, State::Undone];
+        let state = words.next()?;
         let stand_in = |word: &str| {
             let (name, epoch) = word.rsplit_once(':')?;
             Some((DatabaseName::new(name).ok()?, Epoch(epoch.parse().ok()?)))
@@ -156,7 +154,8 @@ impl FromIterator<Record> for Ledger {
 impl fmt::Display for Ledger {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         for record in &self.0 {
-            let (rewind, state) = (record.rewind, record.state.name());
+            let rewind = record.rewind;
+            let state = record.state.name();
             write!(
                 formatter,
                 "{} {} {} ",

@@ -280,9 +280,11 @@ proptest! {
     fn every_rewind_gets_a_new_epoch_and_a_repair_that_covers_it(steps in prop::collection::vec(step(), 1..40)) {
         let mut servers = [server("1 0", false), server("2 0", false)];
         let mut rows = servers.clone().map(|server| Timeline::new(server, Repair::default()));
-        let (mut pasts, mut seen) = (rows.clone().map(|row| vec![row]), rows.clone());
+        let mut pasts = rows.clone().map(|row| vec![row]);
+        let mut seen = rows.clone();
         // The oldest time to which a database has gone back since the last repair.
-        let (mut now_ms, mut lost_since) = (NOW_MS, i64::MAX);
+        let mut now_ms = NOW_MS;
+        let mut lost_since = i64::MAX;
         for (number, step) in steps.into_iter().enumerate() {
             let repair = seen[0].repair.merge(seen[1].repair);
             let intact = [0, 1].map(|at| rows[at].is_intact(&servers[at], seen[at].mark));

@@ -3,7 +3,9 @@ use super::*;
 
 /// Returns the order in which requests get a single connection.
 fn order(requests: &[(Priority, Option<u64>)]) -> Vec<usize> {
-    let (mut queue, mut tickets, mut order) = (Scheduler::<usize>::new(1), Vec::new(), Vec::new());
+    let mut queue = Scheduler::<usize>::new(1);
+    let mut tickets = Vec::new();
+    let mut order = Vec::new();
     for (priority, account) in requests {
         tickets.push(queue.request(*priority, *account, 1, tickets.len()));
     }

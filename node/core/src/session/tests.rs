@@ -384,7 +384,8 @@ fn unacknowledged_message_does_not_block_later_ones() {
     let begun = rig.now;
     let first = written(&rig.push(1..=1, 0));
     assert_eq!(first.len(), 1);
-    let (mut sends, mut last) = (1, 1);
+    let mut sends = 1;
+    let mut last = 1;
     for step in 1..=4 * u64::from(config.max_sends) {
         let again = rig.at(begun + step * config.confirm_timeout_ms);
         sends += written(&again).iter().filter(|(place, _)| *place == 1).count();

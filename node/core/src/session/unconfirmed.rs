@@ -116,7 +116,8 @@ impl Unconfirmed {
     fn forget_where(&mut self, matches: impl Fn(&ConversationId, &Entry) -> bool) -> bool {
         let before = self.entries;
         for frame in &mut self.frames {
-            let (entries, bytes) = (&mut self.entries, &mut self.bytes);
+            let entries = &mut self.entries;
+            let bytes = &mut self.bytes;
             frame.entries.retain(|(of, entry)| {
                 let is_other = !matches(of, entry);
                 if !is_other {
@@ -191,7 +192,8 @@ impl Unconfirmed {
     /// Removes and returns the single entries that are due and have exhausted their retries. Offline batches stay.
     pub(super) fn give_up(&mut self, now: Moment, max_sends: u32) -> Vec<(ConversationId, Seq)> {
         let mut given_up = Vec::new();
-        let (entries, bytes) = (&mut self.entries, &mut self.bytes);
+        let entries = &mut self.entries;
+        let bytes = &mut self.bytes;
         self.frames.retain(|frame| {
             let stays = frame.offline || !frame.is_hopeless(now, max_sends);
             if !stays {

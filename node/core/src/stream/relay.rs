@@ -377,7 +377,8 @@ impl Relay {
             }
         }
         self.tell_removals_again(turn);
-        let (idle_ms, owned) = (turn.config.idle_ms, &mut self.owned);
+        let idle_ms = turn.config.idle_ms;
+        let owned = &mut self.owned;
         self.rooms.retain(|name, room| {
             let stays = !room.is_over(turn.now, idle_ms);
             if !stays && let Some(count) = self.of_tenants.get_mut(tenant_of(name)) {

@@ -266,7 +266,8 @@ fn only_the_owner_and_granted_accounts_may_push() {
     assert_eq!(network.ask("a", 1, &room, grant("alice", "bob")), Outcome::Done);
     network.push("c", 2, "bob", &room, b"yes");
     network.run(10);
-    let (by, from) = (account("alice"), account("bob"));
+    let by = account("alice");
+    let from = account("bob");
     let withdrawn = network.ask("d", 1, &room, Operation::Withdraw { by, from });
     assert_eq!(withdrawn, Outcome::Done);
     network.push("c", 2, "bob", &room, b"no");
@@ -323,7 +324,8 @@ fn room_publisher_and_subscription_limits_are_enforced() {
         ("bob", Outcome::Done),
         ("carol", Outcome::TooMany),
     ] {
-        let (by, to) = (account("alice"), account(to));
+        let by = account("alice");
+        let to = account(to);
         assert_eq!(
             network.ask("a", 1, &rooms[0], Operation::Grant { by, to }),
             outcome
@@ -433,7 +435,9 @@ fn interruption(happens: impl Fn(&mut Network, &[NodeName])) -> (u64, Vec<Vec<u8
     network.run(3_000);
     network.create("a", 1, "alice", &room);
     network.subscribe("d", 2, &room);
-    let (mut count, mut since, mut longest) = (0, network.now, 0);
+    let mut count = 0;
+    let mut since = network.now;
+    let mut longest = 0;
     for number in 0..600_u32 {
         network.push("a", 1, "alice", &room, &number.to_be_bytes());
         if number == 100 {
@@ -576,7 +580,8 @@ proptest! {
         let mut network = Network::new(&NAMES);
         let room = VirtualRoomId::new("room").unwrap();
         network.create("a", 1, "alice", &room);
-        let (by, to) = (account("alice"), account("bob"));
+        let by = account("alice");
+        let to = account("bob");
         network.ask("a", 1, &room, Operation::Grant { by, to });
         for (session, at) in [(11, "a"), (12, "b"), (13, "c"), (14, "d")] {
             network.subscribe(at, session, &room);
@@ -593,7 +598,8 @@ proptest! {
         for (fault, milliseconds) in faults {
             match fault {
                 Fault::Lose(from, to) => {
-                    let (from, to) = (node(NAMES[from]), node(NAMES[to]));
+                    let from = node(NAMES[from]);
+                    let to = node(NAMES[to]);
                     if network.wires.remove(&(from.clone(), to.clone())).is_some() {
                         network.event(&from, Event::Unreached(to));
                     }

@@ -107,7 +107,8 @@ impl World {
         let starts = self.written.char_indices().rev().take(repeated);
         let offset = starts.last().map_or(self.written.len(), |(start, _)| start);
         let piece = format!("{}{more}", &self.written[offset..]);
-        let (mut ending, mut effects) = (self.stream.ending(), Vec::new());
+        let mut ending = self.stream.ending();
+        let mut effects = Vec::new();
         if ending.is_none() {
             self.last_written = self.now;
             self.written.push_str(more);
@@ -130,7 +131,8 @@ impl World {
     }
 
     fn check(&mut self, took_ms: u64, sessions: BTreeSet<u64>) {
-        let (since, mut effects) = (Moment(self.now.0 - took_ms), Vec::new());
+        let since = Moment(self.now.0 - took_ms);
+        let mut effects = Vec::new();
         let recipients = sessions.iter().map(|id| (SessionId(*id), *id)).collect();
         self.stream.checked(self.now, (since, recipients), &mut effects);
         self.check.0 = since;
@@ -141,7 +143,8 @@ impl World {
     }
 
     fn wait(&mut self, duration_ms: u64) {
-        let (until, was_open) = (self.now.plus_ms(duration_ms), self.stream.ending().is_none());
+        let until = self.now.plus_ms(duration_ms);
+        let was_open = self.stream.ending().is_none();
         while let Some(deadline) = self.stream.deadline().filter(|deadline| *deadline <= until) {
             assert!(deadline > self.now, "the timer would spin");
             let mut effects = Vec::new();
@@ -213,7 +216,8 @@ fn moderated_stream_sends_only_approved_text() {
         rate: None,
         is_moderated: true,
     };
-    let (now, mut effects) = (Moment(1), Vec::new());
+    let now = Moment(1);
+    let mut effects = Vec::new();
     let mut stream = Stream::new(config, now);
     let sessions = |count: u64| (now, (0..count).map(|id| (SessionId(id), id)).collect());
     stream.checked(now, sessions(1), &mut effects);

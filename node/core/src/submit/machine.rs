@@ -130,7 +130,8 @@ impl Submitter {
         mut submission: Submission,
         effects: &mut Vec<Effect>,
     ) {
-        let (key, conversation) = (submission.key, submission.conversation);
+        let key = submission.key;
+        let conversation = submission.conversation;
         let pending = self.pending.entry(session).or_default();
         // The border gateway has its own limit, and needs its outcomes in order.
         if *pending >= self.config.max_pending_per_session && submission.replicated.is_none() {
@@ -174,7 +175,9 @@ impl Submitter {
         if matches!(answer, Answer::Busy) {
             lane.stall(now, index, &self.config);
         } else if let Some((submission, outcome)) = lane.settle(now, index, answer, &self.config) {
-            let (session, conversation, key) = (id.session, id.conversation, submission.key);
+            let session = id.session;
+            let conversation = id.conversation;
+            let key = submission.key;
             if lane.session_closed {
                 self.closed_session_bytes = self.closed_session_bytes.saturating_sub(submission.body.len());
             } else {

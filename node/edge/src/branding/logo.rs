@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn unusable_logo_is_refused_with_the_reason() {
         let png = |width: u32, height: u32| {
-            let (width, height) = (width.to_be_bytes(), height.to_be_bytes());
+            let width = width.to_be_bytes();
+            let height = height.to_be_bytes();
             [PNG_START, width.as_slice(), height.as_slice()].concat()
         };
         for (content, reason) in [

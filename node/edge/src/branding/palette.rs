@@ -26,7 +26,8 @@ const VARIABLES: [(&str, Adjust, Range, Range); 5] = [
 /// Returns a CSS rule that sets the variables.
 pub(super) fn rule([light, dark]: [Rgb; 2]) -> String {
     let declarations = VARIABLES.map(|(name, adjust, in_light, in_dark)| {
-        let (light, dark) = (hex(adjust(light, in_light)), hex(within(dark, in_dark)));
+        let light = hex(adjust(light, in_light));
+        let dark = hex(within(dark, in_dark));
         format!("--{name}:light-dark({light},{dark})")
     });
     format!(":root{{{}}}\n", declarations.join(";"))
@@ -91,7 +92,8 @@ mod tests {
     #[test]
     fn text_is_readable_with_any_accent() {
         // From the style sheets: white and the time in a bubble, and each theme's darkest or lightest ground and text.
-        let (white, time) = ([0xff; 3], [0xe3, 0xec, 0xff]);
+        let white = [0xff; 3];
+        let time = [0xe3, 0xec, 0xff];
         let light = ([0xee, 0xf1, 0xf6], [0x56, 0x60, 0x70]);
         let dark = ([0x24, 0x2a, 0x34], [0xa5, 0xaf, 0xbe]);
         for number in 0..16 * 16 * 16_u32 {

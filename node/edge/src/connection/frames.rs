@@ -91,7 +91,8 @@ impl Connection {
             self.arriving = None;
             return Poll::Pending;
         }
-        let (pool, now) = (&self.edge.inbound, clock::now());
+        let pool = &self.edge.inbound;
+        let now = clock::now();
         PartialFrame::note(&mut self.arriving, pool, bytes, collected.is_some(), now);
         let Some(arriving) = &self.arriving else {
             return Poll::Pending;

@@ -214,7 +214,8 @@ impl Live {
             }
             Input::Stream { frame, form } => {
                 let is_decodable = frame.field_bytes(form) <= self.field_bytes_max;
-                let (room, frame) = (frame.room().as_str(), frame.bytes(form, self.encoding));
+                let room = frame.room().as_str();
+                let frame = frame.bytes(form, self.encoding);
                 if !is_decodable || !self.takes(&frame) {
                     let notice = truncate::dropped(Command::Stream, Some(room), frame.len(), self.form());
                     edge.runtime
@@ -483,7 +484,8 @@ impl Live {
         let is_repair = self.core.is_repairing(&conversation);
         let cause = if is_repair { "repair" } else { "backlog" };
         edge.runtime.metrics.conversations_read(cause, 1);
-        let (requester, account) = (self.requester(edge, mailbox), self.account.clone());
+        let requester = self.requester(edge, mailbox);
+        let account = self.account.clone();
         let databases = &edge.runtime.databases;
         databases.fetch_entries(
             requester,
@@ -496,9 +498,11 @@ impl Live {
     }
 
     fn search(&self, edge: &Edge, mailbox: &Arc<Mailbox>, all: bool) {
-        let (databases, metrics) = (&edge.runtime.databases, &edge.runtime.metrics);
+        let databases = &edge.runtime.databases;
+        let metrics = &edge.runtime.metrics;
         metrics.session_searches.add(1, &[]);
-        let (requester, account) = (self.requester(edge, mailbox), self.account.clone());
+        let requester = self.requester(edge, mailbox);
+        let account = self.account.clone();
         databases.fetch_undelivered(requester, account, self.cursor_class, all, &self.core, metrics);
     }
 

@@ -94,7 +94,8 @@ mod tests {
             entries: Vec::new(),
             skip: None,
         };
-        let (from, to) = (Seq(0), Seq(1));
+        let from = Seq(0);
+        let to = Seq(1);
         let update = || Effect::MoveCursor {
             conversation,
             from,
@@ -116,7 +117,8 @@ mod tests {
             (fetch(conversation), Event::FetchFailed(conversation)),
             (fetch(conversation), Event::CommitsLost(conversation)),
         ] {
-            let (mut reads, other) = (OpenReads::default(), fetch(ConversationId([2; 16])));
+            let mut reads = OpenReads::default();
+            let other = fetch(ConversationId([2; 16]));
             assert!(reads.open(&read) && reads.open(&other) && !reads.open(&read));
             reads.close(&answer);
             assert!(reads.open(&read) && !reads.open(&other), "{answer:?}");

@@ -61,7 +61,8 @@ pub(super) fn message(payload: Bytes, form: frames::Form) -> Bytes {
 
 /// Returns a transient frame that the client can decode: the original, a truncated message or text, or a notice.
 pub(super) fn relayed(relayed: &Relayed, frame: Bytes, form: frames::Form) -> Bytes {
-    let (bytes, bytes_max) = (frame.len(), form.frame_bytes_max);
+    let bytes = frame.len();
+    let bytes_max = form.frame_bytes_max;
     match relayed {
         // A transient message has no sync ID, so its payload follows the command byte.
         Relayed::Message { .. } if bytes > bytes_max.min(form.field_bytes_max) => {

@@ -61,7 +61,8 @@ impl Directory {
     /// # Errors
     /// After [`Error::NoPeers`] and [`Error::Unconfirmed`] the record is retried in the background.
     pub async fn publish(&self, key: &[u8], value: Vec<u8>) -> Result<usize, Error> {
-        let (key, (reply, copies)) = (key.to_vec(), oneshot::channel());
+        let key = key.to_vec();
+        let (reply, copies) = oneshot::channel();
         self.handle
             .call(|driver| driver.publish(key, value, Some(reply)))
             .await??;

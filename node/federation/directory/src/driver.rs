@@ -96,7 +96,8 @@ impl Driver {
 
     async fn run(&mut self) {
         // Starts short, so that a bootstrap peer that is still starting is soon dialled again.
-        let (mut maintenance, mut rounds) = (Instant::now(), 0);
+        let mut maintenance = Instant::now();
+        let mut rounds = 0;
         while !self.is_stopping {
             let now = Instant::now();
             if maintenance <= now {

@@ -90,7 +90,8 @@ impl Handle {
     }
 
     async fn query(&self, key: &[u8], query: Query, deadline: Instant) -> Result<Outcome, Error> {
-        let (key, (reply, outcome)) = (key.to_vec(), oneshot::channel());
+        let key = key.to_vec();
+        let (reply, outcome) = oneshot::channel();
         self.call(move |driver| driver.start_query(key, query, deadline, reply))
             .await?;
         outcome.await.map_err(|_| Error::Stopped)?

@@ -87,7 +87,8 @@ impl Store {
             None => self.make_room(sender).map(|()| sender)?,
         };
         self.remove(key);
-        let (key, expires) = (Key::from(key), now + self.limits.record_ttl);
+        let key = Key::from(key);
+        let expires = now + self.limits.record_ttl;
         self.by_sender
             .entry(sender)
             .or_default()

@@ -122,7 +122,8 @@ impl KeyFile {
             Some((_, old)) => old.record().version,
             None => 0,
         };
-        let (keys, version) = ((self.cluster(), public_key(seed)), next_version(previous, now_ms));
+        let keys = (self.cluster(), public_key(seed));
+        let version = next_version(previous, now_ms);
         let certificate = KeyCertificate::issue(network, root, keys, version);
         let certificate = certificate.map_err(|_| KeyFileError::Certificate)?;
         let mut text = Zeroizing::new(String::with_capacity(512));

@@ -51,7 +51,8 @@ proptest! {
         let configured = is_configured.then(|| *ROOT);
         let links: Vec<_> = links.into_iter().map(|index| PRESENTED[index].as_ref()).collect();
         let root = configured.or(links.iter().flatten().next().map(|first| first.root()));
-        let (mut newest, mut admitted) = (None, Vec::new());
+        let mut newest = None;
+        let mut admitted = Vec::new();
         for presented in links.iter().copied() {
             newest = KeyCertificate::newest([newest.as_ref(), presented], configured);
             if KeyCertificate::admit(presented, newest.as_ref(), configured).is_ok() {
@@ -85,7 +86,8 @@ proptest! {
 
 #[test]
 fn configured_root_key_replaces_a_thiefs_pin() {
-    let (stolen, own) = (certificate(THIEF, 10, u64::MAX), certificate(OWNER, 11, 1));
+    let stolen = certificate(THIEF, 10, u64::MAX);
+    let own = certificate(OWNER, 11, 1);
     let refusal = KeyRefusal::OtherRoot {
         presented: id(OWNER),
         pinned: id(THIEF),
@@ -132,7 +134,9 @@ fn record_of_the_signing_key_replaces_any_of_an_earlier_key() {
         };
         Signed::<ClusterRecord>::verify(NETWORK, &record.sign(NETWORK, &key(signer))).unwrap()
     };
-    let (stolen, first, second) = (record(CLUSTER, u64::MAX), record(10, 1), record(10, 2));
+    let stolen = record(CLUSTER, u64::MAX);
+    let first = record(10, 1);
+    let second = record(10, 2);
     assert!(first.replaces(Some(&stolen), id(10)) && second.replaces(Some(&first), id(10)));
     assert!(!first.replaces(Some(&second), id(10)) && !stolen.replaces(None, id(10)));
 }

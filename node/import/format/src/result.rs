@@ -191,7 +191,8 @@ impl Reference {
     #[must_use]
     pub fn undefined(&self) -> String {
         let (kind, id) = self.subject.split_once(':').unwrap_or_default();
-        let (field, name) = (&self.field, self.name.as_deref().unwrap_or(id));
+        let field = &self.field;
+        let name = self.name.as_deref().unwrap_or(id);
         format!(
             "{field}: {kind} {name} does not exist, and no valid record defines it; add or correct its record"
         )

@@ -28,7 +28,8 @@ impl Splitter {
     fn row(&mut self) -> Result<Option<Row>, Error> {
         while self.text.peek()?.is_some() {
             let line = self.text.begin_row();
-            let (mut cells, mut is_malformed) = (Vec::new(), false);
+            let mut cells = Vec::new();
+            let mut is_malformed = false;
             loop {
                 let cell = self.field()?;
                 is_malformed |= cell.is_none();
@@ -94,7 +95,8 @@ impl Splitter {
     }
 
     fn quoted(&mut self) -> Result<String, Error> {
-        let (line, mut bytes) = (self.text.line(), Vec::new());
+        let line = self.text.line();
+        let mut bytes = Vec::new();
         while let Some(byte) = self.text.take()? {
             if byte == b'"' && self.text.take_if(|byte| byte == b'"')?.is_none() {
                 return Ok(String::from_utf8_lossy(&bytes).into_owned());
@@ -110,7 +112,8 @@ impl Splitter {
 
 /// Returns the separator that Excel's first line `sep=;` declares.
 fn declared_separator(input: &Input) -> Result<Option<u8>, Error> {
-    let (mut text, mut start) = (input.text()?, Vec::new());
+    let mut text = input.text()?;
+    let mut start = Vec::new();
     while start.len() < 6
         && let Some(byte) = text.take()?
     {
@@ -123,7 +126,9 @@ fn declared_separator(input: &Input) -> Result<Option<u8>, Error> {
 /// Returns the separator and the line that give the most known column names.
 fn find_header(input: &Input) -> Result<(u8, u64), Error> {
     let declared = declared_separator(input)?;
-    let (mut best, mut known_max, mut failure) = (None, 0, None);
+    let mut best = None;
+    let mut known_max = 0;
+    let mut failure = None;
     let mut is_empty = true;
     for separator in declared.map_or(SEPARATORS.to_vec(), |separator| vec![separator]) {
         let mut splitter = Splitter::new(input, separator)?;
@@ -210,7 +215,8 @@ impl Reader {
     }
 
     fn aligned(&self, mut cells: Vec<Cell>) -> Result<Vec<Cell>, String> {
-        let (found, width) = (cells.len(), self.width);
+        let found = cells.len();
+        let width = self.width;
         if found < width {
             return Err(format!(
                 "the row has {found} of the header's {width} fields; add the missing separators, or quote a value \

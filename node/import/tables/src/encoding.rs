@@ -88,7 +88,8 @@ fn by_label(label: &str) -> Result<&'static Encoding, Error> {
 
 /// Decodes the whole input.
 fn has_non_ascii(input: &Input) -> Result<bool, Error> {
-    let (mut text, mut found) = (input.text()?, false);
+    let mut text = input.text()?;
+    let mut found = false;
     while let Some(byte) = text.take()? {
         found |= !byte.is_ascii();
         text.begin_row();
@@ -98,7 +99,8 @@ fn has_non_ascii(input: &Input) -> Result<bool, Error> {
 
 /// Returns the first non-ASCII word, if all of them are plausible in Windows-1252.
 fn western_sample(source: &Source) -> Result<Option<String>, Error> {
-    let (mut word, mut sample) = (Vec::new(), None);
+    let mut word = Vec::new();
+    let mut sample = None;
     for byte in source.open()?.bytes().chain([Ok(b' ')]) {
         let byte = byte?;
         if byte.is_ascii_alphabetic() || !byte.is_ascii() {

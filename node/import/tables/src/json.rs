@@ -129,7 +129,9 @@ impl Reader {
                 Ok(bytes)
             };
         }
-        let (mut depth, mut in_string, mut is_escaped) = (0_usize, false, false);
+        let mut depth = 0_usize;
+        let mut in_string = false;
+        let mut is_escaped = false;
         while let Some(byte) = self.text.take()? {
             bytes.push(byte);
             match byte {

@@ -60,7 +60,8 @@ impl Layout {
             name => name.replace(char::is_control, " "),
         };
         let used = |(field, (index, column)): (&Field, &(usize, &Column))| {
-            let (name, is_rounded) = (shown(&column.name), column.is_rounded());
+            let name = shown(&column.name);
+            let is_rounded = column.is_rounded();
             (
                 *field,
                 Used {
@@ -170,7 +171,8 @@ fn id_or_name(party: Party, column: &Column) -> Result<Field, Error> {
 
 /// Chooses between a party's ID and its name.
 fn identify(kind: Kind, party: Party, fields: &mut Fields<'_>) -> Result<(), Error> {
-    let (id, name) = (Field::Id(party), Field::Name(party));
+    let id = Field::Id(party);
+    let name = Field::Name(party);
     let (ids, names) = match (fields.get(&id).copied(), fields.get(&name).copied()) {
         (Some((_, ids)), Some(names)) => (ids, names),
         (None, None) => {

@@ -230,7 +230,8 @@ impl Values<'_> {
             Id::Name { .. } => None,
             _ => self.domain(Party::Account)?,
         };
-        let (active, inactive) = (self.flags(header::ACTIVE)?, self.flags(header::DEACTIVATED)?);
+        let active = self.flags(header::ACTIVE)?;
+        let inactive = self.flags(header::DEACTIVATED)?;
         Ok(Account {
             deactivated: active
                 .into_iter()
@@ -270,12 +271,14 @@ impl Values<'_> {
                 FriendshipState::Friends
             }
         };
-        let (account, peer) = (self.id(Party::Account)?, self.id(Party::Peer)?);
+        let account = self.id(Party::Account)?;
+        let peer = self.id(Party::Peer)?;
         Ok(Record::Friendship(Friendship { account, peer, state }))
     }
 
     fn block(&self) -> Result<Record, String> {
-        let (account, peer) = (self.id(Party::Account)?, self.id(Party::Peer)?);
+        let account = self.id(Party::Account)?;
+        let peer = self.id(Party::Peer)?;
         Ok(Record::Block(Block { account, peer }))
     }
 

@@ -74,8 +74,10 @@ impl Column {
 
 /// Reads all rows.
 pub(crate) fn columns(rows: &mut dyn Rows) -> Result<Vec<Column>, Error> {
-    let (mut columns, mut types) = (Vec::<Column>::new(), BTreeSet::new());
-    let (mut count, mut has_content) = (0, false);
+    let mut columns = Vec::<Column>::new();
+    let mut types = BTreeSet::new();
+    let mut count = 0;
+    let mut has_content = false;
     while let Some(row) = rows.next_row()? {
         columns.resize_with(rows.columns().len(), Column::default);
         let Ok(cells) = row.cells else {

@@ -163,10 +163,8 @@ pub(crate) fn zone(text: &str) -> Option<TimeZone> {
     };
     let compact = digits.split_at_checked(2).filter(|_| digits.len() == 4);
     let (hours, minutes) = digits.split_once(':').or(compact).unwrap_or((digits, "0"));
-    let (hours, minutes) = (
-        small(hours).filter(|hours| *hours < 24)?,
-        small(minutes).filter(|minutes| *minutes < 60)?,
-    );
+    let hours = small(hours).filter(|hours| *hours < 24)?;
+    let minutes = small(minutes).filter(|minutes| *minutes < 60)?;
     let seconds = sign * (i32::from(hours) * 60 + i32::from(minutes)) * 60;
     Offset::from_seconds(seconds).ok().map(TimeZone::fixed)
 }

@@ -67,10 +67,8 @@ pub(crate) fn send(
     output.report_misplaced(Table::Rooms.name(), misplaced)?;
 
     index.each_relation(Kind::Room, |relation| {
-        let (record, end) = (
-            member(&relation, role(&relation)),
-            member(&relation, MemberRole::None),
-        );
+        let record = member(&relation, role(&relation));
+        let end = member(&relation, MemberRole::None);
         send_relation(relation, (record, end), may_end, output)
     })?;
     index.each_relation(Kind::OmittedRoom, |relation| {
@@ -167,7 +165,8 @@ fn profile(scheme: &Scheme, row: &Row) -> Result<Option<Profile>, String> {
 
 /// Returns the record for one direction of a pair, if it is not the other direction's.
 fn friendship(relation: &Relation) -> Option<Record> {
-    let (account, peer) = (Id::Number(relation.one), Id::Number(relation.other));
+    let account = Id::Number(relation.one);
+    let peer = Id::Number(relation.other);
     let state = match relation.stances {
         (Stance::Blocks, _) => return Some(Record::Block(Block { account, peer })),
         (Stance::Agrees, Stance::Neutral) => FriendshipState::Requested,

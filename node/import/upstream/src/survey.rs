@@ -161,9 +161,12 @@ impl Survey<'_> {
 
     /// A row of `timoffline` refers to a stored message, or holds a notice or a message that has no history.
     fn offline(&self) -> Result<(), Error> {
-        let (mut waiting, mut queued, mut lost) = (Waiting::new(), 0, 0_u64);
+        let mut waiting = Waiting::new();
+        let mut queued = 0;
+        let mut lost = 0_u64;
         self.each(Table::Offline, |database, row| {
-            let (account, id) = (row.integer(column::KEY), row.integer(column::OFFLINE_MESSAGE));
+            let account = row.integer(column::KEY);
+            let id = row.integer(column::OFFLINE_MESSAGE);
             if id > 0 {
                 let home = self.tables.home(row, column::OFFLINE_CONVERSATION);
                 waiting
@@ -221,7 +224,8 @@ impl Survey<'_> {
                 let Some((_, Ends { from, to, is_room })) = self.message(row) else {
                     return Ok(());
                 };
-                let (id, place) = (row.integer(column::ID), Table::Messages.place(database, row));
+                let id = row.integer(column::ID);
+                let place = Table::Messages.place(database, row);
                 let other = if is_room { to } else { from };
                 for &account in accounts.get(&id).into_iter().flatten() {
                     // The sender's own copy can wait too.

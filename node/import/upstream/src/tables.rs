@@ -72,7 +72,8 @@ impl Table {
 
     /// Describes a row for people.
     pub(crate) fn place(self, database: usize, row: &Row) -> String {
-        let (table, id) = (self.name(), row.integer(column::ID));
+        let table = self.name();
+        let id = row.integer(column::ID);
         format!("table {table} of database {}, row {id}", database + 1)
     }
 }
@@ -98,7 +99,8 @@ impl Database {
 
     /// Returns a query for the next rows of a table that meet a condition, which starts with `AND`.
     fn select(&self, table: Table, columns: &str, condition: &str, after: i64, limit: usize) -> String {
-        let (name, last) = (table.name(), self.last_ids[table as usize]);
+        let name = table.name();
+        let last = self.last_ids[table as usize];
         format!(
             "SELECT {columns} FROM {name} WHERE id > {after} AND id <= {last} {condition} ORDER BY id LIMIT {limit}"
         )
@@ -110,7 +112,8 @@ impl Database {
         condition: &str,
         mut visit: impl FnMut(&Row) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let (mut after, mut limit) = (0, PAGE_ROWS);
+        let mut after = 0;
+        let mut limit = PAGE_ROWS;
         loop {
             let rows = self.query(self.select(table, table.columns(), condition, after, limit))?;
             let Some(last) = rows.last() else {

@@ -216,7 +216,8 @@ impl Reading {
                 )
             }
             Record::Member(it) => {
-                let (room, account) = (self.name(&it.room), self.name(&it.account));
+                let room = self.name(&it.room);
+                let account = self.name(&it.account);
                 (format!("member {room} {account}"), format!("{:?}", it.role))
             }
             Record::Message(it) => {

@@ -30,10 +30,8 @@ fn elect<'a>(
 impl Network {
     /// Returns the node that should run the directory. While no node serves, it is the first choice.
     pub(super) fn elected(&self) -> Option<NodeName> {
-        let (members, config) = (
-            self.runtime.members.borrow().clone(),
-            &self.runtime.config.federation,
-        );
+        let members = self.runtime.members.borrow().clone();
+        let config = &self.runtime.config.federation;
         let view = members
             .view()
             .clone()
@@ -78,10 +76,8 @@ impl Network {
 
     /// During an upgrade, opens a link to an elected standby, whose handshake reveals its version. Otherwise it never returns.
     async fn probe_elected(&self) {
-        let (features, config) = (
-            self.runtime.databases.store().features(),
-            &self.runtime.config.federation,
-        );
+        let features = self.runtime.databases.store().features();
+        let config = &self.runtime.config.federation;
         match self
             .elected()
             .filter(|_| !features.enables(Feature::ClusterKeyRotation))

@@ -101,7 +101,8 @@ impl Network {
     }
 
     fn directory_config(&self, listen: SocketAddr, applied: &Applied) -> Config {
-        let (name, settings) = (self.name().to_owned(), self.settings.subscribe());
+        let name = self.name().to_owned();
+        let settings = self.settings.subscribe();
         let validator = move |key: &[u8], value: &[u8]| {
             let network = tim_federation::Network {
                 name: &name,
@@ -150,7 +151,8 @@ impl Network {
         listen: SocketAddr,
         mut applied: Applied,
     ) -> Result<(), Report> {
-        let (mut settings, mut status) = (self.settings.subscribe(), directory.status());
+        let mut settings = self.settings.subscribe();
+        let mut status = directory.status();
         let mut rounds = 0;
         loop {
             let current = Arc::clone(&settings.borrow_and_update());
@@ -235,7 +237,8 @@ impl Network {
         let Some((signing_key, own)) = self.identity.signing_key().zip(self.own_record()) else {
             return;
         };
-        let (key, certificate) = (signing_key.certificate.key(), signing_key.certificate.record());
+        let key = signing_key.certificate.key();
+        let certificate = signing_key.certificate.record();
         match applied.signing_key.replace((key, own.version)) {
             Some(published) if published == (key, own.version) => return,
             // The only error is that the directory has stopped.
@@ -280,7 +283,8 @@ async fn resolve_bootstrap(settings: &Settings) -> (Vec<Multiaddr>, Option<Strin
         lookups.push(settings.dialable(address));
     }
     let results = futures::future::join_all(lookups).await;
-    let (mut usable, mut unusable) = (Vec::new(), None);
+    let mut usable = Vec::new();
+    let mut unusable = None;
     for ((cluster, address), result) in settings.bootstrap.iter().zip(results) {
         match result {
             Ok(found) => {

@@ -87,9 +87,12 @@ impl Version {
     /// Returns the directories of the cgroup `own` and its ancestors, if this line of `mountinfo` has them.
     fn directories(&self, mount: &str, own: &str) -> Option<Vec<PathBuf>> {
         let (place, file_system) = mount.split_once(" - ")?;
-        let (mut place, mut file_system) = (place.split(' '), file_system.split(' '));
-        let (root, mount_point) = (place.nth(3)?, Path::new(place.next()?));
-        let (kind, options) = (file_system.next()?, file_system.nth(1)?);
+        let mut place = place.split(' ');
+        let mut file_system = file_system.split(' ');
+        let root = place.nth(3)?;
+        let mount_point = Path::new(place.next()?);
+        let kind = file_system.next()?;
+        let options = file_system.nth(1)?;
         if kind != self.kind || !(self.controller.is_empty() || self.is_among(options)) {
             return None;
         }

@@ -154,18 +154,18 @@ fn feature_limits<'a>(config: &'a mut NodeConfig, border: &'a mut BorderBudget) 
     let files = u32::from(config.attachments.is_enabled());
     let federation = u32::from(config.federation.is_enabled());
     let links = federation.max(config.data_center.is_enabled().into());
-    let (push, api) = (&mut config.push, &mut config.listeners.server_api);
+    let push = &mut config.push;
+    let api = &mut config.listeners.server_api;
     let providers = [
         push.web.is_enabled(),
         push.apns.is_enabled(),
         push.fcm.is_enabled(),
     ];
     let providers = providers.into_iter().map(u32::from).sum();
-    let (callback, hook) = (&mut config.accounts.callback, &mut config.send_hook);
-    let (callbacks, hooks) = (
-        u32::from(!callback.url.is_empty()),
-        u32::from(!hook.url.is_empty()),
-    );
+    let callback = &mut config.accounts.callback;
+    let hook = &mut config.send_hook;
+    let callbacks = u32::from(!callback.url.is_empty());
+    let hooks = u32::from(!hook.url.is_empty());
     let mut all = vec![
         (
             "outbound directory links",
@@ -246,7 +246,8 @@ mod tests {
         for open_files in (0..2_000).chain((2_000..140_000).step_by(499)) {
             let mut config = with_features();
             let mut budget = DescriptorBudget::fit(&mut config, open_files);
-            let (client, admin) = (budget.client, budget.admin);
+            let client = budget.client;
+            let admin = budget.admin;
             let features = feature_limits(&mut config, &mut budget.border);
             assert!(features.iter().all(|(_, value, _)| **value > 0));
             let used = total(&features) as u32 + client.sockets + admin.sockets;

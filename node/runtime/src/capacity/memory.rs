@@ -57,7 +57,8 @@ impl MemoryGate {
     }
 
     fn next(&mut self, usage: MemoryUsage, connections: usize) -> Option<MemoryCap> {
-        let (used, limit) = (usage.used_bytes, usage.limit_bytes);
+        let used = usage.used_bytes;
+        let limit = usage.limit_bytes;
         let headroom = (limit / 10).saturating_add(self.hash_bytes).min(limit / 4);
         let threshold = limit - headroom;
         let below_current = connections - connections / 10;

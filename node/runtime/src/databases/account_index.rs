@@ -58,7 +58,8 @@ impl Databases {
         limit: usize,
     ) -> Result<Vec<Indexed>, Report> {
         let filter = tenant.map_or(Filter::All(kind), |tenant| Filter::Within(kind, tenant));
-        let (mut rows, mut after) = (Vec::new(), after);
+        let mut rows = Vec::new();
+        let mut after = after;
         while rows.len() < limit && after.slot < END {
             let (page, until) = self.indexed_in_range(filter, after, limit - rows.len()).await?;
             rows.extend(page);
@@ -69,7 +70,8 @@ impl Databases {
 
     #[crate::boxed]
     pub async fn count_indexed(&self, kind: Kind, tenant: &Tenant) -> Result<u64, Report> {
-        let (mut total, mut from) = (0, Slot(0));
+        let mut total = 0;
+        let mut from = Slot(0);
         while from < END {
             let (count, until) = self.count_in_range(kind, tenant, from).await?;
             total += count;
@@ -93,7 +95,8 @@ impl Databases {
     /// Completes some pending rows of each range. Returns whether that covers all that were pending at the start.
     #[crate::boxed]
     pub async fn settle_index(&self) -> Result<bool, Report> {
-        let (mut from, mut is_complete) = (Slot(0), true);
+        let mut from = Slot(0);
+        let mut is_complete = true;
         while from < END {
             let (pending, until) = self
                 .indexed_in_range(Filter::Pending, start_of(from), PENDING_MAX)

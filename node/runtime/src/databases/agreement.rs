@@ -72,7 +72,9 @@ pub(super) struct User {
 impl User {
     /// Returns the error for a handle that leads elsewhere.
     pub(super) fn conflict(&self, database: &Database) -> StoreError {
-        let (node, theirs, ours) = (&self.node, &self.host, database.host());
+        let node = &self.node;
+        let theirs = &self.host;
+        let ours = database.host();
         StoreError::ServersDiffer {
             database: database.name().clone(),
             reason: format!(
@@ -220,7 +222,8 @@ impl Databases {
             self.store.expect_high_water_mark(name, HighWaterMark(reply.mark));
             rewind::adopt_stopped_writers(&self.store, name, &StoppedWriters::parse(&reply.stopped_writers));
             if !reply.host.is_empty() {
-                let (host, is_leaving) = (reply.host, reply.leaving);
+                let host = reply.host;
+                let is_leaving = reply.leaving;
                 users.push(User {
                     node,
                     host,

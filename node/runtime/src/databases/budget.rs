@@ -23,7 +23,8 @@ impl Databases {
     /// Sums a pool over all databases.
     #[crate::boxed]
     pub async fn measure_pool(&self, pool: Pool) -> Result<u64, Report> {
-        let (mut from, mut total) = (Slot(0), 0_u64);
+        let mut from = Slot(0);
+        let mut total = 0_u64;
         while from.0 < SLOT_COUNT {
             let (bytes, until) = self.pool_bytes(pool, from).await?;
             from = until;

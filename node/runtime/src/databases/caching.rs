@@ -33,7 +33,8 @@ impl Databases {
 
     /// Returns the databases that hold any of these IDs.
     pub(crate) fn holding(&self, ids: &mut dyn Iterator<Item = &[u8]>) -> Vec<DatabaseName> {
-        let (map, mut names) = (self.map.load(), Vec::new());
+        let map = self.map.load();
+        let mut names = Vec::new();
         for id in ids {
             let name = &map.range_of_id(id).database;
             if !names.contains(name) {

@@ -86,7 +86,8 @@ impl Databases {
             &queues.cursors
         };
         queue.add(job, self.gather(last), CURSORS_PER_TRANSACTION, move |jobs| {
-            let (databases, name) = (Arc::clone(&databases), name.clone());
+            let databases = Arc::clone(&databases);
+            let name = name.clone();
             async move {
                 let is_full = jobs.len() == CURSORS_PER_TRANSACTION;
                 let batch = Priority::Cursor.scope(databases.move_cursors(&name, jobs));

@@ -103,7 +103,8 @@ impl Databases {
 
     /// Clears the errors of databases that are neither declared nor in the map. No probe would clear them.
     pub fn clear_stale_errors(&self) {
-        let (declared, map) = (self.declared(), self.map());
+        let declared = self.declared();
+        let map = self.map();
         self.health
             .retain(|name| declared.contains(name) || map.ranges_of(name).next().is_some());
     }

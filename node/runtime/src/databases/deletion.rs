@@ -52,7 +52,8 @@ impl Databases {
         deletion: &Deletion,
         is_bot: IsBot,
     ) -> Result<Detached, Report> {
-        let (account, announce) = (&deletion.account, !deletion.foreign);
+        let account = &deletion.account;
+        let announce = !deletion.foreign;
         let conversation = placement::room_conversation(room);
         let members = self
             .heirs(&conversation, account, crate::clock::wall_ms())

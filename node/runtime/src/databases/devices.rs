@@ -90,7 +90,9 @@ async fn reset_in(
         account: account.clone(),
     };
     let queries: Vec<PositionQuery> = conversations.into_iter().map(query).collect();
-    let (mut results, mut indexes, mut advances) = (Vec::new(), Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut indexes = Vec::new();
+    let mut advances = Vec::new();
     let positions = load::positions(database, &queries).await?;
     for (query, position) in queries.into_iter().zip(positions) {
         if let Ok(position) = &position {

@@ -31,7 +31,9 @@ impl Databases {
     /// Returns the time to delete by, in Unix milliseconds. It is never later than the system clock.
     #[crate::boxed]
     pub async fn expiry_ms(&self, name: &DatabaseName) -> Result<i64, Report> {
-        let (wall_ms, now, grace_ms) = (clock::wall_ms(), Instant::now(), self.expiry.grace_ms);
+        let wall_ms = clock::wall_ms();
+        let now = Instant::now();
+        let grace_ms = self.expiry.grace_ms;
         let previous = self.expiry.recorded.lock().get(name).copied();
         let counted =
             previous.map(|(previous_ms, at)| (previous_ms, now.duration_since(at).as_millis() as i64));

@@ -93,7 +93,8 @@ impl Databases {
     }
 
     fn bootstrap_replicas(&self, all_required: bool) -> Result<BootstrapReplicas, StoreError> {
-        let (map, declared) = (self.known_map(), self.declared());
+        let map = self.known_map();
+        let declared = self.declared();
         let required = match map.as_ref().filter(|_| !all_required) {
             Some(map) => map.databases(),
             None => declared.iter().collect(),

@@ -424,10 +424,8 @@ mod tests {
             cluster: "test".to_owned(),
             keys: tim_store::StorageKeys::single([1; 32].into()).unwrap(),
         });
-        let (health, name) = (
-            DatabaseHealth::new(Arc::default()),
-            DatabaseName::new("d0").unwrap(),
-        );
+        let health = DatabaseHealth::new(Arc::default());
+        let name = DatabaseName::new("d0").unwrap();
         for dsn in ["postgres://tim@127.0.0.1:1/tim", "sqlite:/nonexistent/d0.db"] {
             let database = store
                 .add(name.clone(), dsn, tim_store::Limits::default())
@@ -461,7 +459,8 @@ mod tests {
 
     #[test]
     fn disk_that_rejected_a_message_is_full_until_one_is_stored_or_none_is_sent_for_long() {
-        let (health, name) = (DatabaseHealth::new(Arc::default()), database());
+        let health = DatabaseHealth::new(Arc::default());
+        let name = database();
         let full = StoreError::DiskFull {
             database: database(),
             place: "db:5432".to_owned(),

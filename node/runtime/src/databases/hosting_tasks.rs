@@ -52,7 +52,8 @@ impl Databases {
     /// Returns the hosted addresses for which a room is being copied, and the members that their devices named.
     #[crate::boxed]
     pub async fn copy_members(&self, room: &ConversationId) -> Result<Vec<Address>, Report> {
-        let (subject, mut addresses) = (Subject::Conversation(*room), Vec::new());
+        let subject = Subject::Conversation(*room);
+        let mut addresses = Vec::new();
         for task in self
             .hosting_tasks(subject, &[Kind::Accept], COPYING_PER_ROOM_MAX)
             .await?

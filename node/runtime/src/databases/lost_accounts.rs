@@ -54,7 +54,8 @@ impl Databases {
     /// Reads the lost accounts, sorted by ID.
     #[crate::boxed]
     pub async fn list_lost(&self) -> Result<Vec<AccountId>, Report> {
-        let (map, mut all) = (self.map(), Vec::new());
+        let map = self.map();
+        let mut all = Vec::new();
         for name in map.databases() {
             all.extend(self.lost_accounts(name, LISTED_MAX).await?);
         }
@@ -65,7 +66,9 @@ impl Databases {
     /// Updates the node's copy, once the repair of `epoch` is complete. From then on the reservations only become fewer.
     #[crate::boxed]
     pub async fn refresh_lost(&self, epoch: u64) -> Result<(), Report> {
-        let (map, known, mut count) = (self.map(), self.lost_count(), 0);
+        let map = self.map();
+        let known = self.lost_count();
+        let mut count = 0;
         for name in map.databases() {
             if known != Some(0) || self.may_have(name, RareRows::Deletions) {
                 count += self.count_lost(name).await?;
@@ -91,7 +94,8 @@ impl Databases {
         if self.trusts_absence() {
             return false;
         }
-        let (name, ledger) = (self.place(id).0, self.store.rewind_summary().ledger);
+        let name = self.place(id).0;
+        let ledger = self.store.rewind_summary().ledger;
         ledger.unconfirmed().any(|record| record.database == name)
     }
 

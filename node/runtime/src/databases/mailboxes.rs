@@ -107,7 +107,8 @@ impl Databases {
             Operation::Trim(position) => position.stamps().count() * 16,
             _ => 0,
         };
-        let (queues, databases) = (self.queues(&self.place(&id.0).0), Arc::clone(self));
+        let queues = self.queues(&self.place(&id.0).0);
+        let databases = Arc::clone(self);
         let (job, outcome) = queues.mailboxes.job(((id, operation), context), bytes);
         let run = move |jobs: Vec<Write>| {
             let databases = Arc::clone(&databases);
@@ -127,7 +128,8 @@ impl Databases {
 
     /// Queues a read at once.
     pub fn read_mailbox(self: &Arc<Self>, read: MailboxRead) -> impl Future<Output = Outcome<Page>> + use<> {
-        let (queues, databases) = (self.queues(&self.place(&read.0.0).0), Arc::clone(self));
+        let queues = self.queues(&self.place(&read.0.0).0);
+        let databases = Arc::clone(self);
         let bytes = read.1.stamps().count() * 16;
         let (job, outcome) = queues.mailboxes.job(read, bytes);
         let run = move |jobs: Vec<Job<MailboxRead, Page>>| {

@@ -492,7 +492,9 @@ impl Manager {
             Some(result) => result,
             None => {
                 if health.answers(&self.name) == before && health.at(&self.name).is_none() {
-                    let (name, place, seconds) = (&self.name, database.place(), SILENCE_MAX.as_secs());
+                    let name = &self.name;
+                    let place = database.place();
+                    let seconds = SILENCE_MAX.as_secs();
                     let observed = format!("database {name} ({place}) has not responded for {seconds} s");
                     health.record_failure(name, Report::new(&causes::TIMEOUT, observed), Evidence::Transient);
                 }
@@ -515,7 +517,8 @@ pub(super) async fn keep(manager: Manager) {
     stats::learn_schema(&manager.databases, &manager.name).await;
     manager.databases.is_open_now(&manager.name);
     let monitoring = async {
-        let (databases, mut opened) = (&manager.databases, first);
+        let databases = &manager.databases;
+        let mut opened = first;
         loop {
             let next = manager.monitor(opened).await;
             databases.store().remove(&manager.name);

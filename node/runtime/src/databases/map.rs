@@ -364,7 +364,8 @@ impl Databases {
     fn report_gap(&self, found: Option<Slot>, previous: &mut Option<Slot>) {
         let lasting = found.filter(|_| found == *previous).zip(self.known_map());
         let report = lasting.map(|(slot, map)| {
-            let (database, last) = (&map.range_of(slot).database, map.end_of(slot).0 - 1);
+            let database = &map.range_of(slot).database;
+            let last = map.end_of(slot).0 - 1;
             let observed =
                 format!("database {database} should hold slots {slot} to {last}, but has no fence for them");
             Report::new(&RANGE_MISSING, observed)

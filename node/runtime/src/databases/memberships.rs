@@ -93,10 +93,8 @@ impl Databases {
         room: &RoomId,
         account: &AccountId,
     ) -> Result<Option<RoomMember>, Report> {
-        let (cache, key) = (
-            &self.memberships.rows,
-            (placement::room_conversation(room), account.clone()),
-        );
+        let cache = &self.memberships.rows;
+        let key = (placement::room_conversation(room), account.clone());
         if let Some(row) = cache.get(changes, &key, &key.0.0) {
             return Ok(row);
         }
@@ -118,7 +116,8 @@ impl Databases {
 
     #[crate::boxed]
     async fn stored_members(&self, changes: Changes<'_>, room: &RoomId) -> Result<Arc<[AccountId]>, Report> {
-        let (cache, key) = (&self.memberships.lists, placement::room_conversation(room));
+        let cache = &self.memberships.lists;
+        let key = placement::room_conversation(room);
         if let Some(members) = cache.get(changes, &key, &key.0) {
             return Ok(members);
         }

@@ -84,7 +84,8 @@ impl Databases {
     /// Reserves an address as the only one of a local account. Returns the address that has the reservation afterwards.
     #[crate::boxed]
     pub async fn claim_address(&self, owner: &AccountId, address: &Address) -> Result<Address, Report> {
-        let (current, since_ms) = (self.claim(owner).await?, crate::clock::wall_ms());
+        let current = self.claim(owner).await?;
+        let since_ms = crate::clock::wall_ms();
         if let Some(other) = current.filter(|claim| claim.address != *address)
             && (since_ms - other.since_ms < CLAIM_TIMEOUT_MS
                 || self.host_owned_by(&other.address, owner).await?.is_some())

@@ -159,7 +159,8 @@ impl Databases {
         };
         queue.add(job, gather, at_once, move |mut jobs: Vec<FetchJob>| {
             jobs.retain(|job| !job.session.mailbox.is_closed());
-            let (databases, name) = (Arc::clone(&databases), name.clone());
+            let databases = Arc::clone(&databases);
+            let name = name.clone();
             async move {
                 if !jobs.is_empty() {
                     let batch = priority.scope(databases.fetch_all(&name, &jobs));
@@ -314,7 +315,8 @@ impl Databases {
         not_after_ns: Option<i64>,
         limit: u32,
     ) -> Result<Vec<Entry>, Report> {
-        let (everything, range) = (Visibility::all(), HistoryRange::Back { up_to, not_after_ns });
+        let everything = Visibility::all();
+        let range = HistoryRange::Back { up_to, not_after_ns };
         let page = self.visible_history(conversation, &everything, range, limit, usize::MAX);
         Ok(page.await?.0)
     }

@@ -191,7 +191,8 @@ impl Databases {
                 remote_usage::charges(&database, epoch, records).await
             })
             .await?;
-        let (mut changed, mut growth) = (Vec::new(), 0);
+        let mut changed = Vec::new();
+        let mut growth = 0;
         for (record, before) in records.iter().zip(charges).filter(|(_, before)| *before != bytes) {
             changed.push(*record);
             growth += bytes.saturating_sub(before);

@@ -33,7 +33,8 @@ impl Databases {
             limit: query.limit + 1,
             ..query.clone()
         };
-        let (mut rows, mut from) = (Vec::<Listed>::new(), Slot(0));
+        let mut rows = Vec::<Listed>::new();
+        let mut from = Slot(0);
         while from.0 < SLOT_COUNT {
             let (found, until) = self.reports_in_range(from, &with_next).await?;
             rows.extend(found);
@@ -50,7 +51,8 @@ impl Databases {
     /// Counts the open reports of `query.domain`, up to `query.limit`.
     #[crate::boxed]
     pub async fn count_open_reports(&self, query: &Query) -> Result<usize, Report> {
-        let (mut total, mut from) = (0, Slot(0));
+        let mut total = 0;
+        let mut from = Slot(0);
         while from.0 < SLOT_COUNT && total < query.limit {
             let (count, until) = self.count_open_reports_in_range(from, query).await?;
             total += count;

@@ -75,7 +75,8 @@ impl Databases {
     /// Confirms the rewinds up to an epoch, and returns how many were unconfirmed. One database must respond.
     #[crate::boxed]
     pub async fn confirm_rewinds(&self, epoch: u64) -> Result<usize, Report> {
-        let (map, ledger) = (self.map(), self.store.rewind_summary().ledger);
+        let map = self.map();
+        let ledger = self.store.rewind_summary().ledger;
         let count = ledger
             .unconfirmed()
             .filter(|record| record.rewind.epoch <= epoch)
@@ -180,7 +181,8 @@ impl Databases {
     #[crate::boxed]
     async fn settle_timeline(&self, database: &Database) -> Result<(), StoreError> {
         let name = database.name();
-        let (mut user, mut polls) = (None::<User>, 0);
+        let mut user = None::<User>;
+        let mut polls = 0;
         let mut claims = Claims::new();
         let mut first_verdict: Option<Instant> = None;
         // It is read after each query of the peers, because one of them may have settled this very server.
@@ -218,7 +220,8 @@ impl Databases {
         claims: &Claims,
         continuity: Continuity,
     ) -> Result<(), StoreError> {
-        let (name, code) = (database.name(), REWOUND.code);
+        let name = database.name();
+        let code = REWOUND.code;
         let unchecked = match &continuity {
             Continuity::Unknown(nodes) => Vec::from_iter(nodes.iter().map(String::as_str)).join(", "),
             Continuity::Proven | Continuity::Broken => String::new(),

@@ -64,7 +64,8 @@ impl Databases {
     /// Offers an address's conversations, cursors and member states to their holders, after its hosts have changed.
     #[crate::boxed]
     pub async fn reroute(&self, address: &AccountId) -> Result<(), Report> {
-        let (list, mut subjects) = (self.list_of(address).await?, Vec::new());
+        let list = self.list_of(address).await?;
+        let mut subjects = Vec::new();
         for listed in list.conversations {
             let conversation = listed.conversation;
             let mut add = |subject| subjects.push((conversation, subject));

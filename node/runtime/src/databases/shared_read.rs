@@ -109,7 +109,8 @@ async fn read_together<K, T>(mut requests: Vec<Request<K, T>>, read: impl Read<K
     let Some(database) = requests.last().map(|request| request.database.clone()) else {
         return;
     };
-    let (mut keys, mut replies) = (Vec::new(), Vec::with_capacity(requests.len()));
+    let mut keys = Vec::new();
+    let mut replies = Vec::with_capacity(requests.len());
     for request in requests {
         replies.push((request.keys.len(), request.reply));
         keys.extend(request.keys);
@@ -201,7 +202,8 @@ mod tests {
 
         /// Returns the rows within the size limit, or none after an error.
         async fn read(&self, keys: &[u32]) -> Vec<(u32, usize)> {
-            let (database, keys) = (self.database.clone(), keys.iter().map(|key| (*key, Epoch(1))));
+            let database = self.database.clone();
+            let keys = keys.iter().map(|key| (*key, Epoch(1)));
             let rows = self
                 .shared
                 .run_limited(self.gather, database, keys.collect(), statement);
@@ -230,7 +232,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn request_never_joins_a_running_statement() {
-        let (reader, began) = (Reader::idle(), Instant::now());
+        let reader = Reader::idle();
+        let began = Instant::now();
         let rows = join3(
             reader.read(&[1]),
             reader.read_later(STATEMENT / 2, &[1]),

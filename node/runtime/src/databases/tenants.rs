@@ -259,7 +259,8 @@ impl Databases {
             rooms.extend(matches!(listed.what, Listed::Room(_)).then_some(listed.conversation));
         }
         let founders = self.find_founders(&rooms).await;
-        let (mut accounts, mut others) = (Vec::new(), Vec::with_capacity(entries.len()));
+        let mut accounts = Vec::new();
+        let mut others = Vec::with_capacity(entries.len());
         for &(owner, listed) in entries {
             let other = match &listed.what {
                 Listed::Direct(peer) => Ok(Some(peer.clone())),
@@ -286,9 +287,11 @@ impl Databases {
         after: AccountPosition,
         limit: usize,
     ) -> Result<Vec<ScannedAccount>, Report> {
-        let (mut scanned, mut after) = (Vec::new(), after);
+        let mut scanned = Vec::new();
+        let mut after = after;
         while scanned.len() < limit && after.slot < Slot(SLOT_COUNT) {
-            let (until, left) = (self.map().end_of(after.slot), limit - scanned.len());
+            let until = self.map().end_of(after.slot);
+            let left = limit - scanned.len();
             let page = self.at_slot(after.slot, false, move |database, epoch| async move {
                 account::scan(&database, epoch, after, until, left).await
             });
@@ -310,7 +313,8 @@ impl Databases {
         if !self.has_tenants() {
             return Ok(accounts);
         }
-        let (tenants, mut kept) = (self.find_tenants(&accounts).await, Vec::new());
+        let tenants = self.find_tenants(&accounts).await;
+        let mut kept = Vec::new();
         for account in accounts {
             let found = tenants.get(&account).cloned().unwrap_or(Ok(None))?;
             kept.extend(keep(found.as_ref()).then_some(account));
@@ -423,7 +427,8 @@ mod tests {
 
     #[test]
     fn unknown_peer_is_active_and_room_without_founder_is_not() {
-        let (shop, bank) = (Tenant::new("shop"), Tenant::new("bank"));
+        let shop = Tenant::new("shop");
+        let bank = Tenant::new("bank");
         let peer = Listed::Direct(AccountId::new("peer").unwrap());
         let room = Listed::Room(RoomId::new("room").unwrap());
         for what in [&peer, &room] {
@@ -437,7 +442,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_caller_rechecks_a_cached_tenant() {
-        let (tenants, shop) = (Tenants::new(true), Tenant::new("shop"));
+        let tenants = Tenants::new(true);
+        let shop = Tenant::new("shop");
         let account = AccountId::new("alice").unwrap();
         assert_eq!(tenants.take_turn(&account), None);
         tenants.insert(&account, &shop);

@@ -137,7 +137,8 @@ impl Databases {
         metrics: &Arc<Metrics>,
     ) {
         let (name, epoch) = self.place(account.as_bytes());
-        let (queues, scope) = (self.queues(&name), state.search_scope());
+        let queues = self.queues(&name);
+        let scope = state.search_scope();
         let (queue, gather, priority, cause) = match scope {
             _ if all => (&queues.undelivered, GATHER, Priority::Login, "login"),
             _ if state.is_logging_in() => (&queues.offline, GATHER_CHECKS, Priority::Login, "login"),
@@ -158,7 +159,8 @@ impl Databases {
         };
         let databases = Arc::clone(self);
         queue.add(job, gather, SEARCHES_AT_ONCE, move |jobs| {
-            let (databases, name) = (Arc::clone(&databases), name.clone());
+            let databases = Arc::clone(&databases);
+            let name = name.clone();
             async move {
                 let batch = priority.scope(databases.undelivered(&name, priority, jobs));
                 databases.registry.watch_batch("offlineMessages", batch).await;

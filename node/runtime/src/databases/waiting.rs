@@ -106,7 +106,8 @@ impl Databases {
         cursor: Seq,
         limit: u32,
     ) -> Result<(Vec<Entry>, Seq), Report> {
-        let (conversation, position) = (&waiting.conversation, &waiting.position);
+        let conversation = &waiting.conversation;
+        let position = &waiting.position;
         let mut next = self
             .at(&conversation.0, false, |database, epoch| async move {
                 let reader = Reader {

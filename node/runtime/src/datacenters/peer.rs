@@ -236,7 +236,8 @@ impl Peer {
                 } else {
                     "behind"
                 };
-                let (name, seconds) = (&self.member.name, CLOCK_OFFSET_MAX.as_secs());
+                let name = &self.member.name;
+                let seconds = CLOCK_OFFSET_MAX.as_secs();
                 let observed =
                     format!("the clock of {name} is more than {seconds} s {direction} this node's");
                 Report::new(&causes::DATA_CENTER_CLOCK_OFFSET, observed)

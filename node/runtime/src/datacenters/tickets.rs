@@ -24,7 +24,8 @@ impl SharedTickets {
 
     /// Encrypts and authenticates claims. Returns `None` until a link key has been read.
     pub fn issue(&self, claims: &impl Serialize) -> Option<Vec<u8>> {
-        let (mut nonce, mut sealed) = ([0; NONCE_LEN], postcard::to_stdvec(claims).ok()?);
+        let mut nonce = [0; NONCE_LEN];
+        let mut sealed = postcard::to_stdvec(claims).ok()?;
         aws_lc_rs::rand::fill(&mut nonce).ok()?;
         let key = self.0.first()?;
         key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut sealed)
@@ -36,7 +37,8 @@ impl SharedTickets {
     pub fn open<T: DeserializeOwned>(&self, ticket: &[u8]) -> Option<T> {
         let (nonce, sealed) = ticket.split_first_chunk()?;
         self.0.iter().find_map(|key| {
-            let (nonce, mut sealed) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
+            let nonce = Nonce::assume_unique_for_key(*nonce);
+            let mut sealed = sealed.to_vec();
             postcard::from_bytes(key.open_in_place(nonce, Aad::empty(), &mut sealed).ok()?).ok()
         })
     }

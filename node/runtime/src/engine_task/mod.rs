@@ -57,7 +57,9 @@ pub trait Departures: std::fmt::Debug + Send + Sync {
 /// Runs until the process ends or a shard panics.
 #[crate::boxed]
 pub async fn run(engine: Engine, parts: Parts, Inputs(queues): Inputs) {
-    let (count, now, seed) = (queues.len(), clock::now(), random::number());
+    let count = queues.len();
+    let now = clock::now();
+    let seed = random::number();
     let shards = Shard::all(
         count,
         &config(&parts),
@@ -68,7 +70,8 @@ pub async fn run(engine: Engine, parts: Parts, Inputs(queues): Inputs) {
         seed,
     );
     tracing::info!(shards = count, "engine started");
-    let (parts, mut tasks) = (Arc::new(parts), JoinSet::new());
+    let parts = Arc::new(parts);
+    let mut tasks = JoinSet::new();
     for (shard, queue) in shards.into_iter().zip(queues) {
         tasks.spawn(worker::run(engine.clone(), parts.clone(), shard, queue));
     }
@@ -80,7 +83,8 @@ pub async fn run(engine: Engine, parts: Parts, Inputs(queues): Inputs) {
 }
 
 fn config(parts: &Parts) -> Config {
-    let (limits, mut config) = (&parts.limits, Config::default());
+    let limits = &parts.limits;
+    let mut config = Config::default();
     config.lanes.max_pending_per_session = limits.submissions_per_session_max as usize;
     config.home.max_batch = limits.batch_messages_max as usize;
     config.home.pacing.interval_max_ms = limits.batch_interval_millis_max.into();

@@ -180,7 +180,8 @@ impl Worker {
     }
 
     fn publish(&mut self, shard: &Shard, inputs: usize) {
-        let (usage, figures) = (shard.usage(), &self.engine.figures);
+        let usage = shard.usage();
+        let figures = &self.engine.figures;
         if let Some(since) = self.repairing.take_if(|_| usage.unregistered == 0) {
             let seconds = since.elapsed().as_secs_f64();
             self.parts.metrics.repair_duration.record(seconds, &[]);
@@ -233,7 +234,8 @@ impl Worker {
         let spans = self
             .traced
             .committing(self.parts.databases.store(), &database, &batches, messages);
-        let (parts, engine) = (self.parts.clone(), self.engine.clone());
+        let parts = self.parts.clone();
+        let engine = self.engine.clone();
         tokio::spawn(async move {
             let begun = Instant::now();
             let (result, cause) = parts.databases.run_batch(&database, batches).await;
@@ -250,7 +252,8 @@ impl Sink for Worker {
         match effect {
             Effect::Send(to, message) => self.send(&to, message),
             Effect::Load(request, database, conversations) => {
-                let (databases, engine) = (self.parts.databases.clone(), self.engine.clone());
+                let databases = self.parts.databases.clone();
+                let engine = self.engine.clone();
                 tokio::spawn(async move {
                     let found = databases.load(&database, conversations).await;
                     engine.post(Input::Loaded(request, found));

@@ -82,7 +82,8 @@ impl<'a> Run<'a> {
 
     #[crate::boxed]
     pub(super) async fn make_passes(&mut self, backoff_max: Duration) -> bool {
-        let (mut passes, mut stops) = (0_u32, 0_u32);
+        let mut passes = 0_u32;
+        let mut stops = 0_u32;
         loop {
             let began = Instant::now();
             let conditions = Conditions::of(self.runtime, self.job, &self.database);
@@ -342,7 +343,8 @@ impl<'a> Run<'a> {
         self.saved = Instant::now();
         let age = self.progress.lock().age();
         if age > OVERDUE {
-            let (name, hours) = (self.job.kind().name(), age.as_secs() / 3_600);
+            let name = self.job.kind().name();
+            let hours = age.as_secs() / 3_600;
             let observed = format!(
                 "{name} in database {} has been unfinished for {hours} hours",
                 self.database

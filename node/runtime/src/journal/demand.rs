@@ -49,7 +49,8 @@ impl Demand {
     pub(super) async fn next(&self, poll_at: Moment) -> Vec<Waiter> {
         loop {
             let left_ms = {
-                let (mut state, now) = (self.state.lock(), clock::now());
+                let mut state = self.state.lock();
+                let now = clock::now();
                 let due = state
                     .waiters
                     .keys()
@@ -75,8 +76,10 @@ mod tests {
 
     #[tokio::test]
     async fn read_serves_only_the_due_requests_and_a_stall_releases_all() {
-        let (demand, waiter) = (Demand::default(), Arc::new(oneshot::channel().0));
-        let (now, never) = (Moment(0), Moment(u64::MAX));
+        let demand = Demand::default();
+        let waiter = Arc::new(oneshot::channel().0);
+        let now = Moment(0);
+        let never = Moment(u64::MAX);
         for due in [never, now, now] {
             demand.add(due, &waiter);
         }

@@ -160,7 +160,8 @@ impl Unauthenticated {
         } else {
             Some(line.waiting.pop_first()?.1)
         };
-        let (position, call) = ((Instant::now(), line.next), Arc::new(EvictionSignal::default()));
+        let position = (Instant::now(), line.next);
+        let call = Arc::new(EvictionSignal::default());
         line.next += 1;
         line.waiting.insert(position, Arc::clone(&call));
         drop(line);
@@ -347,7 +348,8 @@ mod tests {
     #[test]
     fn connection_limit_holds_until_one_closes() {
         let admission = admission();
-        let (one, two) = (admission.connection(), admission.connection());
+        let one = admission.connection();
+        let two = admission.connection();
         assert!(one.is_ok() && two.is_ok());
         assert_eq!(admission.connection().err(), Some(Constraint::Configuration));
         let told: Vec<Permit> = std::iter::from_fn(|| admission.turned_away()).collect();

@@ -35,7 +35,9 @@ pub struct ListenersTls {
 
 impl ListenersTls {
     pub fn new(listeners: &Listeners) -> Self {
-        let (client, admin, server_api) = (&listeners.client, &listeners.admin, &listeners.server_api);
+        let client = &listeners.client;
+        let admin = &listeners.admin;
+        let server_api = &listeners.server_api;
         let of = |tls: bool, section, files: Option<CertificateFiles<'_>>| {
             tls.then(|| Arc::new(ListenerTls::new(section, files)))
         };

@@ -271,7 +271,8 @@ mod tests {
         let too_long = [0x82, 0xff, 0, 0, 0, 1, 0, 0, 0, 0, 1, 2, 3, 4];
         for header in [&without_mask[..], &too_long] {
             let sent = [header, b"what follows"].concat();
-            let (mut parts, mut output) = (Parts::of_frames_up_to(1 << 20), Vec::new());
+            let mut parts = Parts::of_frames_up_to(1 << 20);
+            let mut output = Vec::new();
             sent.chunks(3).for_each(|piece| parts.push(piece, &mut output));
             assert_eq!(output, sent);
         }

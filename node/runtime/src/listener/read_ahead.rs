@@ -26,7 +26,8 @@ impl ReadAhead {
             // Counts like a read from the socket, so that a busy connection still yields to other tasks.
             ready!(coop::poll_proceed(context)).made_progress();
             let bytes = held.fill_buf()?;
-            let (available, count) = (bytes.len(), bytes.len().min(buffer.remaining()));
+            let available = bytes.len();
+            let count = bytes.len().min(buffer.remaining());
             buffer.put_slice(&bytes[..count]);
             held.consume(count);
             if count == available {
@@ -53,7 +54,9 @@ mod tests {
     #[test]
     fn small_reads_share_one_socket_read_and_leave_no_buffer() {
         let sent: Vec<u8> = (0..READ_BYTES + 150).map(|number| (number % 251) as u8).collect();
-        let (mut socket, mut ahead, mut received) = (&sent[..], ReadAhead::default(), Vec::new());
+        let mut socket = &sent[..];
+        let mut ahead = ReadAhead::default();
+        let mut received = Vec::new();
         let mut context = Context::from_waker(Waker::noop());
         while received.len() < sent.len() {
             let mut space = [0; 100];

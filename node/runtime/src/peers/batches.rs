@@ -36,7 +36,8 @@ impl<T> Batches<T> {
     /// Returns `None` once the queue is closed and empty.
     pub(super) async fn next(&mut self) -> Option<Vec<T>> {
         pause(self.paused_at, INTERVAL).await;
-        let (mut items, mut hints) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut hints = Vec::new();
         let first_hint = async {
             let queue = self.hints.as_mut()?;
             pause(self.paused_at, HINT_INTERVAL).await;
@@ -73,12 +74,11 @@ mod tests {
 
     /// Queues a number of items and of hints at each time. Returns the time and size of each batch.
     async fn batches(is_busy: bool, arrivals: &'static [(u64, usize, usize)]) -> Vec<(u128, usize)> {
-        let ((items, item_queue), (hints, hint_queue)) = (channel(1_000), channel(1_000));
+        let (items, item_queue) = channel(1_000);
+        let (hints, hint_queue) = channel(1_000);
         let is_busy: IsBusy = Arc::new(move || is_busy);
-        let (mut batches, began) = (
-            Batches::new(item_queue, Some(hint_queue), &is_busy),
-            Instant::now(),
-        );
+        let mut batches = Batches::new(item_queue, Some(hint_queue), &is_busy);
+        let began = Instant::now();
         tokio::spawn(async move {
             for &(at_ms, item_count, hint_count) in arrivals {
                 sleep_until(began + Duration::from_millis(at_ms)).await;

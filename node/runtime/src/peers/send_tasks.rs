@@ -34,7 +34,9 @@ pub(super) async fn carry_deliveries(
         if transport.as_ref().is_none_or(Transport::is_over) {
             transport = Transport::open(&way, &presence).await;
         }
-        let (mut delivered, mut relayed, mut sessions) = (Vec::new(), Vec::new(), Vec::new());
+        let mut delivered = Vec::new();
+        let mut relayed = Vec::new();
+        let mut sessions = Vec::new();
         for message in batch {
             match message {
                 ToPeer::Engine(PeerMessage::Deliver(pushes), traces) => delivered.push((pushes, traces)),

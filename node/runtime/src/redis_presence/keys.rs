@@ -99,7 +99,8 @@ impl Keys {
             entry.generation.0,
             entry.logged_in_ms,
         );
-        let (nonce, mut body) = (random::bytes::<NONCE_LEN>(), postcard::to_stdvec(&record).ok()?);
+        let nonce = random::bytes::<NONCE_LEN>();
+        let mut body = postcard::to_stdvec(&record).ok()?;
         if let Some(foreign) = &entry.foreign {
             let origin: Origin<'_> = (foreign.data_center.0, foreign.node.as_str(), foreign.session.0);
             body.extend(postcard::to_stdvec(&origin).ok()?);

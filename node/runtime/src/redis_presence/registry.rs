@@ -81,7 +81,8 @@ impl Registry {
             has_lost_data: false,
             clock: (0, Instant::now()),
         };
-        let (key, mut pipe) = (registry.keys.scratch(), redis::pipe());
+        let key = registry.keys.scratch();
+        let mut pipe = redis::pipe();
         pipe.cmd("SET").arg(registry.keys.counter(node)).arg(0);
         // In this order, each type's key is empty again before the next type uses it.
         for line in [
@@ -236,12 +237,11 @@ impl Registry {
     }
 
     fn insert(&self, pipe: &mut Pipeline, registration: &Registration, expires: u64) {
-        let (keys, entry) = (&self.keys, &registration.entry);
-        let (account, node, id) = (
-            keys.account(&registration.account),
-            entry.node.as_str(),
-            entry.session.0,
-        );
+        let keys = &self.keys;
+        let entry = &registration.entry;
+        let account = keys.account(&registration.account);
+        let node = entry.node.as_str();
+        let id = entry.session.0;
         // Without a record, the next heartbeat finds the session missing.
         if let Some(record) = keys.encrypt(registration) {
             pipe.cmd("HSET").arg(&account).arg(id).arg(&record).ignore();
@@ -291,7 +291,8 @@ impl Registry {
         let mut pipe = redis::pipe();
         pipe.cmd("HMGET").arg(self.keys.sessions(&node)).arg(&ids);
         let values: Vec<Option<Vec<u8>>> = self.commit(pipe, ids.len()).await?.take()?;
-        let (mut pipe, mut sessions) = (redis::pipe(), Vec::new());
+        let mut pipe = redis::pipe();
+        let mut sessions = Vec::new();
         for (id, value) in ids.iter().zip(values) {
             self.remove_from_node(&mut pipe, &node, *id);
             if let Some(registration) = value.and_then(|value| self.keys.decrypt(value)) {

@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn three_resets_are_reported_until_the_oldest_leaves_the_window() {
-        let (mut resets, start) = (Resets::default(), Instant::now());
+        let mut resets = Resets::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         for (seconds, is_reported) in [(0, false), (200, false), (400, false), (450, true)] {
             resets.record(at(seconds));

@@ -69,7 +69,8 @@ struct Task {
 /// Runs until the process ends.
 #[crate::boxed]
 pub async fn run(parts: Parts, Inputs(queue): Inputs) {
-    let (parts, is_connected) = (Arc::new(parts), Arc::new(AtomicBool::new(false)));
+    let parts = Arc::new(parts);
+    let is_connected = Arc::new(AtomicBool::new(false));
     let gauge = Arc::clone(&is_connected);
     observe_u64(&names::PRESENCE_REDIS_CONNECTED, move || {
         vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
@@ -94,7 +95,8 @@ pub async fn run(parts: Parts, Inputs(queue): Inputs) {
     };
     task.resets.add(0, &[]);
     // Requests wait for the first attempt, and for the one after a change of the URL.
-    let (mut attempt, mut failures) = (connect(&parts, &target).await, 0);
+    let mut attempt = connect(&parts, &target).await;
+    let mut failures = 0;
     loop {
         let begun = Instant::now();
         let outcome = match attempt {
@@ -138,7 +140,8 @@ async fn connect(parts: &Parts, target: &Reloaded<Target>) -> Result<Connection,
 /// Adopts or refuses the replacement of `connected`.
 #[crate::boxed]
 async fn try_replacement(parts: Arc<Parts>, target: Arc<Reloaded<Target>>, connected: Target) {
-    let (parts, connected) = (&*parts, &connected);
+    let parts = &*parts;
+    let connected = &connected;
     let check = |target: Target| async move {
         if target == *connected {
             return Ok(());

@@ -105,7 +105,8 @@ fn sentinel(name: &str, query: &str) -> Result<Topology, Refusal> {
     if name.is_empty() {
         return Err("lacks the name of the primary, as in redis+sentinel://HOST,HOST/mymaster");
     }
-    let (mut username, mut password) = ("", "");
+    let mut username = "";
+    let mut password = "";
     for option in query.split_terminator('&') {
         match option.split_once('=') {
             Some(("sentinel_username", value)) => username = value,

@@ -25,7 +25,8 @@ impl Runtime {
 
     fn changes_in(&self, mut names: Vec<DatabaseName>, is_paced: bool) -> BoxFuture<'_, Changes<'_>> {
         Box::pin(async move {
-            let (databases, request) = (&self.databases, self.databases.cache_version());
+            let databases = &self.databases;
+            let request = self.databases.cache_version();
             names.retain(|name| request.is_some() && !databases.refuses_reads(name));
             let due = if is_paced {
                 databases.request_load.join(databases.count())

@@ -111,7 +111,9 @@ impl Runtime {
         if let Some(other) = cached {
             return (other == *tenant).then_some(event);
         }
-        let (databases, mailbox, tenant) = (Arc::clone(&self.databases), Arc::clone(mailbox), tenant.clone());
+        let databases = Arc::clone(&self.databases);
+        let mailbox = Arc::clone(mailbox);
+        let tenant = tenant.clone();
         let is_active = async move {
             match counterpart {
                 // An account may arrive from another data centre later than its first request.

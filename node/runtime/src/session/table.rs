@@ -198,8 +198,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn deferred_inputs_wait_for_the_first_deadline_of_their_session() {
-        let (table, began) = (SessionTable::default(), Instant::now());
-        let (first, second) = (open(&table, 1), open(&table, 2));
+        let table = SessionTable::default();
+        let began = Instant::now();
+        let first = open(&table, 1);
+        let second = open(&table, 2);
         assert!(defer(&table, 1, 10));
         sleep(DEFERRAL / 2).await;
         assert!(defer(&table, 1, 11) && defer(&table, 2, 20));
@@ -211,7 +213,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn post_releases_deferred_inputs_in_order_and_a_timer_does_not() {
-        let (table, began) = (SessionTable::default(), Instant::now());
+        let table = SessionTable::default();
+        let began = Instant::now();
         let mailbox = open(&table, 1);
         assert!(defer(&table, 1, 10));
         mailbox.ring();

@@ -28,10 +28,8 @@ pub(crate) struct Transport {
 
 impl Transport {
     pub(crate) fn new(config: &tim_config::Push, proxies: Proxies) -> Result<Self, SetupError> {
-        let (ca_file, timeout) = (
-            config.ca_file.clone(),
-            Duration::from_millis(config.timeout_millis),
-        );
+        let ca_file = config.ca_file.clone();
+        let timeout = Duration::from_millis(config.timeout_millis);
         let roots = roots(&ca_file).map_err(|reason| SetupError::new("push.ca_file", &ca_file, reason))?;
         let options = Options {
             versions: Versions::Any,

@@ -94,7 +94,8 @@ impl AccessControl {
         };
         match own.zip(other) {
             Some((own, other)) if own != other => {
-                let (own, other) = (own.as_str(), other.as_str());
+                let own = own.as_str();
+                let other = other.as_str();
                 let detail = format!(
                     "the request would join the tenants {own:?} and {other:?}: name accounts and rooms of one tenant"
                 );

@@ -77,7 +77,8 @@ impl AccountIndex {
 
     /// A rewind counts as a change of the settings, because it may have undone a part of the scan.
     fn settings_hash(&self) -> [u8; 16] {
-        let (config, databases) = (&self.runtime.config, &self.runtime.databases);
+        let config = &self.runtime.config;
+        let databases = &self.runtime.databases;
         let mut exceptions = BTreeSet::new();
         for entry in &config.tenants.list {
             if entry
@@ -102,7 +103,8 @@ impl AccountIndex {
     /// Resets the scan's position if a pass is due. Returns `false` if another node has changed it meanwhile.
     async fn begin_due_pass(&self, is_starting: bool) -> Result<bool, Report> {
         let stored = self.runtime.databases.name_scan().await?;
-        let (settings, now_ms) = (self.settings_hash(), clock::wall_ms());
+        let settings = self.settings_hash();
+        let now_ms = clock::wall_ms();
         let is_on = self.runtime.config.has_directory();
         let current = stored.filter(|scan| scan.settings == settings);
         let is_due = match current {
@@ -142,7 +144,8 @@ impl AccountIndex {
     /// Continues a pass until it ends, or until another node begins a new one.
     async fn scan_names(&self, run: &mut Run<'_>, from: NameScan) -> Result<(), Stopped> {
         let databases = &self.runtime.databases;
-        let (mut scan, mut after) = (from, start_of(from.next));
+        let mut scan = from;
+        let mut after = start_of(from.next);
         while after.slot < END {
             let slot = after.slot;
             let (rows, until) = databases.named_in_range(Source::All, after, BATCH).await?;

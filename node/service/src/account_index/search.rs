@@ -318,7 +318,8 @@ impl AccountIndex {
             let account = person.row.account.as_ref();
             account.is_some_and(|account| account.id != *viewer && !profile::is_unlisted(&account.profile))
         });
-        let (databases, ids) = (&self.runtime.databases, account_ids(&people));
+        let databases = &self.runtime.databases;
+        let ids = account_ids(&people);
         let (relations, ban_ends) =
             try_join(databases.relations_with(viewer, &ids), databases.block_ends(&ids)).await?;
         let mut shown = Vec::new();
@@ -334,7 +335,8 @@ impl AccountIndex {
 
     /// Omits closed rooms, and those that have banned the viewer.
     async fn rooms_for(&self, viewer: &AccountId, rooms: Vec<Candidate>) -> Result<Vec<Candidate>, Report> {
-        let (mut open, mut asked) = (Vec::new(), Vec::new());
+        let mut open = Vec::new();
+        let mut asked = Vec::new();
         for candidate in rooms {
             if let Some(room) = &candidate.row.room
                 && !room.settings.closed

@@ -36,7 +36,8 @@ pub(super) async fn create_recorded(runtime: &Runtime, account: &Account) -> Res
 /// Returns whether a repair is pending, and the ID was given out again after its present account was created.
 #[crate::boxed]
 async fn had_second_owner(runtime: &Runtime, account: &AccountId) -> Result<bool, Report> {
-    let (databases, summary) = (&runtime.databases, runtime.databases.store().rewind_summary());
+    let databases = &runtime.databases;
+    let summary = runtime.databases.store().rewind_summary();
     let map = databases.map();
     let own = &map.range_of(placement::slot(account.as_bytes())).database;
     let has_returned = summary
@@ -74,7 +75,8 @@ pub(super) async fn block_among(
     slot: Slot,
     found: &[ChangedConversation],
 ) -> Result<(), Report> {
-    let (databases, map) = (&accounts.runtime.databases, accounts.runtime.databases.map());
+    let databases = &accounts.runtime.databases;
+    let map = accounts.runtime.databases.map();
     let named: BTreeSet<&AccountId> = found.iter().map(|one| &one.account).collect();
     for account in named {
         // In the account's own database, the conversations are those of the first owner.

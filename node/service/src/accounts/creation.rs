@@ -10,7 +10,8 @@ use tim_node_runtime::datacenters::DataCenters;
 use tim_store::{Account, Created};
 
 pub(super) fn record_of(account: &Account) -> AccountRecord {
-    let (hash, profile) = (account.password_hash.clone(), account.profile.clone());
+    let hash = account.password_hash.clone();
+    let profile = account.profile.clone();
     AccountRecord::new(account.id.clone(), account.created_ns, hash, profile)
         .with_name(account.name)
         .with_domain(account.domain.clone())

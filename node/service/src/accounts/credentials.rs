@@ -85,7 +85,8 @@ pub fn claims(purpose: Purpose, token: &str) -> Option<(AccountId, Option<String
         .splitn(3, '.')
         .skip(1);
     let mut next = || String::from_utf8(URL_SAFE_NO_PAD.decode(parts.next()?).ok()?).ok();
-    let (account, domain) = (AccountId::new(next()?).ok()?, next()?);
+    let account = AccountId::new(next()?).ok()?;
+    let domain = next()?;
     Some((account, Some(domain).filter(|domain| !domain.is_empty())))
 }
 
@@ -282,7 +283,8 @@ impl Accounts {
         seconds: u64,
         granted: Option<SecurityStamp>,
     ) -> Result<Issued, Error> {
-        let (account, databases) = (&holder.account, &self.runtime.databases);
+        let account = &holder.account;
+        let databases = &self.runtime.databases;
         let access = databases
             .device_access(account)
             .await?
@@ -290,10 +292,8 @@ impl Accounts {
         if granted.is_some_and(|granted| granted != access.stamp) {
             return Err(Error::WrongToken);
         }
-        let (token, now_ms) = (
-            new_token(purpose, account, holder.domain.as_deref()),
-            clock::wall_ms(),
-        );
+        let token = new_token(purpose, account, holder.domain.as_deref());
+        let now_ms = clock::wall_ms();
         let credential = Credential {
             digest: Sha256::digest(&token).into(),
             device: holder.device,
@@ -324,7 +324,8 @@ impl Accounts {
         requester: Requester,
     ) -> Result<(Holder, SecurityStamp, Instant), Error> {
         self.check_login_limit(requester)?;
-        let (mut checked, mut refreshed) = (Checked::Refused, Ok(()));
+        let mut checked = Checked::Refused;
+        let mut refreshed = Ok(());
         if let Some(claims) = claims(purpose, token) {
             checked = self.check_credential(purpose, token, &claims).await?;
             if matches!(checked, Checked::Unknown) && self.replicates() {

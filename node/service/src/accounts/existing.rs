@@ -70,7 +70,8 @@ impl Accounts {
         &self,
         accounts: &[AccountId],
     ) -> Result<Vec<(AccountId, SentMessages)>, Report> {
-        let (mut deleted, mut unknown) = (Vec::new(), Vec::new());
+        let mut deleted = Vec::new();
+        let mut unknown = Vec::new();
         for account in accounts {
             match self.existing.deletions.get(account) {
                 Some(Some(sent)) => deleted.push((account.clone(), sent)),

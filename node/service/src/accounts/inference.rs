@@ -74,7 +74,8 @@ impl Accounts {
 
     #[crate::boxed]
     async fn domains_in_entries(&self, account: &AccountId) -> Result<BTreeSet<String>, Error> {
-        let (databases, everything) = (&self.runtime.databases, Visibility::all());
+        let databases = &self.runtime.databases;
+        let everything = Visibility::all();
         let mut listed = databases.listed(account).await?;
         // Direct conversations sort first. They are more likely to hold an entry of the account.
         listed.sort_by(|one, other| one.what.cmp(&other.what));

@@ -68,7 +68,8 @@ impl Accounts {
         if note.len() > NOTE_BYTES_MAX {
             return Err(parameters(&format!("note: longer than {NOTE_BYTES_MAX} bytes")));
         }
-        let (text, now_ms) = (new_code(random::bytes()), clock::wall_ms());
+        let text = new_code(random::bytes());
+        let now_ms = clock::wall_ms();
         let code = Code {
             hash: CodeHash::of(&text),
             note,
@@ -118,7 +119,8 @@ impl Accounts {
     /// Revokes a code, given its ID or the code itself, and returns it. Its accounts stay.
     #[crate::boxed]
     pub async fn revoke_invitation_code(&self, tenant: Option<&Tenant>, named: &str) -> Result<Code, Error> {
-        let (hash, codes) = (CodeHash::of(named), self.invitation_codes(tenant).await?);
+        let hash = CodeHash::of(named);
+        let codes = self.invitation_codes(tenant).await?;
         let is_named = |code: &Code| code.hash == hash || code.hash.id().eq_ignore_ascii_case(named);
         let code = codes.into_iter().find(is_named).ok_or_else(|| {
             let detail = "no valid invitation code has this ID";
@@ -185,7 +187,8 @@ impl Accounts {
         account: &Account,
         code: &CheckedCode,
     ) -> Result<Created, Error> {
-        let (hash, tenant) = (&code.hash, code.tenant.as_ref());
+        let hash = &code.hash;
+        let tenant = code.tenant.as_ref();
         let reservation = Reservation {
             attempt: random::number(),
             account: account.id.clone(),

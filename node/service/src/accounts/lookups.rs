@@ -83,7 +83,8 @@ impl Accounts {
     /// Returns true if the account is now stored here, or does not exist.
     #[crate::boxed]
     async fn fetch_from_quorum(&self, data_centers: &DataCenters, id: &AccountId) -> Result<bool, Report> {
-        let (own, quorum) = (data_centers.number(), data_centers.quorum());
+        let own = data_centers.number();
+        let quorum = data_centers.quorum();
         let mut is_claimed = quorum.needs_votes() && self.runtime.databases.is_claimed(id).await?;
         let mut responded = BTreeSet::from([own]);
         let mut lookups = FuturesUnordered::new();
@@ -133,7 +134,8 @@ impl Accounts {
             return Ok(());
         };
         let mut peers = data_centers.peers();
-        let (mut has_response, mut has_failure) = (peers.is_empty(), false);
+        let mut has_response = peers.is_empty();
+        let mut has_failure = false;
         peers.retain(|peer| data_centers.is_reachable(peer.number));
         let lookups = peers
             .iter()

@@ -111,7 +111,8 @@ impl From<HashError> for Error {
 impl Accounts {
     /// `password_tags` is the HMAC key of the password cache, which is the same on every node.
     pub fn new(runtime: &Arc<Runtime>, password_tags: hmac::Key) -> anyhow::Result<Self> {
-        let (config, health) = (&runtime.config, &runtime.health);
+        let config = &runtime.config;
+        let health = &runtime.health;
         let passwords = &config.accounts.passwords;
         Ok(Self {
             runtime: Arc::clone(runtime),

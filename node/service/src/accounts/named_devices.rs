@@ -37,7 +37,8 @@ pub(super) enum LoginDevice {
 impl LoginDevice {
     #[crate::boxed]
     pub(super) async fn of(runtime: &Runtime, account: &AccountId, auth: &TimAuth) -> Result<Self, Error> {
-        let (termtyp, resource) = (DeviceClass(auth.termtyp.unwrap_or(0)), auth.resource.as_deref());
+        let termtyp = DeviceClass(auth.termtyp.unwrap_or(0));
+        let resource = auth.resource.as_deref();
         let is_enabled = runtime.databases.store().features().enables(Feature::Messenger);
         let is_per_device = runtime.config.sessions.cursors == Cursors::PerDevice;
         let id = named_device(auth);

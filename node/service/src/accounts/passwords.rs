@@ -129,7 +129,8 @@ impl PasswordWorkers {
         let params = Params::new(config.memory_kib, config.iterations, 1, Some(HASH_BYTES))
             .map_err(|error| anyhow::anyhow!("accounts.passwords: {error}"))?;
         for index in 0..config.workers {
-            let (waiting, params) = (Arc::clone(&workers.waiting), params.clone());
+            let waiting = Arc::clone(&workers.waiting);
+            let params = params.clone();
             std::thread::Builder::new()
                 .name(format!("tim-password-{index}"))
                 .spawn(move || worker(&waiting, &params))?;
@@ -361,7 +362,8 @@ mod tests {
         let stored = bcrypt::hash([&before[..], b"secret"].concat(), 4).unwrap();
         let fits = |password: &str, before: &[u8]| {
             let stored = Stored::of(stored.clone(), || before.to_vec());
-            let (workers, password) = (&workers, password.to_owned());
+            let workers = &workers;
+            let password = password.to_owned();
             async move { workers.verify(REQUESTER, password, Some(stored)).await }
         };
         assert_eq!(fits("secret", &before).await, Ok(true));

@@ -228,7 +228,9 @@ impl Accounts {
 /// Validates and returns a request's login name and password.
 pub(super) fn credentials<'a>(runtime: &Runtime, auth: &'a TimAuth) -> Result<(LoginName, &'a str), Error> {
     let text = |field: &'a Option<String>| field.as_deref().unwrap_or_default();
-    let (name, password, domain) = (text(&auth.name), text(&auth.pwd), text(&auth.domain));
+    let name = text(&auth.name);
+    let password = text(&auth.pwd);
+    let domain = text(&auth.domain);
     for (field, value) in [("auth.name", name), ("auth.pwd", password)] {
         if value.is_empty() || value.len() > CREDENTIAL_BYTES_MAX {
             return Err(parameters(&format!(

@@ -86,7 +86,8 @@ impl Accounts {
         id: &AccountId,
         proposal: &mut Proposal,
     ) -> Result<Step, Report> {
-        let (own, request) = (data_centers.number(), proposal.request().clone());
+        let own = data_centers.number();
+        let request = proposal.request().clone();
         let reply = self.vote(id, &request).await?;
         if let Some(step) = proposal.handle(own, &request, Some(reply)) {
             return Ok(step);

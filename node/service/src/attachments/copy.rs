@@ -19,7 +19,8 @@ impl Attachments {
         let this = Arc::clone(self);
         let task = tokio::spawn(async move {
             let _permit = permit;
-            let (owner, id) = (reserved.owner.clone(), reserved.id);
+            let owner = reserved.owner.clone();
+            let id = reserved.id;
             let filled = this.transfer(&source, reserved).await;
             if filled.is_err() {
                 // If this fails too, the sweep deletes it.

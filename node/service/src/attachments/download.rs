@@ -224,7 +224,8 @@ impl Attachments {
         download: &Download,
         range: Range<u64>,
     ) -> Result<Content, Error> {
-        let (content, this) = (self.read(download, range).await?, Arc::clone(self));
+        let content = self.read(download, range).await?;
+        let this = Arc::clone(self);
         let direction = [attribute(&names::IO_DIRECTION, "transmit")];
         let count = move |data: &Bytes| {
             let _held = &permit;
@@ -236,7 +237,8 @@ impl Attachments {
     /// Streams a range, which is cut to the file's size.
     #[crate::boxed]
     pub async fn read(self: &Arc<Self>, download: &Download, range: Range<u64>) -> Result<Content, Error> {
-        let (this, end) = (Arc::clone(self), range.end.min(download.size));
+        let this = Arc::clone(self);
+        let end = range.end.min(download.size);
         match &download.source {
             Source::Local(record, key) => {
                 let name = object_name(*record);
@@ -245,7 +247,8 @@ impl Attachments {
                 Ok(content.map_err(move |error| this.store_failed(&error)).boxed())
             }
             Source::Remote(origin, request) => {
-                let (origin, request) = (*origin, request.clone());
+                let origin = *origin;
+                let request = request.clone();
                 let fetch = move |(offset, length)| {
                     let this = Arc::clone(&this);
                     let piece = ReadAttachmentRequest {

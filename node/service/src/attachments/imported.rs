@@ -33,7 +33,8 @@ impl Attachments {
         body: &mut UploadBody,
     ) -> Result<(), Error> {
         self.blobs().await?;
-        let (limit, databases) = (self.config().file_bytes_max, &self.runtime.databases);
+        let limit = self.config().file_bytes_max;
+        let databases = &self.runtime.databases;
         if size > limit {
             return Err(AttachmentError::TooLarge { size, limit }.into());
         }

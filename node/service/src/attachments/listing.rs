@@ -51,7 +51,8 @@ impl Attachments {
 
     /// Returns the complete files that have a live message.
     async fn sent_among(&self, records: Vec<Attachment>) -> Result<Vec<SentFile>, Error> {
-        let (databases, mut files) = (&self.runtime.databases, Vec::new());
+        let databases = &self.runtime.databases;
+        let mut files = Vec::new();
         for record in records.iter().filter(|record| record.content_key().is_some()) {
             for carrier in record.carriers() {
                 if let (MessageState::Live, seq) =

@@ -86,7 +86,8 @@ mod tests {
 
     #[test]
     fn an_account_gets_a_quarter_of_the_permits() {
-        let (permits, metrics) = (Permits::new("attachments.uploads_max", 8), Metrics::default());
+        let permits = Permits::new("attachments.uploads_max", 8);
+        let metrics = Metrics::default();
         let acquire = |name: &str| permits.take(&AccountId::new(name).unwrap(), None, &metrics).ok();
         let mut held: Vec<_> = ["a", "a", "a"].into_iter().filter_map(acquire).collect();
         assert_eq!(held.len(), 2);

@@ -89,7 +89,8 @@ impl Attachments {
         size: u64,
     ) -> Result<Attachment, Error> {
         self.blobs().await?;
-        let (config, databases) = (self.config(), &self.runtime.databases);
+        let config = self.config();
+        let databases = &self.runtime.databases;
         if size > config.file_bytes_max {
             self.runtime.metrics.limit_reached("attachments.file_bytes_max");
             let limit = config.file_bytes_max;
@@ -261,7 +262,8 @@ impl Attachments {
             }
             self.deleted.add(1, &[]);
         }
-        let (blobs, name) = (self.blobs().await?, object_name(attachment.id));
+        let blobs = self.blobs().await?;
+        let name = object_name(attachment.id);
         if let AttachmentState::PartialReleased(parts) = &attachment.state {
             self.delete_parts(&name, parts).await?;
         }

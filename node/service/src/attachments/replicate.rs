@@ -79,7 +79,8 @@ fn declared(entry: &Entry) -> Option<(MessageKey, u64)> {
         .and_then(Envelope::message)
         .ok()?
         .extend?;
-    let (id, size) = (extend.get(ATTACHMENT)?, extend.get(ATTACHMENT_SIZE)?);
+    let id = extend.get(ATTACHMENT)?;
+    let size = extend.get(ATTACHMENT_SIZE)?;
     Some((parse_id(id)?, size.parse().ok()?))
 }
 
@@ -138,7 +139,8 @@ impl Attachments {
             return Ok(Standing::NoMessage);
         }
         let id = attachment_id(file.message);
-        let (record, origin) = (blank_record(file, id), Origin::DataCenters(peer));
+        let record = blank_record(file, id);
+        let origin = Origin::DataCenters(peer);
         Ok(match self.message_state(&record).await? {
             MessageState::Absent | MessageState::Erased => Standing::Unneeded,
             MessageState::Live => self.enqueue(Lane::DataCenters, Job { record, origin }),
@@ -151,7 +153,8 @@ impl Attachments {
         if file.mid.as_seq().is_some() {
             return Ok(true);
         }
-        let (mid, id) = (file.mid, file.message);
+        let mid = file.mid;
+        let id = file.message;
         let wanted = [(file.conversation, vec![EventRef { mid, id }])];
         Ok(self.runtime.databases.has_events(&wanted).await? == [true])
     }

@@ -223,7 +223,8 @@ impl Attachments {
 
     #[crate::boxed]
     async fn sweep_room(&self, room: ConversationId) -> Result<(), Error> {
-        let (databases, mut up_to) = (&self.runtime.databases, None);
+        let databases = &self.runtime.databases;
+        let mut up_to = None;
         loop {
             let page = databases.history(&room, up_to, None, PAGE_MESSAGES_MAX).await?;
             for entry in page.iter().filter(|entry| has_attachment(entry)) {
@@ -239,7 +240,8 @@ impl Attachments {
 
     /// Returns whether the entry's key leads to a record.
     async fn sweep_entry(&self, entry: &Entry) -> Result<bool, Error> {
-        let (databases, id) = (&self.runtime.databases, attachment_id(entry.key));
+        let databases = &self.runtime.databases;
+        let id = attachment_id(entry.key);
         let Some(attachment) = databases.find_attachment(&entry.sender, id).await? else {
             return Ok(false);
         };
@@ -333,7 +335,8 @@ mod tests {
         };
         let released = AttachmentState::Released { multipart: None };
         // Whether it is garbage at once, after its expiry, and a week later.
-        let (never, always) = ([false; 3], [true; 3]);
+        let never = [false; 3];
+        let always = [true; 3];
         for (is_copy, state, message, expected) in [
             (false, &stored, Live, never),
             (false, &stored, Erased, always),

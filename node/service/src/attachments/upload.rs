@@ -59,7 +59,8 @@ impl Attachments {
         if attachment.state != AttachmentState::Reserved {
             return Err(AttachmentError::AlreadyUploaded.into());
         }
-        let (size, name) = (attachment.size, object_name(id));
+        let size = attachment.size;
+        let name = object_name(id);
         if let Some(received) = declared.filter(|declared| *declared != size) {
             self.delete(attachment).await?;
             return Err(Error::Attachment(if received > size {

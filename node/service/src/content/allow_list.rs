@@ -337,15 +337,13 @@ mod tests {
     fn replacement_keeps_references_and_only_the_mentions_that_are_ids() {
         let ids = IdScheme::default();
         let bob = ids.account_id("bob", "");
-        let (references, mentions) = (
-            [
-                (REPLY_TO, "3"),
-                (ATTACHMENT, "a"),
-                (ATTACHMENT_NAME, "b"),
-                (FORWARDED, "1"),
-            ],
-            format!("rude words,{bob}"),
-        );
+        let references = [
+            (REPLY_TO, "3"),
+            (ATTACHMENT, "a"),
+            (ATTACHMENT_NAME, "b"),
+            (FORWARDED, "1"),
+        ];
+        let mentions = format!("rude words,{bob}");
         let given = [
             &references[..],
             &[(MENTIONS, mentions.as_str()), ("tim.note", "rude")],

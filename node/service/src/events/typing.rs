@@ -44,7 +44,8 @@ impl Events {
         chat: &Chat,
         request: Option<Arc<TypingRequest>>,
     ) -> Result<bool, Error> {
-        let (runtime, key) = (&self.runtime, (me.clone(), chat.conversation(me)));
+        let runtime = &self.runtime;
+        let key = (me.clone(), chat.conversation(me));
         let at_ns = request
             .as_ref()
             .map_or_else(clock::wall_ns, |request| request.at_ns);

@@ -50,7 +50,8 @@ impl Output<'_> {
         listed: &ListedAccount,
         resume: Option<Resume>,
     ) -> Result<Option<Resume>, Error> {
-        let (me, runtime) = (&listed.account.id, &self.service.runtime);
+        let me = &listed.account.id;
+        let runtime = &self.service.runtime;
         let mut peers = BTreeMap::from([(placement::direct_conversation(me, me), me.clone())]);
         for entry in runtime.databases.listed(me).await? {
             if let Listed::Direct(peer) = entry.what
@@ -118,7 +119,8 @@ impl Output<'_> {
         room: &Room,
         resume: Option<Resume>,
     ) -> Result<Option<Resume>, Error> {
-        let (runtime, conversation) = (&self.service.runtime, placement::room_conversation(&room.id));
+        let runtime = &self.service.runtime;
+        let conversation = placement::room_conversation(&room.id);
         let states = runtime.databases.conversation_states(&[conversation]).await?;
         // An import would turn it into a room without encryption.
         if states.iter().any(|state| state.key_epoch != 0) || runtime.ids.is_network_room(room.id.as_str()) {
@@ -172,7 +174,8 @@ impl Output<'_> {
         let databases = &self.service.runtime.databases;
         let mut wanted = Visibility::all();
         while !self.is_full() {
-            let (range, shape) = (HistoryRange::After(at.after), PageShape::MESSENGER);
+            let range = HistoryRange::After(at.after);
+            let shape = PageShape::MESSENGER;
             let page = databases.annotated_history(
                 &at.conversation,
                 &wanted,

@@ -156,7 +156,8 @@ impl Output<'_> {
         conversation: ConversationId,
         windows: &Windows,
     ) -> Result<Vec<MessageRange>, Error> {
-        let (mut ranges, mut after) = (Vec::new(), Seq(0));
+        let mut ranges = Vec::new();
+        let mut after = Seq(0);
         for window in windows.as_slice() {
             let until = Some(window.after);
             let gap = Visibility::within(Some(Windows::from_stored(vec![Window { after, until }])));
@@ -187,9 +188,11 @@ impl Output<'_> {
         reader: &Reader<'_>,
         request: Option<Entry>,
     ) -> Result<Option<ReadPosition>, Error> {
-        let (databases, conversation) = (&self.service.runtime.databases, reader.conversation);
+        let databases = &self.service.runtime.databases;
+        let conversation = reader.conversation;
         let stored = databases.history_reader(&conversation, reader.account).await?;
-        let (state, member) = (stored.state, stored.member);
+        let state = stored.state;
+        let member = stored.member;
         self.count_preferences(&state);
         let joined = member.and_then(|row| Some(row.windows.as_slice().last()?.after));
         let start = reader
@@ -279,7 +282,8 @@ impl Output<'_> {
         }
         let until = Some(received);
         let part = Visibility::within(Some(Windows::from_stored(vec![Window { after, until }])));
-        let (databases, range) = (&self.service.runtime.databases, HistoryRange::up_to(None));
+        let databases = &self.service.runtime.databases;
+        let range = HistoryRange::up_to(None);
         let page =
             databases.visible_history(&reader.conversation, &part, range, PAGE_MESSAGES_MAX, PAGE_BYTES);
         let (entries, _) = page.await?;
@@ -302,7 +306,8 @@ impl Output<'_> {
         mut range: HistoryRange,
     ) -> Result<Option<Mid>, Error> {
         let databases = &self.service.runtime.databases;
-        let (mut limit, mut left_out) = (1, None);
+        let mut limit = 1;
+        let mut left_out = None;
         for _ in 0..SEARCH_PAGES_MAX {
             let shape = PageShape::MESSENGER;
             let page =

@@ -50,7 +50,8 @@ fn without(extend: Option<BTreeMap<String, String>>, keys: &[&str]) -> Option<BT
 }
 
 pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool, sign_ons: &SignOns) -> Record {
-    let (account, bot) = (&listed.account, is_bot(&listed.account));
+    let account = &listed.account;
+    let bot = is_bot(&listed.account);
     let shown = profiles::profile(account);
     let profile = Profile {
         name: shown.name,
@@ -103,7 +104,9 @@ pub(super) fn deleted(ids: &IdScheme, account: &AccountId, tenant: &Tenant) -> R
 
 /// Returns one account's side of a relation. Of two friends, the first has the record.
 pub(super) fn relation(me: &AccountId, other: &AccountId, relations: Relations) -> Option<Record> {
-    let (side, account, peer) = (Side::of(me, other), id(me.as_str()), id(other.as_str()));
+    let side = Side::of(me, other);
+    let account = id(me.as_str());
+    let peer = id(other.as_str());
     let state = match (relations.get(side), relations.get(side.other())) {
         _ if me == other => return None,
         (Relation::Blocked, _) => return Some(Record::Block(format::Block { account, peer })),

@@ -186,7 +186,8 @@ impl<'a> Batch<'a> {
 
     fn define(&mut self, index: usize, subject: String, tenant: Option<&Tenant>) {
         if self.mode == Mode::Validate {
-            let (line, tenant) = (index + 1, domain_of(tenant));
+            let line = index + 1;
+            let tenant = domain_of(tenant);
             self.result.definitions.push(Definition {
                 line,
                 subject,
@@ -339,7 +340,8 @@ impl<'a> Batch<'a> {
         line: (usize, &mut References),
         record: Box<format::Message>,
     ) -> Result<(), Stop> {
-        let (index, sent_ns) = (line.0, record.sent_at.0);
+        let index = line.0;
+        let sent_ns = record.sent_at.0;
         let conversation = self.resolver.conversation(&record);
         let added = self.message(line, record).await;
         let is_refused = matches!(added, Err(Stop::Refused(_)));
@@ -363,7 +365,8 @@ impl<'a> Batch<'a> {
         let importer = self.importer;
         let addressed = messages::address(importer, &self.resolver, references, &record)?;
         let sent_ns = past("sentAt", record.sent_at)?;
-        let (mut upload, mut lacks_file) = (None, false);
+        let mut upload = None;
+        let mut lacks_file = false;
         if let (Some(file), Mode::Apply) = (&addressed.file, self.mode) {
             upload = importer
                 .attachments
@@ -463,7 +466,8 @@ impl<'a> Batch<'a> {
             entries.retain(|(_, (account, _))| self.resolver.accounts.contains_key(account));
             list(self.importer, entries).await?;
         }
-        let (mut imports, mut lines) = (Vec::new(), Vec::new());
+        let mut imports = Vec::new();
+        let mut lines = Vec::new();
         for (conversation, group) in std::mem::take(&mut self.groups) {
             let changes = group.changes;
             imports.push(Arc::new(ConversationImport {

@@ -38,7 +38,8 @@ impl Importer {
                 "more than {LOOKUP_ITEMS_MAX} items; send several requests"
             )));
         }
-        let (databases, mut result) = (&self.runtime.databases, LookupResult::default());
+        let databases = &self.runtime.databases;
+        let mut result = LookupResult::default();
         for id in &lookup.accounts {
             let name = resolve_account(&self.runtime.ids, id);
             result
@@ -85,7 +86,8 @@ impl Importer {
                 &message.id,
             )));
         }
-        let (mut order, mut imports) = (Vec::new(), Vec::new());
+        let mut order = Vec::new();
+        let mut imports = Vec::new();
         for (conversation, (indexes, changes)) in groups {
             order.extend(indexes);
             imports.push(Arc::new(ConversationImport {

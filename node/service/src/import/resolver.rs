@@ -106,7 +106,8 @@ pub(super) fn resolve_account(ids: &IdScheme, id: &Id) -> Result<LoginName, Stri
 }
 
 pub(super) fn resolve_room(importer: &Importer, id: &Id) -> Result<RoomId, String> {
-    let (ids, store) = (&importer.runtime.ids, importer.runtime.databases.store());
+    let ids = &importer.runtime.ids;
+    let store = importer.runtime.databases.store();
     let text = match id {
         Id::Name { name, .. } if name.is_empty() => return Err("the name is empty".to_owned()),
         Id::Name { name, domain } => ids.room_id(import::room_seed(store, name, domain), domain),
@@ -175,7 +176,8 @@ impl Resolver {
     }
 
     async fn load_states(&mut self, importer: &Importer, records: &[(usize, Record)]) -> Result<(), Error> {
-        let (runtime, deleted) = (&importer.runtime, Vec::from_iter(self.deleted.iter().cloned()));
+        let runtime = &importer.runtime;
+        let deleted = Vec::from_iter(self.deleted.iter().cloned());
         let kept = runtime.databases.kept_senders(&deleted).await?;
         for (id, is_kept) in deleted.into_iter().zip(kept) {
             if is_kept {
@@ -201,7 +203,8 @@ impl Resolver {
     }
 
     fn resolve(importer: &Importer, records: &[(usize, Record)], mode: Mode) -> Self {
-        let (mut names, mut room_ids) = (BTreeMap::new(), BTreeMap::new());
+        let mut names = BTreeMap::new();
+        let mut room_ids = BTreeMap::new();
         let mut members = Vec::new();
         for (_, record) in records {
             let (accounts, room) = record.subjects();
@@ -330,7 +333,8 @@ impl Resolver {
 
     /// People come before bots, and managers before members.
     fn successor(&self, room: &RoomId) -> Option<&Id> {
-        let (mut candidates, mut excluded) = (Vec::new(), BTreeSet::new());
+        let mut candidates = Vec::new();
+        let mut excluded = BTreeSet::new();
         for member in &self.members {
             if resolved(&self.room_ids, "room", &member.room).is_ok_and(|other| other == room)
                 && let Ok((name, known)) = self.name("account", &member.account)

@@ -218,7 +218,8 @@ impl Budgets {
         (charge, (key, limit)): (Charge, (&'static str, u64)),
         submission: Option<&Submission>,
     ) -> Result<(), Error> {
-        let (databases, mut counts) = (&self.runtime.databases, 0);
+        let databases = &self.runtime.databases;
+        let mut counts = 0;
         loop {
             let is_fresh = local.lock().is_fresh(clock::now());
             let used = match databases.lease_storage(account, charge, limit).await? {

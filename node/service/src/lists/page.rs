@@ -120,7 +120,8 @@ mod tests {
             revision: Some("0123456789abcdef".to_owned()),
             ..TimConversation::default()
         };
-        let (mut token, mut next) = (None::<String>, 0);
+        let mut token = None::<String>;
+        let mut next = 0;
         let error = loop {
             let mut page = Page::new(&account, token.as_deref(), 1_024).unwrap();
             while page.add(&item(next), Some(conversation.clone())) {

@@ -70,7 +70,8 @@ impl Lists {
 
     #[crate::boxed]
     async fn sync(&self, principal: &Principal, query: Query<'_>) -> Result<TimResponse, Error> {
-        let (account, salt) = (&principal.account, LocalStore::salt(principal.local_store));
+        let account = &principal.account;
+        let salt = LocalStore::salt(principal.local_store);
         let page = Page::new(account, query.token, query.bytes_max)?;
         self.access.require_administered(principal).await?;
         if !principal.is_administered {
@@ -113,7 +114,8 @@ impl ListSync<'_> {
     async fn run(mut self, mut page: Page) -> Result<TimResponse, Error> {
         let account = &self.principal.account;
         let (list, is_list_current) = self.list().await?;
-        let (mut covered, point) = (Vec::new(), self.point.as_ref());
+        let mut covered = Vec::new();
+        let point = self.point.as_ref();
         let mut wanted = list.select(&mut |key| {
             let is_covered = point.is_some_and(|point| point.covers(self.changes, account, &list, key));
             covered.extend(is_covered.then(|| key.key()));
@@ -166,8 +168,10 @@ impl ListSync<'_> {
 
     /// Returns the account's list, and whether it is current.
     async fn list(&self) -> Result<(Arc<InboxList>, bool), Report> {
-        let (runtime, account) = (&self.lists.runtime, &self.principal.account);
-        let (databases, id) = (&runtime.databases, account.as_bytes());
+        let runtime = &self.lists.runtime;
+        let account = &self.principal.account;
+        let databases = &runtime.databases;
+        let id = account.as_bytes();
         match &self.point {
             Some(point)
                 if point.is_list_current && self.changes.has_same_membership(id, point.cache_version) =>
@@ -204,14 +208,16 @@ impl ListSync<'_> {
         wanted: &[Conversation],
         mut kept: Vec<Key>,
     ) -> Result<Remainder, Error> {
-        let (lists, query) = (self.lists, self.query);
+        let lists = self.lists;
+        let query = self.query;
         let (active, mut missing) = lists
             .active(&self.principal.account, wanted, query.allows_partial)
             .await?;
         let count = active.len();
         let (mut candidates, active) = self.reuse_summaries(active);
         let fits_page = active.len() == count && count <= query.limit.min(PAGE_MAX) as usize;
-        let (map, mut parts) = (lists.runtime.databases.map(), BTreeMap::<_, Vec<_>>::new());
+        let map = lists.runtime.databases.map();
+        let mut parts = BTreeMap::<_, Vec<_>>::new();
         for conversation in active {
             parts
                 .entry(&map.range_of(conversation.0.slot).database)
@@ -262,8 +268,10 @@ impl ListSync<'_> {
         &self,
         mut conversations: Vec<&'c Conversation>,
     ) -> (Vec<Candidate<'c>>, Vec<&'c Conversation>) {
-        let (account, databases) = (&self.principal.account, &self.lists.runtime.databases);
-        let (mut known, mut summaries) = (Vec::new(), Vec::new());
+        let account = &self.principal.account;
+        let databases = &self.lists.runtime.databases;
+        let mut known = Vec::new();
+        let mut summaries = Vec::new();
         conversations.retain(|conversation| {
             let key = &conversation.0;
             let summary = self
@@ -312,7 +320,9 @@ impl ListSync<'_> {
         part: &[&'c Conversation],
         token: Option<&Token>,
     ) -> Result<Vec<Candidate<'c>>, Report> {
-        let (lists, account, id) = (self.lists, &self.principal.account, &part[0].0.conversation.0);
+        let lists = self.lists;
+        let account = &self.principal.account;
+        let id = &part[0].0.conversation.0;
         let is_tracked = |point: &SyncPoint| !point.is_paging && point.is_tracked(self.changes, id);
         let (cause, urgency, _permit) = if self.point.as_ref().is_some_and(is_tracked) {
             ("sync", Urgency::InCycle, None)
@@ -325,7 +335,8 @@ impl ListSync<'_> {
         };
         lists.runtime.metrics.conversations_read(cause, part.len());
         let mut candidates = lists.candidates(account, part, &self.external, urgency).await?;
-        let (mut changed, mut queries) = (Vec::new(), Vec::new());
+        let mut changed = Vec::new();
+        let mut queries = Vec::new();
         for candidate in &mut candidates {
             if token.is_some_and(|token| !token.covers(&candidate.item(self.salt))) {
                 queries.push(candidate.query(self.principal));

@@ -125,7 +125,8 @@ fn memory_bytes(points: &[(u64, SyncPoint)]) -> usize {
 
 impl SyncPoints {
     pub(super) fn get(&self, owner: &Owner, token: &str) -> Option<SyncPoint> {
-        let (points, hash) = (self.0.get(owner)?, placement::hash(token.as_bytes()));
+        let points = self.0.get(owner)?;
+        let hash = placement::hash(token.as_bytes());
         let (_, point) = points.iter().find(|(known, _)| *known == hash)?;
         (clock::now() < point.expires).then(|| point.clone())
     }

@@ -160,8 +160,11 @@ mod tests {
     #[tokio::test]
     async fn patched_token_stays_short_and_valid_on_any_node() {
         let account = AccountId::new("me").unwrap();
-        let (node, other_node) = (Handles::default(), Handles::default());
-        let (mut token, mut copy, mut sent) = (Token::default(), String::new(), String::new());
+        let node = Handles::default();
+        let other_node = Handles::default();
+        let mut token = Token::default();
+        let mut copy = String::new();
+        let mut sent = String::new();
         let mut whole_tokens = 0;
         for step in 0..400_u32 {
             token.cover(&Item {

@@ -66,7 +66,8 @@ impl Place {
         address: IpAddr,
         inbox: &Arc<SessionInbox>,
     ) -> Result<Self, Error> {
-        let (admission, address) = (&mailboxes.admission, network(address));
+        let admission = &mailboxes.admission;
+        let address = network(address);
         let per_address_max = mailboxes.runtime.config.mailboxes.connections_per_address_max;
         let mut connections = admission.connections.lock();
         let from_address = connections.by_address.get(&address).copied().unwrap_or(0);
@@ -97,7 +98,9 @@ impl Place {
 
     /// Reserves a turn for one request, which counts `cost` times for the address and the node. Returns how long it must wait.
     pub(super) fn reserve(&mut self, cost: u32) -> Duration {
-        let (runtime, admission, now) = (&self.mailboxes.runtime, &self.mailboxes.admission, clock::now());
+        let runtime = &self.mailboxes.runtime;
+        let admission = &self.mailboxes.admission;
+        let now = clock::now();
         let config = &runtime.config.mailboxes;
         let address = admission.address_meters.meter(self.address);
         let waits = [

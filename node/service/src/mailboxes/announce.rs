@@ -218,7 +218,9 @@ impl mailboxes_server::Mailboxes for Receiver {
         &self,
         request: Request<AnnounceMailboxesRequest>,
     ) -> Result<Response<AnnounceMailboxesReply>, Status> {
-        let (mailboxes, from, request) = (&self.0, caller(&request)?, request.get_ref());
+        let mailboxes = &self.0;
+        let from = caller(&request)?;
+        let request = request.get_ref();
         for (ids, is_registered) in [(&request.registered, true), (&request.unregistered, false)] {
             for id in decode(ids) {
                 mailboxes.readers.lock().set(id, &from, is_registered);

@@ -136,7 +136,8 @@ impl<T: Send + 'static> Client<T> {
     }
 
     fn start_held(&mut self, context: &mut Context<'_>, may_read: bool) {
-        let (has_room, may_read) = (self.running.len() < RUNNING_MAX, may_read && self.free_reads > 0);
+        let has_room = self.running.len() < RUNNING_MAX;
+        let may_read = may_read && self.free_reads > 0;
         let may_start = |held: &mut Held<T>| {
             let reads = matches!(
                 &held.request,
@@ -270,7 +271,8 @@ impl<T: Send + 'static> Client<T> {
 
     fn info(&self) -> Result<TimResponse, Error> {
         let context = self.mailboxes.context();
-        let (period, limits) = (context.today / PERIOD_DAYS, context.limits);
+        let period = context.today / PERIOD_DAYS;
+        let limits = context.limits;
         let seconds = |days: u32| (u64::from(days) * DAY_SECONDS).cast_signed();
         let info = TimMailboxInfo {
             nonce: Bytes::copy_from_slice(&self.proofs.nonce),
@@ -323,7 +325,8 @@ impl Mailboxes {
     /// Reads a page for the mailbox's reader, which counts as use.
     fn read(self: Arc<Self>, id: MailboxId, position: Position) -> BoxFuture<'static, Result<Page, Error>> {
         Box::pin(async move {
-            let (databases, context) = (&self.runtime.databases, self.context());
+            let databases = &self.runtime.databases;
+            let context = self.context();
             let mut page = flatten(databases.read_mailbox((id, position)).await)?;
             if page.mailbox.is_deleted() {
                 return Err(refused(Refusal::Deleted));

@@ -42,7 +42,8 @@ impl Job for Mailboxes {
 
 #[crate::boxed]
 async fn scan(mailboxes: &Mailboxes, run: &mut Run<'_>) -> Result<(), Stopped> {
-    let (databases, name) = (&mailboxes.runtime.databases, &run.database());
+    let databases = &mailboxes.runtime.databases;
+    let name = &run.database();
     loop {
         let cursor = KeyCursor::decode(&run.position().await?);
         let page = databases.scan_mailboxes(name, cursor.as_ref()).await?;

@@ -49,7 +49,8 @@ mod tests {
     #[test]
     fn node_is_listed_once_until_it_unregisters_or_is_evicted() {
         let [one, other] = ["n0", "n1"].map(|name| NodeName::new(name).unwrap());
-        let (mut readers, [first, second]) = (Readers::new(1), [1, 2].map(|byte| MailboxId([byte; 32])));
+        let mut readers = Readers::new(1);
+        let [first, second] = [1, 2].map(|byte| MailboxId([byte; 32]));
         for (node, is_registered) in [(&one, true), (&other, true), (&one, true), (&other, false)] {
             readers.set(first, node, is_registered);
         }

@@ -103,7 +103,8 @@ impl Mailboxes {
             })?;
         let today = self.context().today;
         let remaining = self.spend_quota(account, today, blinded.len() as u32).await?;
-        let (period, key) = (today / PERIOD_DAYS, self.token_key(today / PERIOD_DAYS)?);
+        let period = today / PERIOD_DAYS;
+        let key = self.token_key(today / PERIOD_DAYS)?;
         let (evaluated, proof) = key.evaluate(&blinded)?;
         Ok(TimMailboxTokens {
             period: period.cast_signed(),

@@ -24,7 +24,8 @@ impl Handler for Request {
         declare(op::FIND_ACCOUNT, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(
             require_credentials,
             |fields| {
-                let (name, domain) = (required(fields.name.clone(), "name")?, fields.domain.clone());
+                let name = required(fields.name.clone(), "name")?;
+                let domain = fields.domain.clone();
                 Ok(Self::Find { name, domain })
             },
         ),

@@ -67,7 +67,9 @@ impl Handler for Request {
         declare(op::COPY_ATTACHMENT, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(
             require_credentials,
             |fields| {
-                let (source, target, mid) = (fields.chat()?, target(fields)?, fields.mid()?);
+                let source = fields.chat()?;
+                let target = target(fields)?;
+                let mid = fields.mid()?;
                 Ok(Self::Copy { source, mid, target })
             },
         ),
@@ -259,7 +261,8 @@ impl Service {
     ) -> Result<TimAttachment, Error> {
         self.access.require_feature(Feature::Credentials)?;
         self.access.admit_chat(principal, source).await?;
-        let (owner, scope) = (&principal.account, Scope::from(source));
+        let owner = &principal.account;
+        let scope = Scope::from(source);
         let permit = self.attachments.admit_download(owner).await?;
         let source = self.locate(owner, &scope, mid).await?;
         let upload = self.reserve_upload(principal, target, (&source.name, &source.media_type), source.size);
@@ -321,7 +324,8 @@ impl Service {
             ),
         };
         let (access, download) = join(OptionFuture::from(access), self.locate(&account, &scope, mid)).await;
-        let (access, download) = (access.transpose()?, download?);
+        let access = access.transpose()?;
+        let download = download?;
         let ticket = Ticket {
             expires_ms: clock::wall_ms() + DOWNLOAD_PATH_TTL_MS,
             account,
@@ -452,7 +456,8 @@ impl Service {
     /// Fails if a ticket's account is blocked or deleted, or has had its access revoked since.
     #[crate::boxed]
     async fn require_access(&self, ticket: &Ticket) -> Result<(), Error> {
-        let (accounts, account) = (&self.accounts, &ticket.account);
+        let accounts = &self.accounts;
+        let account = &ticket.account;
         if let Some(until_ms) = self.runtime.databases.blocked_until(account).await? {
             return Err(Error::Banned { until_ms });
         }

@@ -22,7 +22,8 @@ impl Handler for Request {
         &[declare(op::ICE_SERVERS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|_| Ok(Self))];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
-        let (config, now_ms) = (&service.runtime.config.calls, clock::wall_ms());
+        let config = &service.runtime.config.calls;
+        let now_ms = clock::wall_ms();
         let expiry = now_ms / 1_000 + i64::from(config.turn_credential_seconds);
         let mut servers = Vec::new();
         if !config.stun_urls.is_empty() {

@@ -64,7 +64,8 @@ fn start<'a, T: Handler>(
         .iter()
         .find(|known| known.policy.name == request.op)?;
     let (guard, decode) = declared.decoder?;
-    let (ids, caller) = (&service.runtime.ids, &principal.account);
+    let ids = &service.runtime.ids;
+    let caller = &principal.account;
     let decode = |()| decode(&Fields { request, ids, caller });
     Some(match guard(service, principal).and_then(decode) {
         Ok(decoded) => Ok(Box::pin(decoded.run(service, principal, bytes_max))),

@@ -58,11 +58,15 @@ impl Handler for Request {
         declare(op::CONVERSATION_KEYS, Exclusive, BotsToo, Fetchable, NoSuchRoom)
             .decode(|fields| fields.chat().map(Self::ConversationKeys)),
         declare(op::PUT_MEMBER_LIST, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
-            let (room, list, epoch) = (fields.room()?, input::member_list(fields)?, input::epoch(fields)?);
+            let room = fields.room()?;
+            let list = input::member_list(fields)?;
+            let epoch = input::epoch(fields)?;
             Ok(Self::PutMemberList { room, list, epoch })
         }),
         declare(op::PUT_GRANTS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
-            let (chat, grants, epoch) = (fields.chat()?, input::grants(fields)?, input::epoch(fields)?);
+            let chat = fields.chat()?;
+            let grants = input::grants(fields)?;
+            let epoch = input::epoch(fields)?;
             Ok(Self::PutGrants { chat, grants, epoch })
         }),
         declare(op::GRANTS, Exclusive, NoBots, Fetchable, NoSuchRoom)
@@ -71,7 +75,8 @@ impl Handler for Request {
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         service.access.require_privacy()?;
-        let (account, mut response) = (&principal.account, TimResponse::default());
+        let account = &principal.account;
+        let mut response = TimResponse::default();
         match self {
             Self::Keys => response = own_keys(&service.runtime.databases, account).await?,
             Self::PutKeys(update) => response.token = Some(service.put_keys(account, &update).await?),
@@ -82,7 +87,8 @@ impl Handler for Request {
             Self::Encrypt(chat) => service.encrypt(principal, &chat).await?,
             Self::ConversationKeys(chat) => response = service.conversation_keys(account, &chat).await?,
             Self::PutMemberList { room, list, epoch } => {
-                let (target, body) = ((room, account.clone()), (list.to_body(), ContentHash::default()));
+                let target = (room, account.clone());
+                let body = (list.to_body(), ContentHash::default());
                 let draft = Draft::in_room(principal, target, RoomOperation::MemberList, body);
                 service.commit_keys(draft, epoch).await?;
             }
@@ -176,7 +182,8 @@ impl Service {
 
     /// Returns what a sender needs to start a session. The response is empty for a plain conversation.
     async fn conversation_keys(&self, account: &AccountId, chat: &Chat) -> Reply {
-        let (databases, conversation) = (&self.runtime.databases, chat.conversation(account));
+        let databases = &self.runtime.databases;
+        let conversation = chat.conversation(account);
         self.access.check_chat(account, chat)?;
         // The epoch is read first: if the members change before they are read, the home refuses this epoch.
         let room = match chat {

@@ -22,7 +22,8 @@ impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] =
         &[
             declare(op::HISTORY, Background, BotsToo, Fetchable, NotAMember).decode(|fields| {
-                let (chat, limit) = (fields.chat()?, fields.limit()?);
+                let chat = fields.chat()?;
+                let limit = fields.limit()?;
                 let range = match (fields.after, fields.optional_mid()?) {
                     (None, before) => {
                         HistoryRange::up_to(before.map(|before| Mid(before.0.saturating_sub(1))))
@@ -43,12 +44,11 @@ impl Handler for Request {
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let viewer = &principal.account;
         let (visibility, head) = service.access.readable_with_head(viewer, &self.chat).await?;
-        let (conversation, limit) = (self.chat.conversation(viewer), self.limit.min(PAGE_MESSAGES_MAX));
-        let (databases, range, shape) = (
-            &service.runtime.databases,
-            self.range,
-            PageShape::MESSENGER.up_to(head),
-        );
+        let conversation = self.chat.conversation(viewer);
+        let limit = self.limit.min(PAGE_MESSAGES_MAX);
+        let databases = &service.runtime.databases;
+        let range = self.range;
+        let shape = PageShape::MESSENGER.up_to(head);
         let page =
             databases.annotated_history(&conversation, &visibility, range, limit + 1, bytes_max, shape);
         Ok(response(page.await?, viewer, limit as usize, bytes_max))

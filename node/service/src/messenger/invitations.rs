@@ -92,7 +92,8 @@ impl Handler for Request {
         declare(op::DECLINE_INVITATION, Exclusive, BotsToo, NoFetch, NoSuchRoom)
             .decode(|fields| fields.room().map(Self::Decline)),
         declare(op::INVITATIONS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
-            let (room, limit) = (fields.room()?, fields.limit()?);
+            let room = fields.room()?;
+            let limit = fields.limit()?;
             let after = match fields.token.as_deref() {
                 None => None,
                 token => Some(tim::account(fields.ids, token, "request.token")?),
@@ -100,7 +101,8 @@ impl Handler for Request {
             Ok(Self::List { room, after, limit })
         }),
         declare(op::CREATE_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
-            let (room, seconds) = (fields.room()?, required(fields.seconds, "seconds")?);
+            let room = fields.room()?;
+            let seconds = required(fields.seconds, "seconds")?;
             Ok(Self::CreateLink { room, seconds })
         }),
         declare(op::REVOKE_LINKS, Exclusive, NoBots, NoFetch, NoSuchRoom)
@@ -163,7 +165,8 @@ impl Service {
         self.access
             .moderated_room(principal, room, RoomOperation::Configure)
             .await?;
-        let (databases, conversation) = (&self.runtime.databases, placement::room_conversation(room));
+        let databases = &self.runtime.databases;
+        let conversation = placement::room_conversation(room);
         let mut page = databases
             .invitations(&conversation, after.as_ref(), limit + 1)
             .await?;
@@ -236,7 +239,8 @@ impl Service {
             let detail = format!("request.seconds: {seconds}; valid: 1 to {LINK_SECONDS_MAX}");
             return Err(Error::Invalid(detail));
         }
-        let (databases, conversation) = (&self.runtime.databases, placement::room_conversation(room));
+        let databases = &self.runtime.databases;
+        let conversation = placement::room_conversation(room);
         // Read first, so that a loss of permission during the checks ends the link.
         let timestamp_ns = databases
             .conversation_state(&conversation)

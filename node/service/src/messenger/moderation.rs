@@ -65,7 +65,8 @@ impl Handler for Request {
             ))
         }),
         declare(op::REMOVE_REACTION, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
-            let (room, mid) = (fields.room()?, fields.mid()?);
+            let room = fields.room()?;
+            let mid = fields.mid()?;
             let author = tim::account(fields.ids, fields.account.as_deref(), "request.account")?;
             Ok(Self::RemoveReaction(room, mid, author))
         }),

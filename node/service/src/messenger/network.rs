@@ -57,7 +57,8 @@ impl Handler for Request {
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
-        let (account, mut response) = (&principal.account, TimResponse::default());
+        let account = &principal.account;
+        let mut response = TimResponse::default();
         match self {
             Self::Status => response.network = Some(service.addresses.network_status(account).await?),
             Self::Find { address } => {

@@ -22,11 +22,13 @@ pub(super) enum Request {
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
         declare(op::PIN_MESSAGE, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
-            let (mid, pinned) = (fields.mid()?, required(fields.pinned, "pinned")?);
+            let mid = fields.mid()?;
+            let pinned = required(fields.pinned, "pinned")?;
             Ok(Self::Change(fields.chat()?, PinChange { mid, pinned }))
         }),
         declare(op::PINS, Exclusive, BotsToo, NoFetch, NotAMember).decode(|fields| {
-            let (before, chat) = (fields.optional_mid()?, fields.chat()?);
+            let before = fields.optional_mid()?;
+            let chat = fields.chat()?;
             Ok(Self::List { chat, before })
         }),
     ];
@@ -49,7 +51,8 @@ impl Service {
         chat: &Chat,
         change: PinChange,
     ) -> Result<(), Error> {
-        let (account, databases) = (&principal.account, &self.runtime.databases);
+        let account = &principal.account;
+        let databases = &self.runtime.databases;
         self.access
             .require_local_extension(principal, "a pinned message")?;
         self.access.check_chat(account, chat)?;
@@ -64,7 +67,8 @@ impl Service {
             }
         };
         let (visibility, pins) = join(visibility, databases.pins(&conversation)).await;
-        let (visibility, pins) = (visibility?, pins?);
+        let visibility = visibility?;
+        let pins = pins?;
         if change.pinned {
             let found = databases.entry_by_mid(&conversation, change.mid).await?;
             if !found.is_some_and(|entry| entry.kind.is_message() && visibility.shows(&entry)) {
@@ -101,7 +105,8 @@ impl Service {
     async fn pins(&self, principal: &Principal, chat: &Chat, before: Option<Mid>, bytes_max: usize) -> Reply {
         self.access
             .require_local_extension(principal, "a pinned message")?;
-        let (viewer, conversation) = (&principal.account, chat.conversation(&principal.account));
+        let viewer = &principal.account;
+        let conversation = chat.conversation(&principal.account);
         let visibility = self.access.readable(viewer, chat).await?;
         let mut pins = self.runtime.databases.pins(&conversation).await?;
         pins.retain(|mid| before.is_none_or(|before| *mid < before));
@@ -136,10 +141,8 @@ impl Service {
         if *account == AccountId::system() {
             return Ok(None);
         }
-        let (visibility, conversation) = (
-            self.access.readable(account, chat).await?,
-            chat.conversation(account),
-        );
+        let visibility = self.access.readable(account, chat).await?;
+        let conversation = chat.conversation(account);
         let databases = &self.runtime.databases;
         let visible = databases
             .existing_messages(&conversation, &visibility, pins)

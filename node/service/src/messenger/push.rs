@@ -30,7 +30,8 @@ impl Handler for Request {
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
-        let (account, class) = (principal.account.clone(), principal.class);
+        let account = principal.account.clone();
+        let class = principal.class;
         let device = DeviceId { account, class };
         match self {
             Self::Register { provider, address } => {

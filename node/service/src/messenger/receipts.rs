@@ -43,11 +43,15 @@ impl Handler for Request {
         declare(op::READ, Background, BotsToo, NoFetch, NotAMember)
             .decode(|fields| Ok(Self::Read(fields.chat()?, fields.mid()?))),
         declare(op::RECEIPTS, Background, BotsToo, NoFetch, NotAMember).decode(|fields| {
-            let (limit, chat, token) = (fields.limit()?, fields.chat()?, fields.token.clone());
+            let limit = fields.limit()?;
+            let chat = fields.chat()?;
+            let token = fields.token.clone();
             Ok(Self::Receipts { chat, token, limit })
         }),
         declare(op::PREFERENCES, Exclusive, NoBots, NoFetch, NotAMember).decode(|fields| {
-            let (chat, pinned, muted) = (fields.chat()?, fields.pinned, fields.muted);
+            let chat = fields.chat()?;
+            let pinned = fields.pinned;
+            let muted = fields.muted;
             Ok(Self::Preferences { chat, pinned, muted })
         }),
         declare(op::HIDE, Exclusive, NoBots, NoFetch, NotAMember)
@@ -149,11 +153,10 @@ impl Service {
 
     #[crate::boxed]
     async fn newest_visible(&self, principal: &Principal, chat: &Chat) -> Result<Mid, Error> {
-        let (account, newest) = (&principal.account, HistoryRange::up_to(None));
-        let (conversation, visibility) = (
-            chat.conversation(account),
-            self.access.readable(account, chat).await?,
-        );
+        let account = &principal.account;
+        let newest = HistoryRange::up_to(None);
+        let conversation = chat.conversation(account);
+        let visibility = self.access.readable(account, chat).await?;
         let (page, _) = self
             .history
             .entries(&conversation, &visibility, newest, 1)
@@ -169,7 +172,8 @@ impl Service {
         chat: &Chat,
         given: MemberStateChange,
     ) -> Result<(), Error> {
-        let (account, mut change) = (&principal.account, given);
+        let account = &principal.account;
+        let mut change = given;
         if change.clear.or(change.hide).is_some() {
             self.access.require_feature(Feature::PersonalViews)?;
         }
@@ -216,7 +220,8 @@ impl Service {
             .transpose()?;
         self.access.require_administered(principal).await?;
         self.access.require_readable(&principal.account, chat).await?;
-        let (conversation, limit) = (chat.conversation(&principal.account), limit.clamp(1, PAGE_MAX));
+        let conversation = chat.conversation(&principal.account);
+        let limit = limit.clamp(1, PAGE_MAX);
         let databases = &self.runtime.databases;
         let mut page = match chat {
             Chat::Peer(_)
@@ -274,7 +279,8 @@ impl Service {
                 after,
                 receipt,
             } => {
-                let (read, seen) = (before.read, before.seen);
+                let read = before.read;
+                let seen = before.seen;
                 return Ok((before != MemberState { read, seen, ..after }, receipt));
             }
             MemberStateOutcome::Unreadable(cause) => return Err(Error::Database(cause)),

@@ -48,7 +48,8 @@ impl Position {
     pub fn parse(text: &str) -> Option<Self> {
         let (begun_ms, rest) = text.split_once('.')?;
         let (conversation, up_to) = rest.split_once('.')?;
-        let (begun_ms, up_to): (i64, u64) = (begun_ms.parse().ok()?, up_to.parse().ok()?);
+        let begun_ms: i64 = begun_ms.parse().ok()?;
+        let up_to: u64 = up_to.parse().ok()?;
         let position = Self {
             begun_ms,
             conversation: u128::from_str_radix(conversation, 16).ok()?.to_be_bytes(),
@@ -97,7 +98,9 @@ impl Service {
         conversations.retain(|listed| listed.conversation.0 >= from.conversation);
         conversations.sort_by_key(|listed| listed.conversation.0);
         let deadline = Instant::now() + STEP_TIME;
-        let (mut erased, mut pages, mut bytes) = (0_usize, 0_usize, 0_usize);
+        let mut erased = 0_usize;
+        let mut pages = 0_usize;
+        let mut bytes = 0_usize;
         for listed in conversations {
             let conversation = listed.conversation.0;
             let mut up_to = from.up_to.filter(|_| conversation == from.conversation);

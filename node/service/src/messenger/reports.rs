@@ -56,7 +56,8 @@ fn has_readable_file(message: &Evidence) -> bool {
 }
 
 fn decode(fields: &Fields<'_>) -> Result<Request, Error> {
-    let (chat, mid) = (fields.chat()?, fields.optional_mid()?);
+    let chat = fields.chat()?;
+    let mid = fields.optional_mid()?;
     let given = required(fields.reason.as_deref(), "reason")?;
     let reason = REASONS.iter().copied().find(|known| *known == given);
     Ok(Request {
@@ -78,7 +79,8 @@ impl Handler for Request {
     async fn run(self, service: &Service, principal: &Principal, _bytes_max: usize) -> Reply {
         service.access.require_feature(Feature::Reports)?;
         let (report, with_file) = service.compose_report(&principal.account, self).await?;
-        let (config, now_ms) = (&service.runtime.config.reports, clock::wall_ms());
+        let config = &service.runtime.config.reports;
+        let now_ms = clock::wall_ms();
         let terms = Terms {
             now_ms,
             expires_ms: now_ms + i64::from(config.retention_days) * DAY_MS,
@@ -158,7 +160,8 @@ impl Service {
                 (None, Some(room.clone()))
             }
         };
-        let (mut message, mut with_file) = (None, None);
+        let mut message = None;
+        let mut with_file = None;
         if let Some(mid) = request.mid {
             let (entry, evidence) = self.evidence(reporter, &request, mid, &mut details).await?;
             account = Some(entry.sender.clone());

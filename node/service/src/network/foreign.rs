@@ -71,7 +71,8 @@ impl Addresses {
 
     #[crate::boxed]
     async fn refresh_addresses(&self, addresses: &[Address], part: Part) -> Result<Vec<AccountId>, Error> {
-        let (network, databases) = (self.require_network()?, &self.runtime.databases);
+        let network = self.require_network()?;
+        let databases = &self.runtime.databases;
         let mut failed = Vec::new();
         let records = self.foreign_records(network, addresses, &mut failed).await?;
         let fetched = fetch(network, &records, part, &mut failed).await;
@@ -88,7 +89,8 @@ impl Addresses {
                 Part::KeyRecord => (RemoteRecord::KeyRecord(address), RECORD_BYTES_MAX),
                 Part::Profile => (RemoteRecord::Profile(address), value.len()),
             };
-            let (records, payer) = ([record], Payer::account(host, address));
+            let records = [record];
+            let payer = Payer::account(host, address);
             let charged = databases.charge_remote(&records, payer, bytes as u64).await;
             match part {
                 _ if charged.is_err() && (part == Part::Profile || cached.is_none()) => failed.push(address),
@@ -113,7 +115,8 @@ impl Addresses {
         addresses: &[Address],
         failed: &mut Vec<Address>,
     ) -> Result<Vec<Signed<HostRecord>>, Error> {
-        let (mut records, mut lookups) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut lookups = Vec::new();
         for (address, host) in addresses
             .iter()
             .zip(self.runtime.databases.hosts(addresses).await?)

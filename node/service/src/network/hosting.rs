@@ -82,7 +82,8 @@ impl Addresses {
             self.runtime.databases.listed(&account),
         )
         .await;
-        let (tasks, listed) = (tasks?, listed?);
+        let tasks = tasks?;
+        let listed = listed?;
         let pending: BTreeSet<_> = tasks
             .iter()
             .filter_map(Task::conversation)

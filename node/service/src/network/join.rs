@@ -20,7 +20,8 @@ impl Addresses {
         (contacts, rooms): (Vec<Address>, Vec<RoomName>),
     ) -> Result<(), Error> {
         let record = self.verify_join(owner, record, proof)?;
-        let (databases, address) = (&self.runtime.databases, record.address);
+        let databases = &self.runtime.databases;
+        let address = record.address;
         let stored = databases.host(&address).await?;
         if let Some(stored) = &stored {
             check_stored(stored, owner, &record)?;
@@ -61,7 +62,8 @@ impl Addresses {
         record: &[u8],
         proof: &[u8],
     ) -> Result<Signed<HostRecord>, Error> {
-        let (network, record) = (self.require_network()?, self.host_record(record)?);
+        let network = self.require_network()?;
+        let record = self.host_record(record)?;
         if !record.hosts.contains(&network.id()) {
             let error = tim_federation::Error::Record("expected this cluster among the hosts");
             return Err(invalid("record", error));

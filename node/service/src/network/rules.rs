@@ -74,7 +74,8 @@ impl Addresses {
     #[crate::boxed]
     async fn originate(&self, sender: Address, mut draft: Draft) -> Result<Draft, Error> {
         let network = self.require_network()?;
-        let (room, peer) = (draft.room.as_ref().and_then(RoomName::of), &draft.submission.peer);
+        let room = draft.room.as_ref().and_then(RoomName::of);
+        let peer = &draft.submission.peer;
         let peer = Address::of(peer).ok_or(NetworkError::Mixed)?;
         if room.is_none() && peer == sender {
             return Err(NetworkError::Unsupported(OWN_CONVERSATION).into());

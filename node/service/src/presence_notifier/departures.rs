@@ -45,7 +45,8 @@ pub(super) async fn run(notifier: Arc<PresenceNotifier>, mut departures: mpsc::U
         }
         let mut notified = notify_friends(&notifier, &gone).await;
         for departure in gone {
-            let (account, last) = (&departure.account, last_of(&departure));
+            let account = &departure.account;
+            let last = last_of(&departure);
             let known = partly_reported.remove(account);
             let attempts = known.map_or(0, |known| known.attempts) + 1;
             if notified.contains(account) {

@@ -62,10 +62,8 @@ async fn check_page(
     limit: &mut usize,
     position: &PollPosition,
 ) -> Result<bool, Report> {
-    let (now_ms, delay_ms) = (
-        clock::wall_ms(),
-        push.runtime.config.push.delay_millis.cast_signed(),
-    );
+    let now_ms = clock::wall_ms();
+    let delay_ms = push.runtime.config.push.delay_millis.cast_signed();
     let read = push::notices(database, now_ms - delay_ms, now_ms, *limit, position).await;
     let mut page = read.map_err(|error| error.report())?;
     let count = page.len();
@@ -114,7 +112,8 @@ async fn check_page(
 
 /// Returns how many notices stay within [`MEMBERS_MAX`].
 fn fitting(page: &[QueuedNotice]) -> usize {
-    let (mut rooms, mut total) = (BTreeSet::new(), 0_u32);
+    let mut rooms = BTreeSet::new();
+    let mut total = 0_u32;
     let fits = |queued: &&QueuedNotice| {
         let has_room = total < MEMBERS_MAX;
         if let Some(notice) = &queued.notice
@@ -141,7 +140,8 @@ async fn schedule(
         spans.entry(notice.message.conversation).or_default().push(span);
     }
     let notices = &obsolete::live_notices(runtime, notices).await?;
-    let (mut recipients, mut postponed) = (BTreeMap::<AccountId, Vec<&Notice>>::new(), BTreeSet::new());
+    let mut recipients = BTreeMap::<AccountId, Vec<&Notice>>::new();
+    let mut postponed = BTreeSet::new();
     for (account, notice) in recipients_of(runtime, notices).await? {
         if runtime.databases.is_down(account.as_bytes()) {
             postponed.insert(notice.message.conversation);
@@ -206,7 +206,8 @@ async fn calls_among(
 ) -> Result<BTreeSet<ringing::Message>, Report> {
     let mut deferred = BTreeSet::new();
     for one in candidates {
-        let (device, message) = (one.device, one.notice.message);
+        let device = one.device;
+        let message = one.notice.message;
         let reason = one.registration.reason_to_check(interval_ms, now_ms);
         if matches!(one.notice.audience, Audience::Account(_))
             && reason.is_some_and(|reason| !positions.has_passed(device, reason))
@@ -235,9 +236,11 @@ async fn changes_for(
     }
     let positions = Positions::read(runtime, members).await?;
     let calls = calls_among(runtime, candidates, &positions, (interval_ms, now_ms)).await?;
-    let (mut missed, mut wakes) = (Vec::new(), Vec::new());
+    let mut missed = Vec::new();
+    let mut wakes = Vec::new();
     for one in candidates {
-        let (device, message) = (one.device, one.notice.message);
+        let device = one.device;
+        let message = one.notice.message;
         if positions.has_passed(device, message) {
             continue;
         }

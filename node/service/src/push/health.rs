@@ -102,12 +102,11 @@ mod tests {
     #[test]
     fn service_is_failing_after_denial_or_several_accounts_until_success_or_expiry() {
         let registry = Arc::new(HealthRegistry::default());
-        let (health, now) = (Health::new(Arc::clone(&registry), None), Instant::now());
+        let health = Health::new(Arc::clone(&registry), None);
+        let now = Instant::now();
         let cause = || "returned 403".to_owned();
-        let (rejected, denied) = (
-            Outcome::Rejected { cause: cause() },
-            Outcome::Denied { cause: cause() },
-        );
+        let rejected = Outcome::Rejected { cause: cause() };
+        let denied = Outcome::Denied { cause: cause() };
         for (step, (service, account, outcome, failing)) in [
             ("a", "alice", &rejected, 0),
             ("a", "alice", &rejected, 0),

@@ -102,7 +102,8 @@ impl Sender {
         let read = push::due_wakes(database, self.provider, now_ms, limit, &self.position).await;
         let due = read.map_err(|error| error.report())?;
         let postpones = is_shared && due.len() >= limit;
-        let (mut taken, mut counts) = (Vec::new(), HashMap::<Option<Tenant>, usize>::new());
+        let mut taken = Vec::new();
+        let mut counts = HashMap::<Option<Tenant>, usize>::new();
         for app in self.unfinished.values() {
             *counts.entry(app.tenant.clone()).or_default() += 1;
         }
@@ -172,7 +173,9 @@ async fn needless(
     now_ms: i64,
 ) -> Result<HashSet<DeviceId>, Report> {
     let stale_ms = now_ms - runtime.config.push.delay_millis.cast_signed() - RECHECK_AFTER_MS;
-    let (mut delayed, mut members, mut single) = (Vec::new(), BTreeSet::new(), Vec::new());
+    let mut delayed = Vec::new();
+    let mut members = BTreeSet::new();
+    let mut single = Vec::new();
     for (device, registration) in due {
         if let (Some(pending), Some(reason)) = (registration.pending, registration.reason)
             && (pending.since_ms < stale_ms || pending.attempts > 0)
@@ -210,12 +213,14 @@ async fn needless(
 /// Makes one request, and counts and logs its outcome.
 #[crate::boxed]
 async fn send(push: &Push, app: &App, account: &AccountId, sent: Registration) -> Change {
-    let (provider, limits) = (sent.provider.name(), app.limits.get(&sent.provider));
+    let provider = sent.provider.name();
+    let limits = app.limits.get(&sent.provider);
     let _permit = match limits {
         Some(limits) => limits.requests.acquire().await.ok(),
         None => None,
     };
-    let (began, began_ms) = (Instant::now(), clock::wall_ms());
+    let began = Instant::now();
+    let began_ms = clock::wall_ms();
     let (since_ms, attempts) = sent
         .pending
         .map_or((began_ms, 0), |wake| (wake.since_ms, wake.attempts));

@@ -114,7 +114,8 @@ pub(super) async fn reasons(
 ) -> Result<Vec<Option<MessageRef>>, Report> {
     let members = wakes.iter().map(|wake| member(wake.device, wake.message));
     let states = positions::states(runtime, members.collect()).await?;
-    let (mut read, mut reasons) = (BTreeMap::new(), Vec::with_capacity(wakes.len()));
+    let mut read = BTreeMap::new();
+    let mut reasons = Vec::with_capacity(wakes.len());
     let mut blocks = Blocks::default();
     for wake in wakes {
         let state = states.get(&member(wake.device, wake.message));
@@ -142,7 +143,8 @@ pub(super) async fn reasons(
         };
         let mut reason = None;
         for one in messages.iter().rev() {
-            let (account, seq) = (&device.account, one.seq);
+            let account = &device.account;
+            let seq = one.seq;
             let candidate = MessageRef { conversation, seq };
             if one.sender == *account
                 || state.cleared.contains(one.mid)
@@ -177,9 +179,11 @@ async fn messages_in(
         until: spans.iter().map(|span| span.until).max(),
     };
     let visibility = Visibility::within(Some(Windows::from_stored(vec![window])));
-    let (mut messages, mut after) = (Vec::new(), Mid(0));
+    let mut messages = Vec::new();
+    let mut after = Mid(0);
     for _ in 0..PAGES_MAX {
-        let (databases, range) = (&runtime.databases, HistoryRange::After(after));
+        let databases = &runtime.databases;
+        let range = HistoryRange::After(after);
         let page = databases.visible_history(conversation, &visibility, range, PAGE_MESSAGES, usize::MAX);
         let (entries, is_cut) = page.await?;
         for entry in entries {

@@ -46,16 +46,15 @@ impl OpenRequests {
         addressee: &AccountId,
         relations: Relations,
     ) -> Result<(), Error> {
-        let (databases, arrived) = (&runtime.databases, clock::ordered_now());
+        let databases = &runtime.databases;
+        let arrived = clock::ordered_now();
         let side = Side::of(sender, addressee);
         // An acceptance or a repeat opens no further request.
         if relations.get(side.other()) == Relation::Added || relations.waits(side) {
             return Ok(());
         }
-        let (key, value) = (
-            "limits.friend_requests_max",
-            runtime.config.limits.friend_requests_max,
-        );
+        let key = "limits.friend_requests_max";
+        let value = runtime.config.limits.friend_requests_max;
         let half = value as usize / 2;
         // Accounts with few contacts are not cached, so requests to them cannot evict the others.
         if !self.0.contains_key(addressee) && databases.list_length(addressee).await? < half as u64 {

@@ -119,7 +119,8 @@ impl SendPath {
             RoomOperation::React(mid) => self.removal_key((&from.account, chat()), mid, &body).await,
             _ => self.attachment_key(from, chat, &mut body).await?,
         };
-        let (client_id, in_room) = (body.client_id(), Operation::Room(operation));
+        let client_id = body.client_id();
+        let in_room = Operation::Room(operation);
         let key_epoch = body.key_epoch();
         let mentioned = mentions_everyone(body.0.extend.as_ref()).then(|| room.clone());
         let (bytes, hash) = body.seal(from, None, in_room.target());

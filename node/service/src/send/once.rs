@@ -90,7 +90,8 @@ impl SendPath {
     /// The bot of an ordinary account reads only what it has sent itself, although the account may use the same ID elsewhere.
     #[crate::boxed]
     async fn sent_earlier(&self, principal: &Principal, chat: &Chat, id: i64) -> Result<Option<Sent>, Error> {
-        let (sender, databases) = (&principal.account, &self.runtime.databases);
+        let sender = &principal.account;
+        let databases = &self.runtime.databases;
         let conversation = chat.conversation(sender);
         let Some((entry, hash)) = databases.message_with_id(&conversation, (sender, id)).await? else {
             return Ok(None);

@@ -210,7 +210,8 @@ impl SendPath {
         (sender, target): (&AccountId, &AccountId),
         operation: RoomOperation,
     ) -> Result<(), Error> {
-        let (databases, leads) = (&self.runtime.databases, room.rank(sender) >= Rank::Manager);
+        let databases = &self.runtime.databases;
+        let leads = room.rank(sender) >= Rank::Manager;
         match operation {
             RoomOperation::Pull if !leads => list_room(databases, sender, &room.id).await,
             // For an address, the entry would count as an invitation. No limit applies, or a full list would prevent the ban.

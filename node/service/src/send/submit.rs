@@ -173,7 +173,8 @@ impl SendPath {
     pub(super) async fn store(&self, draft: Draft) -> Result<Option<(Arc<Entry>, bool)>, Error> {
         draft.check_size()?;
         let Draft { submission, .. } = self.addresses.finish(self.if_available(draft)?).await?;
-        let (operation, since) = (submission.operation, Instant::now());
+        let operation = submission.operation;
+        let since = Instant::now();
         match self.runtime.engine.tell(submission).await {
             Some(submit::Outcome::Stored {
                 refusal: None,

@@ -106,7 +106,8 @@ impl SendPath {
         room: &RoomId,
         sender: &AccountId,
     ) -> Result<(Moment, Destination), Error> {
-        let (runtime, now) = (&self.runtime, clock::now());
+        let runtime = &self.runtime;
+        let now = clock::now();
         let members = self.access.writable_room(room, sender).await?.members;
         if members <= SMALL_ROOM_MEMBERS_MAX {
             let mut others = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
@@ -160,7 +161,8 @@ impl SendPath {
                 }
             }
         };
-        let (runtime, relayed) = (&self.runtime, Arc::new(relayed));
+        let runtime = &self.runtime;
+        let relayed = Arc::new(relayed);
         match &route.destination {
             Destination::Nodes(to) => runtime.relay_to_all_nodes(to, &Outgoing::prompt(relayed)),
             Destination::Accounts { sessions, .. } => runtime.relay(sessions, &[], &relayed),

@@ -88,10 +88,8 @@ impl SendPath {
 
     /// Checks that an account may get one more invitation.
     pub(super) async fn limit_invitations(&self, invitee: &AccountId) -> Result<(), Error> {
-        let (key, value) = (
-            "rooms.open_invitations_max",
-            self.runtime.config.rooms.open_invitations_max,
-        );
+        let key = "rooms.open_invitations_max";
+        let value = self.runtime.config.rooms.open_invitations_max;
         if self.runtime.databases.list_length(invitee).await? < u64::from(value) {
             return Ok(());
         }
@@ -151,7 +149,8 @@ impl SendPath {
         joins: bool,
     ) -> Result<(), Error> {
         let limits = &self.runtime.config.limits;
-        let (by_non_friends, joined) = (limits.rooms_from_non_friends_max, limits.rooms_per_account_max);
+        let by_non_friends = limits.rooms_from_non_friends_max;
+        let joined = limits.rooms_per_account_max;
         let lowest = if sender == owner {
             joined
         } else {
@@ -185,7 +184,10 @@ impl SendPath {
         joins: bool,
     ) -> Result<(), Error> {
         let value = self.runtime.config.limits.rooms_from_non_friends_max;
-        let (mut own, mut members, mut invited, mut unjoined) = (None, 0, Vec::new(), Vec::new());
+        let mut own = None;
+        let mut members = 0;
+        let mut invited = Vec::new();
+        let mut unjoined = Vec::new();
         for (id, standing) in self.runtime.databases.rooms_of(owner).await? {
             match standing {
                 _ if id == *room => own = Some(standing),

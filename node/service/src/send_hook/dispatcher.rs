@@ -56,7 +56,8 @@ pub(super) async fn run(
     secret: Secret,
     mut queue: mpsc::Receiver<Job>,
 ) {
-    let (requests_max, batch_max) = (config.requests_max as usize, config.batch_max as usize);
+    let requests_max = config.requests_max as usize;
+    let batch_max = config.batch_max as usize;
     let timeout = Duration::from_millis(config.timeout_millis);
     let endpoint = Arc::new(Endpoint {
         runtime: Arc::clone(&runtime),
@@ -92,7 +93,8 @@ pub(super) async fn run(
 impl Batch {
     /// Takes jobs until the batch is full. Skips those whose deadline has passed.
     fn fill(cluster: &str, jobs: impl Iterator<Item = Job>, count_max: usize) -> Self {
-        let (mut body, mut replies) = (RequestBody::new(cluster), Vec::new());
+        let mut body = RequestBody::new(cluster);
+        let mut replies = Vec::new();
         let mut span = Span::root(&names::SEND_HOOK_CALL, Kind::Client);
         for Job { item, trace, reply } in jobs.filter(|job| !job.reply.is_closed()) {
             body.push(&item);

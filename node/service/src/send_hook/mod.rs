@@ -69,7 +69,8 @@ impl SendHook {
 
     /// Returns the endpoint's verdict, or the configured result if there is none by the deadline.
     pub(crate) async fn check(&self, item: Item, trace: Option<TraceContext>) -> Result<Verdict, Error> {
-        let (since, (reply, verdict)) = (Instant::now(), oneshot::channel());
+        let since = Instant::now();
+        let (reply, verdict) = oneshot::channel();
         // A full queue drops the job, and with it `reply`.
         drop(self.jobs.try_send(Job { item, trace, reply }));
         let verdict = tokio::time::timeout(self.timeout, verdict).await;

@@ -49,7 +49,9 @@ pub(super) async fn find(
     Start { chat, extend, .. }: &Start,
     earlier: Option<&Audience>,
 ) -> Result<(Audience, Recipients), Error> {
-    let (runtime, me, since) = (&*streams.runtime, &from.account, clock::now());
+    let runtime = &*streams.runtime;
+    let me = &from.account;
+    let since = clock::now();
     let config = &runtime.config.streamed_messages;
     let has_pieces = config.unmoderated_pieces
         || config.moderation_interval_millis > 0
@@ -64,7 +66,8 @@ pub(super) async fn find(
     if from.is_administered {
         streams.accounts.require(me).await?;
     }
-    let (mut vouched, mut accounts) = (false, Vec::new());
+    let mut vouched = false;
+    let mut accounts = Vec::new();
     match chat {
         Chat::Peer(peer) if peer == me => accounts.push(me.clone()),
         Chat::Peer(peer) => {

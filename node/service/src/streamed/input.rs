@@ -27,7 +27,8 @@ pub fn message_id(request: &TimRequest) -> Result<i64, Error> {
 }
 
 pub fn start(ids: &IdScheme, id: i64, request: TimRequest) -> Result<Start, Error> {
-    let (chat, extend) = (chat(ids, &request)?, request.extend);
+    let chat = chat(ids, &request)?;
+    let extend = request.extend;
     Ok(Start {
         chat,
         id,

@@ -77,7 +77,8 @@ impl OpenStreams {
         account: &AccountId,
         tenant: Option<&Tenant>,
     ) -> Result<Slot, Error> {
-        let (config, mut counts) = (&runtime.config.streamed_messages, self.counts.lock());
+        let config = &runtime.config.streamed_messages;
+        let mut counts = self.counts.lock();
         let own = counts.by_account.get(account).copied().unwrap_or(0);
         let share = self.shares.take(tenant, config.streams_per_node_max as usize);
         for (key, is_full, max) in [
@@ -136,7 +137,8 @@ impl OpenStreams {
             polls.len() == 1
         };
         if is_first {
-            let (streams, runtime) = (Arc::clone(self), Arc::clone(runtime));
+            let streams = Arc::clone(self);
+            let runtime = Arc::clone(runtime);
             tokio::spawn(async move {
                 tokio::time::sleep(BATCH_DELAY).await;
                 let polls = std::mem::take(&mut *streams.polls.lock());

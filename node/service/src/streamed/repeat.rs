@@ -25,7 +25,8 @@ impl Repeated {
         sender: &AccountId,
         start: &Start,
     ) -> Result<Option<Self>, Error> {
-        let (databases, conversation) = (&streams.runtime.databases, start.chat.conversation(sender));
+        let databases = &streams.runtime.databases;
+        let conversation = start.chat.conversation(sender);
         let Some((entry, content)) = databases
             .message_with_id(&conversation, (sender, start.id))
             .await?

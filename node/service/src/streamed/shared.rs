@@ -124,7 +124,8 @@ impl Shared {
 
     /// Returns the event for the writer, if a reader has stopped the stream.
     pub(super) fn stop_event(&self) -> Option<TimEvent> {
-        let ([_, own], reader) = (&self.templates, self.stopper.get()?);
+        let [_, own] = &self.templates;
+        let reader = self.stopper.get()?;
         Some(TimEvent {
             kind: event::STOPPED.to_owned(),
             account: Some(reader.as_str().to_owned()),
@@ -153,7 +154,8 @@ impl Shared {
     }
 
     fn apply<T>(&self, state: &mut State, call: impl FnOnce(&mut Machine, Moment, &mut Effects) -> T) -> T {
-        let (deadline, mut effects) = (state.stream.deadline(), Vec::new());
+        let deadline = state.stream.deadline();
+        let mut effects = Vec::new();
         let result = call(&mut state.stream, clock::now(), &mut effects);
         // An ended stream has no deadline, which sorts first.
         if state.stream.deadline() < deadline {

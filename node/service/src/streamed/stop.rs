@@ -79,7 +79,8 @@ impl Streams {
         writer: &AccountId,
         id: i64,
     ) -> Result<(), Error> {
-        let (me, registry) = (&reader.account, &self.open.registry);
+        let me = &reader.account;
+        let registry = &self.open.registry;
         self.access.require_feature(Feature::StreamedMessages)?;
         self.accounts.refuse_address(me, "a streamed message")?;
         self.access.check_chat(me, chat)?;
@@ -89,7 +90,8 @@ impl Streams {
                 self.access.room_of_member(room, me).await?.rank(me) >= Rank::Manager || me == writer
             }
         };
-        let (conversation, ticket) = (chat.conversation(me), random::number());
+        let conversation = chat.conversation(me);
+        let ticket = random::number();
         let (reply, answer) = oneshot::channel();
         registry.requests.lock().insert(ticket, reply);
         let _pending = Pending(registry, ticket);

@@ -58,10 +58,8 @@ impl Task {
         } else {
             text.as_str()
         };
-        let (is_finished, interrupted) = (
-            ending == Ending::Finished,
-            self.shared.error(Rejection::Ended(ending)),
-        );
+        let is_finished = ending == Ending::Finished;
+        let interrupted = self.shared.error(Rejection::Ended(ending));
         let stored = if is_finished && text.is_empty() {
             Err(Error::Invalid(
                 "text: empty; a streamed message without text is not stored".to_owned(),
@@ -93,7 +91,8 @@ impl Task {
         else {
             return std::future::pending().await;
         };
-        let (mut written, mut moderated) = (0, 0);
+        let mut written = 0;
+        let mut moderated = 0;
         loop {
             sleep(interval).await;
             let text = self.shared.update(|stream, _, _| stream.text().to_owned());
@@ -148,7 +147,8 @@ impl Task {
     }
 
     async fn require_access(&self) -> Result<(), Error> {
-        let (accounts, account) = (&self.streams.accounts, &self.from.account);
+        let accounts = &self.streams.accounts;
+        let account = &self.from.account;
         let is_revoked = match (self.access, self.from.session) {
             (None, _) => false,
             (Some(access), Some(_)) => accounts.is_logged_out(account, access).await?,

@@ -93,8 +93,10 @@ impl Tenants {
             .databases
             .scan_accounts(after, PAGE_ACCOUNTS_MAX)
             .await?;
-        let (is_full, mut next) = (page.len() == PAGE_ACCOUNTS_MAX, None);
-        let (mut crossings, mut conversations) = (Vec::new(), 0);
+        let is_full = page.len() == PAGE_ACCOUNTS_MAX;
+        let mut next = None;
+        let mut crossings = Vec::new();
+        let mut conversations = 0;
         for scanned in page {
             if conversations >= PAGE_CONVERSATIONS_MAX {
                 return Ok((crossings, next));
@@ -132,7 +134,8 @@ impl Tenants {
         let listed = databases.listed(account).await?;
         let entries: Vec<_> = listed.iter().map(|one| (account, one)).collect();
         let tenants = databases.tenants_of_entries(&entries).await;
-        let (mut peers, mut rooms) = (Vec::new(), Vec::new());
+        let mut peers = Vec::new();
+        let mut rooms = Vec::new();
         for (one, tenants) in listed.iter().zip(tenants) {
             let (own, other) = tenants?;
             match (own.zip(other).filter(|(own, other)| own != other), &one.what) {

@@ -78,7 +78,8 @@ impl TenantLimits {
             };
             (Tenant::new(&entry.domain), usage)
         });
-        let (listed, percent) = (listed.collect(), tenants.slowdown_percent_max);
+        let listed = listed.collect();
+        let percent = tenants.slowdown_percent_max;
         let pacer = (tenants.enabled && percent > 0).then(|| Arc::new(Pacer::new(percent)));
         Self {
             runtime,
@@ -130,7 +131,8 @@ impl TenantLimits {
         let Some(usage) = self.listed.get(tenant) else {
             return Ok(());
         };
-        let (key, value) = (MESSAGES_KEY, usage.quotas.messages_per_second);
+        let key = MESSAGES_KEY;
+        let value = usage.quotas.messages_per_second;
         let Some(rate) = Rate::per_second(value) else {
             return Ok(());
         };

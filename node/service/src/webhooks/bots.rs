@@ -80,7 +80,8 @@ impl Service {
         tenant: &Tenant,
         url: String,
     ) -> Result<BotWebhook, Error> {
-        let (databases, is_polled) = (&self.runtime.databases, !self.runtime.journal.is_active());
+        let databases = &self.runtime.databases;
+        let is_polled = !self.runtime.journal.is_active();
         let size = |bot: &AccountId, webhook: &BotWebhook| {
             if is_polled {
                 1
@@ -94,13 +95,12 @@ impl Service {
             (STORED_BYTES_MAX, "bytes for webhooks' URLs and secrets")
         };
         let secret = hexadecimal(&random::bytes::<32>());
-        let (webhook, all) = (BotWebhook { url, secret }, databases.bot_webhooks().await?);
+        let webhook = BotWebhook { url, secret };
+        let all = databases.bot_webhooks().await?;
         let stored = |bot: &AccountId| all.get(bot).map_or(0, |webhook| size(bot, webhook));
         let used: usize = all.keys().map(stored).sum();
-        let (growth, free) = (
-            size(bot, &webhook).saturating_sub(stored(bot)),
-            limit.saturating_sub(used),
-        );
+        let growth = size(bot, &webhook).saturating_sub(stored(bot));
+        let free = limit.saturating_sub(used);
         let refused = |reached: &str| {
             let detail =
                 format!("{reached} of {limit} {unit}: remove a webhook, or let this bot log in with an SDK");

@@ -101,7 +101,8 @@ pub(super) async fn current(databases: &Databases, events: &[Event]) -> Result<V
     let sources: Vec<Source<'_>> = events.iter().enumerate().filter_map(Source::of).collect();
     // The entries are read before the annotations, so that a concurrent edit cannot pass for the original.
     let entries = databases.live_entries(&positions(&sources)).await?;
-    let (mut live, mut messages) = (Vec::new(), Vec::new());
+    let mut live = Vec::new();
+    let mut messages = Vec::new();
     for (source, entry) in sources.into_iter().zip(entries) {
         // A conversation that was deleted with its account uses its positions again.
         if let Some(entry) = entry.filter(|entry| entry.key == source.entry.key)

@@ -68,7 +68,9 @@ pub(super) async fn add(
     mut events: Vec<Event>,
     wants_content: bool,
 ) -> Result<Vec<Detailed>, Report> {
-    let (mut direct, mut rooms, mut senders) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let mut direct = BTreeSet::new();
+    let mut rooms = BTreeSet::new();
+    let mut senders = Vec::new();
     for happened in events.iter().filter_map(|event| event.happened.as_ref()) {
         let entry = match happened {
             EventBody::Message {
@@ -219,7 +221,8 @@ async fn in_room(runtime: &Runtime, room: &RoomId) -> Result<Option<Offline>, Re
     let members = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
     let offline = without_session(runtime, members).await?;
     // One more, because a message's sender is left out.
-    let (kept, conversation) = (RECIPIENTS_MAX + 1, placement::room_conversation(room));
+    let kept = RECIPIENTS_MAX + 1;
+    let conversation = placement::room_conversation(room);
     let is_truncated = offline.len() > kept;
     let recipients = offline.into_iter().take(kept);
     let recipients = recipients.map(|account| (conversation, account)).collect();

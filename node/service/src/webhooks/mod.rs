@@ -149,7 +149,8 @@ impl Webhooks {
         let mut all = self.waiting.lock();
         all.insert((database.clone(), to), now);
         let place = self.place(to);
-        let (mut behind, mut deferred) = (None, None);
+        let mut behind = None;
+        let mut deferred = None;
         for (_, waiting) in all.iter().filter(|((_, other), _)| *other == to) {
             if let Some(refusal) = &waiting.refusal {
                 let observed = format!("{place}: {refusal}");

@@ -64,7 +64,8 @@ impl Poster {
         if let Some(secret) = secret {
             headers.extend(signature(secret, clock::wall_ms() / 1_000, &body));
         }
-        let (begun, bytes) = (Instant::now(), body.len());
+        let begun = Instant::now();
+        let bytes = body.len();
         let request = self.send(url, headers, body);
         let posted = runtime
             .suspicions

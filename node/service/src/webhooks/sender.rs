@@ -45,7 +45,8 @@ pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dy
                 tenant: tenant.cloned(),
             })
         };
-    let (cluster, mut consumers) = (&webhooks.config, Vec::<Arc<dyn Consumer>>::new());
+    let cluster = &webhooks.config;
+    let mut consumers = Vec::<Arc<dyn Consumer>>::new();
     if !cluster.url.is_empty() {
         consumers.push(endpoint(Recipient::Webhook, cluster, None));
     }
@@ -146,7 +147,8 @@ fn unreadable(report: Report) -> String {
 
 /// Returns how many of the events go into the next request.
 fn request_length(events: &[Detailed]) -> usize {
-    let (mut recipients, mut bytes) = (0, 0);
+    let mut recipients = 0;
+    let mut bytes = 0;
     let is_over = |event: &Detailed| {
         recipients += event.n_recipients();
         bytes += event.content_bytes;
@@ -161,7 +163,8 @@ impl Endpoint {
         &self,
         mut events: Vec<Detailed>,
     ) -> Result<(Vec<Event>, Result<usize, Refusal>), String> {
-        let (mut accepted, mut bytes) = (Vec::with_capacity(events.len()), 0);
+        let mut accepted = Vec::with_capacity(events.len());
+        let mut bytes = 0;
         // The queue's number may have belonged to another tenant, whose events are discarded.
         let foreign = events.extract_if(.., |event| self.tenant.is_some() && event.tenant != self.tenant);
         accepted.extend(foreign.map(|detailed| detailed.event));
@@ -183,7 +186,8 @@ impl Endpoint {
 
     /// Returns the request's size.
     async fn send_batch(&self, events: &[Detailed]) -> Result<usize, Refusal> {
-        let (config, cluster) = (&self.config, &self.runtime.config.node.cluster_id);
+        let config = &self.config;
+        let cluster = &self.runtime.config.node.cluster_id;
         let mut answer = self
             .post(&config.url, Vec::new(), body::batch(cluster, events))
             .await;
@@ -253,7 +257,8 @@ impl Endpoint {
         body: Vec<u8>,
     ) -> Result<usize, Refusal> {
         let post = |key: Option<Vec<u8>>| {
-            let (headers, body) = (headers.clone(), body.clone());
+            let headers = headers.clone();
+            let body = body.clone();
             Box::pin(async move {
                 self.poster
                     .post(

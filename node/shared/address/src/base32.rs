@@ -5,7 +5,9 @@ const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 /// Encodes bytes.
 #[must_use]
 pub fn encode(bytes: &[u8]) -> String {
-    let (mut text, mut pending, mut bits) = (String::with_capacity(52), 0_usize, 0);
+    let mut text = String::with_capacity(52);
+    let mut pending = 0_usize;
+    let mut bits = 0;
     for byte in bytes {
         pending = (pending & 0xff) << 8 | usize::from(*byte);
         bits += 8;
@@ -26,7 +28,9 @@ pub fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
     if text.len() != (N * 8).div_ceil(5) {
         return None;
     }
-    let (mut key, mut pending, mut bits) = (Vec::with_capacity(N), 0_u16, 0);
+    let mut key = Vec::with_capacity(N);
+    let mut pending = 0_u16;
+    let mut bits = 0;
     for character in text.bytes() {
         let digit = match character {
             b'a'..=b'z' => character - b'a',

@@ -28,7 +28,8 @@ fn names_are_not_taken_for_addresses() {
 proptest! {
     #[test]
     fn both_forms_name_the_same_account(key: [u8; 32], route in proptest::option::of("[!-~]{0,20}")) {
-        let (id, checksummed) = (to_id(&key), to_checksummed(&key));
+        let id = to_id(&key);
+        let checksummed = to_checksummed(&key);
         let parsed = Parsed { key, route: route.as_deref() };
         for text in [parsed.with_id(), parsed.with_checksum(), format!(" {}\n", parsed.with_checksum())] {
             prop_assert_eq!(parse(&text), Ok(parsed));

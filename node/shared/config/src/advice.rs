@@ -255,7 +255,8 @@ mod tests {
         };
         let open = "registration = 'open'\nquotas.stored_bytes_per_account_max = 0";
         assert_eq!(advice(&[], open), [("TIM-N194", true), ("TIM-N195", true)]);
-        let (unsafe_default, listed) = (("accounts.registration", "open"), ("tenants.listed_only", "true"));
+        let unsafe_default = ("accounts.registration", "open");
+        let listed = ("tenants.listed_only", "true");
         let issuer = ("accounts.jwt.issuer", "idp");
         assert_eq!(
             advice(&[unsafe_default, issuer], "jwt = {}"),
@@ -267,7 +268,8 @@ mod tests {
 
     #[test]
     fn only_settings_for_other_networks_expose_a_node() {
-        let (tls, network) = (("listeners.client.tls", "true"), ("federation.network", "n"));
+        let tls = ("listeners.client.tls", "true");
+        let network = ("federation.network", "n");
         for sign in [SAFE[0], tls, network, ("listeners.trusted_proxies", "10.0.0.0/8")] {
             assert!(config(&[sign]).exposed_by().is_some(), "{sign:?}");
         }

@@ -214,7 +214,8 @@ impl S3 {
             ("secret_access_key_file", &self.secret_access_key_file, true),
             ("session_token_file", &self.session_token_file, false),
         ] {
-            let (key, is_set) = (format!("{section}.{key}"), !file.as_os_str().is_empty());
+            let key = format!("{section}.{key}");
+            let is_set = !file.as_os_str().is_empty();
             if is_static && is_required && !is_set {
                 return Err(LoadError::missing(&key));
             }

@@ -63,7 +63,8 @@ impl Backup {
                 };
             }
             _ => {
-                let (shown, valid) = (crate::shown_address(place), "a directory, or s3://BUCKET/PREFIX");
+                let shown = crate::shown_address(place);
+                let valid = "a directory, or s3://BUCKET/PREFIX";
                 return Err(LoadError::invalid("the place of the backup", &shown, valid));
             }
         }

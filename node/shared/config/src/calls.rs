@@ -58,7 +58,8 @@ impl Calls {
 /// One malformed URL would make browsers refuse all of them.
 fn check_urls(key: &str, urls: &[String], scheme: &str) -> Result<(), LoadError> {
     if urls.len() > URLS_MAX {
-        let (count, valid) = (format!("{} URLs", urls.len()), format!("at most {URLS_MAX}"));
+        let count = format!("{} URLs", urls.len());
+        let valid = format!("at most {URLS_MAX}");
         return Err(LoadError::invalid(key, &count, &valid));
     }
     let Some(url) = urls.iter().find(|url| !is_url(url, scheme)) else {

@@ -212,7 +212,8 @@ impl Federation {
             text.split_once('=')
                 .is_some_and(|(cluster, root)| is_cluster_id(cluster) && is_cluster_id(root))
         })?;
-        let (ranges, range) = (&self.private_networks, "a CIDR range such as 10.0.0.0/8");
+        let ranges = &self.private_networks;
+        let range = "a CIDR range such as 10.0.0.0/8";
         check_each("private_networks", ranges, range, |text| {
             text.parse::<IpNet>().is_ok()
         })?;
@@ -334,7 +335,8 @@ mod tests {
 
     #[test]
     fn one_node_runs_the_directory_and_data_centers_do_not_federate() {
-        let (by_ordinal, named) = (section(""), section("directory_node = 'berlin'"));
+        let by_ordinal = section("");
+        let named = section("directory_node = 'berlin'");
         let runs = |section: &Federation| {
             ["chat-0", "chat-10", "berlin"].map(|name| section.is_directory_node(name))
         };

@@ -213,7 +213,9 @@ impl Listeners {
     /// A certificate needs a key, and a listener with TLS enabled: configuring one shows that plain text is not
     /// intended.
     fn validate_certificates(&self) -> Result<(), LoadError> {
-        let (client, admin, server_api) = (&self.client, &self.admin, &self.server_api);
+        let client = &self.client;
+        let admin = &self.admin;
+        let server_api = &self.server_api;
         for (section, tls, certificate, key) in [
             ("client", client.tls, &client.certificate_file, &client.key_file),
             ("admin", admin.tls, &admin.certificate_file, &admin.key_file),

@@ -126,7 +126,8 @@ pub fn load(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result
 pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result<NodeConfig, LoadError> {
     let defaults = Figment::from(Serialized::defaults(NodeConfig::default()));
     let variables = read_variables(environment, &defaults);
-    let (mut sources, mut trees) = (Vec::new(), Vec::new());
+    let mut sources = Vec::new();
+    let mut trees = Vec::new();
     for file in files {
         let (content, tree) = read(file)?;
         trees.push(resolve_aliases(tree));
@@ -257,7 +258,8 @@ fn place_of(error: &figment::Error, files: &[(&Path, String)], variables: &[Vari
 
 fn line_of(content: &str, path: &[String]) -> Option<usize> {
     let root = DeValue::Table(toml::de::DeTable::parse(content).ok()?.into_inner());
-    let (mut value, mut offset) = (&root, None);
+    let mut value = &root;
+    let mut offset = None;
     for part in path {
         let inner = match value {
             DeValue::Array(_) => value.get(part.parse::<usize>().ok()?)?,

@@ -23,7 +23,9 @@ fn inodes(table: &str, port: u16, is_tcp: bool) -> impl Iterator<Item = &str> {
     let suffix = format!(":{port:04X}");
     table.lines().skip(1).filter_map(move |line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        let (local, state, inode) = (fields.get(1)?, fields.get(3)?, fields.get(9)?);
+        let local = fields.get(1)?;
+        let state = fields.get(3)?;
+        let inode = fields.get(9)?;
         (local.ends_with(&suffix) && (!is_tcp || *state == LISTENING)).then_some(*inode)
     })
 }

@@ -102,7 +102,8 @@ impl NodeConfig {
     /// # Errors
     /// A list of the recorded settings that this configuration omits.
     pub fn protections(&self, recorded: &BTreeSet<u16>) -> Result<BTreeSet<u16>, String> {
-        let (mut next, mut omitted) = (recorded.clone(), Vec::new());
+        let mut next = recorded.clone();
+        let mut omitted = Vec::new();
         next.retain(|number| !DOMAIN_NUMBERS.contains(number));
         for Protection {
             number,

@@ -204,7 +204,8 @@ impl Provider {
     }
 
     fn validate_redirects(&self) -> Result<(), LoadError> {
-        let (url, page) = (self.redirect_url.as_str(), sign_on::page_path(&self.tenant));
+        let url = self.redirect_url.as_str();
+        let page = sign_on::page_path(&self.tenant);
         let separator = if self.tenant.is_empty() { '?' } else { '&' };
         let own = format!("{page}{separator}provider={}", self.id);
         let is_for_apps = url.is_empty() && !self.app_redirect_urls.is_empty();

@@ -132,7 +132,8 @@ impl<T: Clone + PartialEq> Reloaded<T> {
         trial: fn(&R) -> Trial,
     ) -> Result<R, String> {
         // In this order, so that a concurrent adoption cannot hide the new value.
-        let (new, kept) = (self.replacement(), self.current()?);
+        let new = self.replacement();
+        let kept = self.current()?;
         let Some(new) = new else {
             return Ok(request(kept).await);
         };

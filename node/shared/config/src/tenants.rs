@@ -169,7 +169,8 @@ impl Tenants {
         }
         let lengths = u64::from(self.listed_only)..=LIST_MAX;
         LoadError::in_range("the length of tenants.list", self.list.len() as u64, lengths)?;
-        let (mut domains, mut queues) = (BTreeSet::new(), BTreeMap::new());
+        let mut domains = BTreeSet::new();
+        let mut queues = BTreeMap::new();
         let mut issuers = BTreeSet::from([(&accounts.jwt.issuer, &accounts.jwt.audience)]);
         for entry in &self.list {
             let place = |error: LoadError| error.in_tenant(&entry.domain);
@@ -277,7 +278,8 @@ fn require<T: Default + PartialEq>(key: &str, is_set: bool, table: &T) -> Result
 impl TenantQuotas {
     fn validate(&self) -> Result<(), LoadError> {
         let range = LoadError::in_range;
-        let (messages, sessions) = (self.messages_per_second.into(), self.sessions_max.into());
+        let messages = self.messages_per_second.into();
+        let sessions = self.sessions_max.into();
         range("quotas.messages_per_second", messages, 0..=1_000_000)?;
         range("quotas.sessions_max", sessions, 0..=100_000_000)?;
         let stored = self.stored_bytes_per_account_max.unwrap_or(0);

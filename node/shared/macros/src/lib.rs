@@ -258,7 +258,8 @@ impl VisitMut for AssociatedTypes<'_> {
             && path.segments.len() == 2
             && path.segments[0].ident == "Self"
         {
-            let (trait_path, name) = (self.0, &path.segments[1]);
+            let trait_path = self.0;
+            let name = &path.segments[1];
             *visited = parse_quote!(<Self as #trait_path>::#name);
         }
         visit_mut::visit_type_mut(self, visited);

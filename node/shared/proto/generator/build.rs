@@ -68,7 +68,8 @@ fn layouts(pool: &DescriptorPool) -> Result<String, Box<dyn Error>> {
         let files = pool.files();
         for file in files.filter(|file| file.package_name() == format!("tim.{package}.v1")) {
             for message in file.messages() {
-                let (name, layout) = (message.name(), layout(&message, DEPTH_MAX)?);
+                let name = message.name();
+                let layout = layout(&message, DEPTH_MAX)?;
                 code += &format!(
                     "impl Bounded for crate::{package}::v1::{name} {{ const LAYOUT: Layout = {layout}; }}\n"
                 );

@@ -118,7 +118,8 @@ mod tests {
     fn nested_fields_count_and_unknown_groups_do_not_hide_them() {
         // The shipment is one field, and each head is two.
         let request = |records: usize| {
-            let (mid, id) = (1, Bytes::new());
+            let mid = 1;
+            let id = Bytes::new();
             let shipment = Shipment {
                 heads: vec![EventId { mid, id }; 10],
                 records: vec![Bytes::new(); records],

@@ -90,7 +90,10 @@ impl TraceContext {
     /// Reads a `traceparent` header's value.
     pub fn parse(traceparent: &str) -> Option<Self> {
         let mut parts = traceparent.split('-');
-        let (_version, trace, span, flags) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+        let _version = parts.next()?;
+        let trace = parts.next()?;
+        let span = parts.next()?;
+        let flags = parts.next()?;
         Self::from_parts(
             &TraceId::from_hex(trace).ok()?.to_bytes(),
             &SpanId::from_hex(span).ok()?.to_bytes(),

@@ -31,7 +31,8 @@ pub enum UnreadableCall {
 
 impl UnreadableCall {
     fn field(name: &str, reason: impl Into<String>) -> Self {
-        let (name, reason) = (name.to_owned(), reason.into());
+        let name = name.to_owned();
+        let reason = reason.into();
         Self::Field { name, reason }
     }
 }

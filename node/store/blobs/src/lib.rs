@@ -115,7 +115,8 @@ impl Blobs {
     /// # Errors
     /// If the store is unreachable, refuses one of the requests or returns other content.
     pub async fn probe(&self, name: &str) -> Result<(), Error> {
-        let (store, path) = (self.store(), self.path(name));
+        let store = self.store();
+        let path = self.path(name);
         store.put(&path, PROBE_CONTENT.into()).await?;
         let content = async { store.get(&path).await?.bytes().await }.await;
         self.delete(name, None).await?;

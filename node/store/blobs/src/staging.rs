@@ -71,7 +71,8 @@ impl<'a> Staging<'a> {
     /// # Errors
     /// If the store fails, after which the part may exist.
     pub async fn write(&self, id: u64, content: &[u8]) -> Result<(), Error> {
-        let (name, key) = (part_name(&self.name, id), self.key(b"part", &[id]));
+        let name = part_name(&self.name, id);
+        let key = self.key(b"part", &[id]);
         let mut writer = Writer::whole(self.blobs, &name, key, content.len() as u64)?;
         writer.write(content).await?;
         writer.finish().await.map(drop)
@@ -86,7 +87,8 @@ impl<'a> Staging<'a> {
         id: u64,
         length: u64,
     ) -> Result<BoxStream<'static, Result<Bytes, Error>>, Error> {
-        let (name, key) = (part_name(&self.name, id), self.key(b"part", &[id]));
+        let name = part_name(&self.name, id);
+        let key = self.key(b"part", &[id]);
         self.blobs.read(&name, &key, length, 0..length).await
     }
 
@@ -136,7 +138,8 @@ impl<'a> Staging<'a> {
     /// # Errors
     /// If the store fails.
     pub async fn is_assembled(&self, ids: &[u64]) -> Result<bool, Error> {
-        let (key, end) = (self.file_key(ids), self.size.saturating_sub(1)..self.size);
+        let key = self.file_key(ids);
+        let end = self.size.saturating_sub(1)..self.size;
         let read = async {
             self.blobs
                 .read(&self.name, &key, self.size, end)

@@ -71,7 +71,8 @@ async fn ranges_at_chunk_and_part_boundaries_round_trip() {
 #[tokio::test]
 async fn modified_reordered_and_truncated_files_are_detected() {
     let (blobs, directory) = open();
-    let (size, path) = (3 * CHUNK_BYTES, directory.path().join("file"));
+    let size = 3 * CHUNK_BYTES;
+    let path = directory.path().join("file");
     let content = content(size);
     let other_key = write(&blobs, &content).await;
     let key = write(&blobs, &content).await;
@@ -132,8 +133,10 @@ async fn delete_removes_the_staged_file_of_a_crashed_writer() {
 #[tokio::test]
 async fn overlapping_assemblies_write_the_same_file_and_other_parts_get_another_key() {
     let (blobs, directory) = open();
-    let (size, part) = ((1 << 20) + 5, 1 << 20);
-    let (content, staging) = (content(size), blobs.staging("file", &[7; 32], size));
+    let size = (1 << 20) + 5;
+    let part = 1 << 20;
+    let content = content(size);
+    let staging = blobs.staging("file", &[7; 32], size);
     for (id, bytes) in [
         (1, &content[..part]),
         (2, &content[part..]),
@@ -145,7 +148,9 @@ async fn overlapping_assemblies_write_the_same_file_and_other_parts_get_another_
     assert_ne!(stored("file.0000000000000002"), stored("file.0000000000000003"));
     assert_ne!(staging.file_key(&[1, 2]), staging.file_key(&[1, 3]));
 
-    let (ids, mut writers, mut results) = ([1, 2], Vec::new(), Vec::new());
+    let ids = [1, 2];
+    let mut writers = Vec::new();
+    let mut results = Vec::new();
     for _ in 0..3 {
         writers.push(staging.begin(&ids).await.unwrap());
     }

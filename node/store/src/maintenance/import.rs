@@ -145,7 +145,8 @@ pub async fn commit(
         tim.database.name = database.name().as_str(),
         messaging.batch.message_count = count,
     );
-    let (prepared, options) = (&prepared[..], &options);
+    let prepared = &prepared[..];
+    let options = &options;
     database
         .transact(options.access(), async |transaction| {
             commit_in(transaction, prepared, *options).await
@@ -198,7 +199,8 @@ async fn commit_in(
     results.extend(admitted.into_iter().map(|admitted| admitted.map(|()| Vec::new())));
     let mut writes = Writes::default();
     for (index, (found, versions)) in order.into_iter().zip(loaded) {
-        let (one, before) = (&prepared[index], found.state.clone());
+        let one = &prepared[index];
+        let before = found.state.clone();
         let decision = decide(found, &one.import.changes, options.rules);
         if options.writes {
             writes.add(

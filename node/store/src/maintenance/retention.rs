@@ -161,7 +161,8 @@ pub async fn page(
 #[tim_macros::boxed]
 pub async fn trim_batch(database: &Database, page: &mut TrimmedPage) {
     let batch = &page.take_batch();
-    let (hosted, now_ns) = (&page.addresses, page.now_ns);
+    let hosted = &page.addresses;
+    let now_ns = page.now_ns;
     let Some(first) = batch.first() else {
         if let Some(retained) = page.grants.pop()
             && let Err(error) = grant::trim(database, &retained).await
@@ -310,7 +311,8 @@ result_columns! {
 type Oldest = (u64, i64);
 
 fn candidate(row: &Scanned, retention: &Retention, now_ns: i64) -> Option<Candidate> {
-    let (head, relations) = (row.head, row.relations);
+    let head = row.head;
+    let relations = row.relations;
     let (oldest, kind) = row.oldest?;
     let is_room = relations & ROOM_RELATIONS != 0;
     // Only the system writes to its conversations.

@@ -131,7 +131,8 @@ async fn sampled<T: FromColumns + Send>(
 fn ranges_by_database(map: &PartitionMap) -> BTreeMap<DatabaseName, Vec<SlotRange>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for range in map.ranges() {
-        let (from, until) = (range.from, map.end_of(range.from));
+        let from = range.from;
+        let until = map.end_of(range.from);
         all.entry(range.database.clone())
             .or_default()
             .push(SlotRange { from, until });

@@ -180,7 +180,8 @@ async fn commit_one_by_one(
     now: AppendTime,
 ) -> Result<Vec<ConversationOutcome>, StoreError> {
     let mut outcomes = Vec::with_capacity(batches.len());
-    let (mut any_succeeded, mut database_error) = (false, None);
+    let mut any_succeeded = false;
+    let mut database_error = None;
     for batch in batches {
         let appended = async {
             let prepared = prepare_batch(database, batch)?;
@@ -374,7 +375,8 @@ impl Locked<'_> {
         now: AppendTime,
         writes: &mut write::Writes,
     ) -> Result<ConversationOutcome, StoreError> {
-        let (loaded, place) = (self.loaded, self.place);
+        let loaded = self.loaded;
+        let place = self.place;
         if let Err(refusal) = &loaded.admitted[place] {
             return Ok(ConversationOutcome::Fenced(refusal.clone()));
         }
@@ -441,7 +443,8 @@ impl Locked<'_> {
         peers: Option<&[DataCenterNumber]>,
         writes: &mut write::Writes,
     ) -> Result<ConversationOutcome, StoreError> {
-        let (loaded, place) = (self.loaded, self.place);
+        let loaded = self.loaded;
+        let place = self.place;
         match decision {
             Decision::Conflict { known } => Ok(ConversationOutcome::Conflict { known }),
             Decision::Apply {

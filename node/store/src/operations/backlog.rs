@@ -45,7 +45,8 @@ async fn first_entries_in(
     transaction: &mut Transaction,
     ranges: &[(ConversationId, Epoch, Seq, u64)],
 ) -> Result<Vec<Vec<Entry>>, StoreError> {
-    let (mut uses, mut keys) = (Vec::new(), Vec::new());
+    let mut uses = Vec::new();
+    let mut keys = Vec::new();
     for (id, epoch, ..) in ranges {
         uses.push((placement::slot(&id.0), *epoch));
         keys.push(transaction.database.keys().conversation(id));

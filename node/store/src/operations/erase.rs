@@ -119,10 +119,8 @@ async fn scrub_replica(
     if state.replica.is_none() {
         return Ok(false);
     }
-    let (slot, key) = (
-        placement::slot(&conversation.0),
-        transaction.database.keys().conversation(conversation),
-    );
+    let slot = placement::slot(&conversation.0);
+    let key = transaction.database.keys().conversation(conversation);
     let differs = replica::update(transaction, slot, &key, |replica| {
         replica.remove_account(account, room)
     });

@@ -33,7 +33,8 @@ pub async fn entries_around(
         after: query.after,
         until: end,
     };
-    let (skipped, kept) = (within(Reading::InHistory), within(Reading::OutsideHistory));
+    let skipped = within(Reading::InHistory);
+    let kept = within(Reading::OutsideHistory);
     let following = Piece {
         reading: Reading::Delivery,
         after: end,

@@ -153,7 +153,8 @@ async fn page_in(
 ) -> Result<(Vec<Entry>, bool), StoreError> {
     let limit = query.limit.min(MAX_ENTRIES) as usize;
     let base = replica.as_ref().map(|replica| replica.base);
-    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
     let mut up_to = events::newest_mid(&query);
     let filter = match &replica {
         Some(replica) => event_filter(transaction, &query.conversation, replica, visibility).await?,

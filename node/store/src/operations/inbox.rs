@@ -155,7 +155,8 @@ async fn summaries_in(
 
 fn decode(key: Key, fields: [i64; 7]) -> Result<Summary, DbErr> {
     let [head, version, timestamp_ns, relations, trimmed, own, other] = fields;
-    let (relations, own): (i16, u64) = (narrow(relations)?, narrow(own)?);
+    let relations: i16 = narrow(relations)?;
+    let own: u64 = narrow(own)?;
     let (relationship, peer_version) = match read::decode_relations(relations)? {
         Some(relations) => (Relationship::Direct(relations), narrow(other)?),
         None => {

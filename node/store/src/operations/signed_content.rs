@@ -106,10 +106,8 @@ pub(crate) async fn erase_bodies(
     proof: Erasure,
     usage: &mut UsageChanges,
 ) -> Result<(), StoreError> {
-    let (body, condition) = (
-        Body::Erased(proof),
-        "conversation = ? AND message = ? AND erased = 0",
-    );
+    let body = Body::Erased(proof);
+    let condition = "conversation = ? AND message = ? AND erased = 0";
     loop {
         let values = params![conversation, group];
         let mut piece = transaction

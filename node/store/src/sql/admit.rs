@@ -171,7 +171,9 @@ pub(crate) fn admit_rows_text(engine: Engine, table: &Table, n_keys: usize, colu
         keys.push(column.as_key_column());
         equal.push(format!("t.{0} = k.{0}", column.name));
     }
-    let (keys, join, equal) = (key_rows(engine, &keys), join(engine), equal.join(" AND "));
+    let keys = key_rows(engine, &keys);
+    let join = join(engine);
+    let equal = equal.join(" AND ");
     format!(
         "SELECT k.place, {columns} FROM {keys} {join} {} t ON {equal}",
         table.name

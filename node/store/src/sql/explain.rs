@@ -138,8 +138,10 @@ impl Database {
             }
             Engine::MySql => {
                 let text = |name: &str| row.try_get::<Option<String>>("", name);
-                let (table, how) = (text("table")?, text("type")?);
-                let (key, extra) = (text("key")?, text("Extra")?);
+                let table = text("table")?;
+                let how = text("type")?;
+                let key = text("key")?;
+                let extra = text("Extra")?;
                 let shown = [&table, &how, &key, &extra].map(|cell| cell.as_deref().unwrap_or("-"));
                 let whole = matches!(how.as_deref(), Some("ALL" | "index"));
                 (

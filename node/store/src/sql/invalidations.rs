@@ -155,7 +155,8 @@ impl Written {
 
     /// Skips the ranges that `fences` do not serve, which a repartition is filling or emptying.
     pub(crate) fn into_record(self, fences: &[Fence]) -> Record {
-        let (derived, mut record) = (self.kinds.into_inner() & !self.reported, self.record);
+        let derived = self.kinds.into_inner() & !self.reported;
+        let mut record = self.record;
         for kind in KINDS.into_iter().filter(|kind| derived & bits(&[*kind]) != 0) {
             for (slot, hash) in &self.taken {
                 if fences

@@ -108,7 +108,8 @@ impl Transaction {
 
     /// [`Self::check_key_state`] for its three columns.
     pub(crate) fn adopt_key_state(&self, row: Option<(i64, i64, u64)>) -> Result<KeyState, StoreError> {
-        let (database, mut state) = (&self.database, KeyState::INITIAL);
+        let database = &self.database;
+        let mut state = KeyState::INITIAL;
         if let Some((required, active, completed)) = row {
             (state.required, state.active) = database.adopt_key(Some(required), Some(active))?;
             state.completed = completed as u32;

@@ -392,7 +392,8 @@ mod tests {
         assert_eq!(keys(1).account(&alice), keys(1).account(&alice));
         assert_ne!(keys(1).account(&alice), keys(2).account(&alice));
         assert_ne!(keys(1).account(&alice), keys(1).token(b"alice"));
-        let (ab, a) = (AccountId::new("ab").unwrap(), AccountId::new("a").unwrap());
+        let ab = AccountId::new("ab").unwrap();
+        let a = AccountId::new("a").unwrap();
         let conversation = ConversationId([1; 16]);
         let hash = ContentHash([2; 16]);
         assert_ne!(
@@ -409,7 +410,8 @@ mod tests {
     #[test]
     fn ids_stay_the_same_when_a_generation_is_added() {
         let alice = AccountId::new("alice").unwrap();
-        let (old, new) = (Zeroizing::new([1; 32]), Zeroizing::new([2; 32]));
+        let old = Zeroizing::new([1; 32]);
+        let new = Zeroizing::new([2; 32]);
         let both = StorageKeys::new(&[old.clone(), new]).unwrap();
         assert_eq!(both.account(&alice), keys(1).account(&alice));
         assert_eq!(both.check_value(), keys(1).check_value());

@@ -80,7 +80,8 @@ pub(crate) struct Page {
 impl Allowance {
     /// Returns how many of the entries with these lengths fit, and their total size.
     pub(crate) fn take(&self, lengths: impl IntoIterator<Item = usize>) -> (usize, usize) {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for length in lengths {
             let fits = bytes + length <= self.bytes || count < self.least;
             if !fits {

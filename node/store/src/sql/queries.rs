@@ -81,7 +81,9 @@ impl Transaction {
 
     #[tim_macros::boxed]
     async fn rows_together(&self, queries: Vec<Option<Query>>) -> Result<Vec<Vec<QueryResult>>, StoreError> {
-        let (mut texts, mut values, mut is_sent) = (Vec::new(), Vec::new(), Vec::new());
+        let mut texts = Vec::new();
+        let mut values = Vec::new();
+        let mut is_sent = Vec::new();
         for query in queries {
             is_sent.push(query.is_some());
             if let Some(Query { summary, text, value }) = query {

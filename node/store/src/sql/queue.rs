@@ -173,7 +173,8 @@ impl Database {
     /// Waits until this task may take a connection.
     #[tim_macros::boxed]
     pub(crate) async fn connection_permit(&self, access: Access) -> Result<Permit, StoreError> {
-        let (queues, writes) = (&self.inner.queues, access == Access::Write);
+        let queues = &self.inner.queues;
+        let writes = access == Access::Write;
         let queue = queues
             .writer
             .as_ref()

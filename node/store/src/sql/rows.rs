@@ -251,7 +251,8 @@ impl Transaction {
         keys: Vec<Row>,
     ) -> (String, Vec<Value>) {
         let (keys, values) = row_source(self.engine(), matched, keys);
-        let (join, equal) = (join(self.engine()), equality(matched));
+        let join = join(self.engine());
+        let equal = equality(matched);
         (
             format!("SELECT {selected} FROM {keys} {join} {} t ON {equal}", table.name),
             values,

@@ -199,7 +199,8 @@ impl Transaction {
         };
         let mut rows = Vec::new();
         if span.rows > 0 {
-            let (columns, name) = (table.column_list(), table.name);
+            let columns = table.column_list();
+            let name = table.name;
             let text = format!("SELECT {columns} FROM {name} WHERE {}", span.condition);
             let found = self.rows(table.select(), &text, span.values).await?;
             rows = self.database.decode_rows(table, &found)?;
@@ -220,7 +221,8 @@ impl Transaction {
         position: &Position,
         limit: usize,
     ) -> Result<Scanned, StoreError> {
-        let (table, key) = (scan.table, scan.table.key_list());
+        let table = scan.table;
+        let key = scan.table.key_list();
         let (condition, values) = condition(self.engine(), table, scan.range, &position.behind());
         let text = format!(
             "SELECT {key} FROM {} WHERE {condition} ORDER BY {key} LIMIT {limit}",
@@ -285,7 +287,8 @@ impl Transaction {
     }
 
     async fn span_at(&self, scan: Scan, at: InFile) -> Result<Span, StoreError> {
-        let (table, name) = (scan.table, scan.table.name);
+        let table = scan.table;
+        let name = scan.table.name;
         let mut until = Address {
             page: at.next.page.saturating_add(scan.pages).min(at.end),
             item: 0,

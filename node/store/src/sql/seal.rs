@@ -317,7 +317,8 @@ mod tests {
 
     #[test]
     fn version_is_authenticated() {
-        let (keys, row) = (keys(&[1]), [7; 16]);
+        let keys = keys(&[1]);
+        let row = [7; 16];
         for (written, claimed, error) in [
             (1, 2, Unsealable::Broken),
             (2, 1, Unsealable::Broken),

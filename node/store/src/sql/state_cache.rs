@@ -52,7 +52,8 @@ struct Generations {
 
 impl Generations {
     fn take(&mut self, conversation: &Key) -> Option<Cached> {
-        let (older, newer) = (self.old.remove(conversation), self.new.remove(conversation));
+        let older = self.old.remove(conversation);
+        let newer = self.new.remove(conversation);
         self.weight -= newer.as_ref().map_or(0, Cached::weight);
         newer.or(older)
     }
@@ -76,7 +77,8 @@ impl StateCache {
     ) {
         let generations = &mut *self.lock();
         for (conversation, cached) in states {
-            let (conversation, mut cached): (Key, Cached) = ((conversation, rewind_epoch), cached.into());
+            let conversation: Key = (conversation, rewind_epoch);
+            let mut cached: Cached = cached.into();
             if cached.state.version == Version(0) || cached.state.replica.is_some() {
                 continue;
             }

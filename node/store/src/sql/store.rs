@@ -454,7 +454,8 @@ impl Database {
         let database = || self.name().clone();
         let table = place.table.name;
         if plain.len() > MAX_SEALED_BYTES {
-            let (bytes, limit) = (plain.len(), MAX_SEALED_BYTES);
+            let bytes = plain.len();
+            let limit = MAX_SEALED_BYTES;
             return Err(StoreError::TooLarge {
                 database: database(),
                 table,
@@ -575,7 +576,8 @@ impl Database {
 
     /// Converts a driver's error that occurred before the commit.
     pub(crate) fn driver_error(&self, reason: DriverError) -> StoreError {
-        let (database, place) = (self.name().clone(), self.place().to_owned());
+        let database = self.name().clone();
+        let place = self.place().to_owned();
         match reason.fault {
             Fault::Contention => StoreError::Contention {
                 database,

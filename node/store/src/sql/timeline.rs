@@ -247,7 +247,8 @@ impl Database {
     /// Records a committed row.
     pub(crate) fn adopt_timeline(&self, row: Timeline) {
         self.inner.shared.timelines.adopt_ledger(&row.ledger);
-        let (seen, mark) = (&self.inner.timeline, row.mark);
+        let seen = &self.inner.timeline;
+        let mark = row.mark;
         let mut held = seen.row.lock().unwrap_or_else(PoisonError::into_inner);
         // Reads can finish in any order.
         let order = |row: &Timeline| (row.mark, row.repair.completed);
@@ -295,7 +296,8 @@ impl Transaction {
 
     /// Makes the high-water mark rise, and records the first write of a user on each branch. Called before the commit.
     pub(crate) fn note_writes(&self) {
-        let (inner, epoch) = (&self.database.inner, self.rewind_epoch());
+        let inner = &self.database.inner;
+        let epoch = self.rewind_epoch();
         inner.timeline.has_writes.store(true, Ordering::Relaxed);
         if epoch > 0
             && self.written.has_user_data()

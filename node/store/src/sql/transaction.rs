@@ -603,7 +603,8 @@ impl Database {
     ) -> Result<T, StoreError> {
         let mut transaction = self.begin_attempt(access, backoff, permit).await?;
         let unknown_keys = || self.inner.unknown_keys.load(Ordering::Relaxed);
-        let (unknown_before, keys_before) = (unknown_keys(), self.keys().seal.count());
+        let unknown_before = unknown_keys();
+        let keys_before = self.keys().seal.count();
         // An error drops the transaction, which rolls it back before the connection is reused.
         let result = work.run(&mut transaction).await;
         let value = transaction.confirmed(result).await?;

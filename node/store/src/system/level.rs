@@ -27,7 +27,8 @@ pub async fn replace(
             .transact(Access::Write, async |transaction| {
                 let text = "UPDATE tim_binding SET schema_minimum = schema_minimum + ? \
                     WHERE id = 1 AND schema_minimum >= ? AND schema_minimum < ?";
-                let (from, to) = (migration::encode_level(expected), migration::encode_level(wanted));
+                let from = migration::encode_level(expected);
+                let to = migration::encode_level(wanted);
                 let values = params![to - from, from, from + LEVEL_FIELD];
                 transaction
                     .run(summary("UPDATE", "tim_binding"), text, values)

@@ -269,10 +269,8 @@ pub(crate) async fn find(
     id: &AccountId,
     suffix: &str,
 ) -> Result<Option<Stored>, StoreError> {
-    let (slot, key) = (
-        placement::slot(id.as_bytes()),
-        transaction.database.keys().account(id),
-    );
+    let slot = placement::slot(id.as_bytes());
+    let key = transaction.database.keys().account(id);
     let row = transaction
         .find_with::<entity::Account>((slot, key), suffix)
         .await?;

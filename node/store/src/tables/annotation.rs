@@ -55,7 +55,8 @@ pub(crate) fn decrypt(
     sealed: Vec<u8>,
 ) -> Result<Annotations, StoreError> {
     let plain = database.open_sealed(place(&ANNOTATION, &[conversation]), sealed)?;
-    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&ANNOTATION));
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&ANNOTATION);
     let (stored, mut annotations): (Seq, Annotations) = fields.required().map_err(undecodable)?;
     if stored != seq {
         return Err(database.corrupt(&ANNOTATION, "the value belongs to another message"));
@@ -93,7 +94,8 @@ pub(crate) fn encode_row(database: &Database, row: &AnnotationRow) -> Result<ent
 /// Stores changed rows under their next version, and deletes those that have become empty. The caller holds the locks of
 /// their conversations.
 pub(crate) async fn write(transaction: &mut Transaction, rows: Vec<AnnotationRow>) -> Result<(), StoreError> {
-    let (mut deleted, mut updated) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut updated = Vec::new();
     for row in rows {
         // A repartition does not copy deletions, so there an empty row stays until retention removes it.
         if row.annotations.is_empty() && transaction.is_quiet(row.slot) {

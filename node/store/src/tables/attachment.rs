@@ -237,7 +237,8 @@ pub fn stored(store: &Store, row: &[Cell]) -> Option<StoredFile> {
         .open(place(&keys), sealed.as_bytes().to_vec())
         .ok()?;
     let attachment: Attachment = Fields(&plain).required().ok()?;
-    let (id, size) = (attachment.id, attachment.size);
+    let id = attachment.id;
+    let size = attachment.size;
     match attachment.state {
         AttachmentState::Stored { key, .. } => Some(StoredFile { id, key, size }),
         _ => None,
@@ -332,7 +333,8 @@ fn encrypt_attachment(database: &Database, key: Key, attachment: &Attachment) ->
 fn attachment_of(database: &Database, row: &QueryResult) -> Result<Attachment, StoreError> {
     let (account, attachment, sealed, version): (RowKey, RowKey, Sealed, i64) = database.decode(row)?;
     let plain = database.open_sealed(place(&[&account, &attachment]), sealed)?;
-    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&ATTACHMENT));
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&ATTACHMENT);
     let record: Attachment = fields.required().map_err(undecodable)?;
     Ok(Attachment {
         version,

@@ -171,7 +171,8 @@ async fn pool_bytes_in(
     pool: Pool,
     from: Slot,
 ) -> Result<(u64, Slot), StoreError> {
-    let (sizes, rows) = ("COALESCE(SUM(size), 0)", format!("{ROW_BYTES} * COUNT(*)"));
+    let sizes = "COALESCE(SUM(size), 0)";
+    let rows = format!("{ROW_BYTES} * COUNT(*)");
     let sums: Vec<(&'static Table, String)> = match pool {
         Pool::Attachments => vec![(&ATTACHMENT, sizes.to_owned())],
         Pool::Mailboxes => vec![(&MAILBOX_ENTRY, format!("{sizes} + {rows}")), (&MAILBOX, rows)],
@@ -182,7 +183,8 @@ async fn pool_bytes_in(
     }
     let mut bytes = 0;
     for (table, sum) in sums {
-        let (sum, name) = (transaction.as_integer(&sum), table.name);
+        let sum = transaction.as_integer(&sum);
+        let name = table.name;
         let text = format!("SELECT {sum} FROM {name} WHERE slot >= ? AND slot < ?");
         bytes += transaction.number(table, &text, range.values()).await?;
     }

@@ -171,7 +171,8 @@ async fn write_in(
         .enumerate()
         .map(|(place, admitted)| {
             admitted?;
-            let (advance, key) = (&advances[place], rows[place]);
+            let advance = &advances[place];
+            let key = rows[place];
             if is_moved[place] {
                 moved.push(advance);
                 return Ok(Advanced::Moved);

@@ -82,7 +82,8 @@ pub async fn list(
     recipient: &AccountId,
     sessions: &[(AccountId, String)],
 ) -> Result<Vec<Grant>, StoreError> {
-    let (of, account) = (database.key_of(conversation), database.keys().account(recipient));
+    let of = database.key_of(conversation);
+    let account = database.keys().account(recipient);
     let pair = |(sender, session): &(AccountId, String)| {
         let session = database.keys().session(conversation, sender, session);
         [NO_KEY, account].map(|account| primary_key(of, &session, &account))

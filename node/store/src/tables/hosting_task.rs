@@ -214,7 +214,8 @@ pub(crate) async fn queue_in(transaction: &mut Transaction, tasks: &[Task]) -> R
         .collect();
     let keys = Vec::from_iter(keyed.keys().copied());
     let stored = transaction.lock_all::<entity::HostingTask>(&keys).await?;
-    let (mut rows, now_ms) = (Vec::with_capacity(keyed.len()), now_ms());
+    let mut rows = Vec::with_capacity(keyed.len());
+    let now_ms = now_ms();
     for (key, task) in keyed {
         let version = stored.get(&key).map_or(0, |row| row.version);
         rows.push(task_row(

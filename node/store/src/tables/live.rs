@@ -125,7 +125,8 @@ async fn live_rows<T: FromColumns>(
             join = join(transaction.engine()),
         )
     });
-    let (mut rows, mut rooms) = (BTreeMap::new(), BTreeSet::new());
+    let mut rows = BTreeMap::new();
+    let mut rooms = BTreeSet::new();
     for (index, code, row) in transaction.fetch::<(usize, i16, T)>(query).await? {
         if let Some(kind) = EntryKind::from_code(code).filter(|kind| kind.has_content()) {
             rooms.extend(kind.ends_with_room().then_some(wanted[index].0.0));

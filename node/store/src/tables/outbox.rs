@@ -327,7 +327,8 @@ pub(crate) fn event_of(
     let Some(happened) = announce.of(conversation, stored) else {
         return Ok(None);
     };
-    let (id, at_ns) = (stored.entry.key.0, stored.entry.timestamp_ns);
+    let id = stored.entry.key.0;
+    let at_ns = stored.entry.timestamp_ns;
     let slot = placement::slot(&conversation.0);
     event_row(database, slot, id, announce.recipient().code(), at_ns, &happened).map(Some)
 }
@@ -481,7 +482,8 @@ pub(crate) async fn announce_report(
     if !announce.reports {
         return Ok(());
     }
-    let (target, at_ns) = (announce.recipient().code(), now_ms.saturating_mul(1_000_000));
+    let target = announce.recipient().code();
+    let at_ns = now_ms.saturating_mul(1_000_000);
     let row = event_row(&transaction.database, slot, id, target, at_ns, event)?;
     transaction.insert_new(vec![row]).await
 }

@@ -87,7 +87,8 @@ pub async fn change(
 ) -> Result<Peer, StoreError> {
     database
         .transact(Access::Write, async |transaction| {
-            let (id, lock) = (&cluster.0, transaction.row_lock());
+            let id = &cluster.0;
+            let lock = transaction.row_lock();
             transaction.admit_one(id, epoch, Access::Write).await?;
             let (contents, version) = peer_row(transaction, id, lock, decode_peer).await?;
             let before = peer_of(database, cluster, contents)?;

@@ -87,7 +87,8 @@ pub async fn change(
     database
         .transact(Access::Write, async |transaction| {
             let admitted = transaction.admit(uses, Access::Write).await?;
-            let (mut devices, mut applied) = (Vec::new(), Vec::new());
+            let mut devices = Vec::new();
+            let mut applied = Vec::new();
             for (((device, change), _), admitted) in changes.iter().zip(&admitted) {
                 if admitted.is_ok() {
                     devices.push(device);
@@ -260,7 +261,8 @@ async fn apply(
         });
         one.after = update(index, one.after.take());
     }
-    let (mut deleted, mut written) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut written = Vec::new();
     for one in locked.into_values() {
         if one.after.is_none() && transaction.is_quiet(placement::slot(one.device.account.as_bytes())) {
             deleted.extend(one.row);

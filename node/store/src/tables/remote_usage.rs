@@ -242,7 +242,8 @@ async fn write_rows(
     }
     let keys: Vec<_> = rows.keys().map(Key::primary).collect();
     let stored = transaction.lock_all::<entity::RemoteUsage>(&keys).await?;
-    let (mut new, mut changed) = (Vec::new(), Vec::new());
+    let mut new = Vec::new();
+    let mut changed = Vec::new();
     for (Key(slot, subject, item), (payer, bytes)) in rows {
         let before = stored.get(&(slot, subject, item));
         let row = entity::RemoteUsage {
@@ -302,7 +303,8 @@ async fn count_older_events_in(
     let condition = "slot = ? AND conversation = ? AND event > ?";
     let piece = transaction.find_piece(condition, "event", values).await?;
     let last = piece.rows.last().map(|row: &entity::SignedEvent| row.event.0);
-    let (mut changes, mut rows) = (UsageChanges::default(), Vec::new());
+    let mut changes = UsageChanges::default();
+    let mut rows = Vec::new();
     for mut event in piece
         .rows
         .iter()

@@ -77,7 +77,8 @@ pub(crate) fn decode(
     version: i64,
 ) -> Result<StoredReplica, StoreError> {
     let plain = database.open_sealed(place(&REPLICA, &[conversation]), sealed)?;
-    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&REPLICA));
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&REPLICA);
     let (conversation, mut replica): (ConversationId, Replica) = fields.required().map_err(undecodable)?;
     replica.registers.settings = fields.added().map_err(undecodable)?;
     replica.is_signed = fields.added().map_err(undecodable)?;

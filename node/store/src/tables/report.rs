@@ -253,11 +253,13 @@ fn encrypt(
 
 fn decode(database: &Database, row: &entity::Report) -> Result<Filed, StoreError> {
     let plain = database.open_sealed(place(&REPORT, &row_keys(row)), row.sealed.clone())?;
-    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&REPORT));
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&REPORT);
     let mut report: AbuseReport = fields.required().map_err(undecodable)?;
     let resolution = fields.required().map_err(undecodable)?;
     report.details = fields.added().map_err(undecodable)?;
-    let (Slot(slot), key) = (row.slot.0, row.report.0);
+    let Slot(slot) = row.slot.0;
+    let key = row.report.0;
     Ok(Filed {
         id: ReportId { slot, key },
         created_ms: row.created_ms,
@@ -280,7 +282,8 @@ async fn file_in(
     let keys = transaction.database.keys();
     let mut encoded = postcard::to_stdvec(report).map_err(|_| transaction.database.undecodable(&REPORT))?;
     encoded.extend(report.details.seen_text.as_deref().unwrap_or_default().bytes());
-    let (reporter, digest) = (keys.account(&report.reporter), keys.report_digest(&encoded));
+    let reporter = keys.account(&report.reporter);
+    let digest = keys.report_digest(&encoded);
     // A report about a room gets a key that matches no account.
     let accused = report
         .account

@@ -41,7 +41,8 @@ pub(crate) fn row(
     room: &Room,
     version: i64,
 ) -> Result<entity::Room, StoreError> {
-    let (keys, settings) = ([conversation], room.settings);
+    let keys = [conversation];
+    let settings = room.settings;
     let newer = (
         settings.announcement,
         settings.locks.announcement,
@@ -72,7 +73,8 @@ pub(crate) fn decode(
     sealed: Vec<u8>,
 ) -> Result<Room, StoreError> {
     let plain = database.open_sealed(room_place(&[conversation]), sealed)?;
-    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&ROOM));
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&ROOM);
     let mut room: Room = fields.required().map_err(undecodable)?;
     room.settings = fields.added().map_err(undecodable)?;
     room.settings.locks = fields.added().map_err(undecodable)?;

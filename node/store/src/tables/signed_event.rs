@@ -48,7 +48,8 @@ pub(crate) fn place<'a>(column: &'static str, keys: &'a [&'a RowKey; 3]) -> Plac
 }
 
 pub(crate) fn encode(database: &Database, row: &SignedRow) -> Result<entity::SignedEvent, StoreError> {
-    let (keys, Transfer { header, body }) = ([&row.conversation, &row.event, &row.group], &row.transfer);
+    let keys = [&row.conversation, &row.event, &row.group];
+    let Transfer { header, body } = &row.transfer;
     let header = match row.charged_to {
         None => database.encrypt(place("header", &keys), header)?,
         peer => database.encrypt(place("header", &keys), &(header, peer))?,
@@ -66,10 +67,13 @@ pub(crate) fn encode(database: &Database, row: &SignedRow) -> Result<entity::Sig
 }
 
 pub(crate) fn decode(database: &Database, row: &entity::SignedEvent) -> Result<SignedRow, StoreError> {
-    let (conversation, event, group) = (row.conversation.0, row.event.0, row.message.0);
+    let conversation = row.conversation.0;
+    let event = row.event.0;
+    let group = row.message.0;
     let keys = [&conversation, &event, &group];
     let plain = database.open_sealed(place("header", &keys), row.header.clone())?;
-    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&SIGNED_EVENT));
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&SIGNED_EVENT);
     let transfer = Transfer {
         header: fields.required().map_err(undecodable)?,
         body: database.decrypt(place("body", &keys), row.body.clone())?,
@@ -143,10 +147,8 @@ pub(crate) async fn delete(
     transaction: &Transaction,
     conversation: &ConversationId,
 ) -> Result<Removal, StoreError> {
-    let (condition, values) = (
-        "slot = ? AND conversation = ?",
-        transaction.conversation_key(conversation),
-    );
+    let condition = "slot = ? AND conversation = ?";
+    let values = transaction.conversation_key(conversation);
     let piece = transaction
         .read_where(&SIGNED_EVENT, condition, "event", values)
         .await?;

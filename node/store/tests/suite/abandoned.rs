@@ -61,7 +61,8 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
         &direct.replace(&format!(":{}/", server.port()), &format!(":{port}/")),
         THREE,
     );
-    let (doubts, mut reader) = (RefCell::new(Vec::new()), follow(&database).await);
+    let doubts = RefCell::new(Vec::new());
+    let mut reader = follow(&database).await;
     let send = async |pair: &Pair, version: u64| {
         let result = pair.send(&database, version).await;
         if matches!(&result, Err(error) if error.changed() == Changed::Perhaps) {
@@ -80,7 +81,9 @@ async fn missing_standby(server: &Server, port: u16, replication: &Replication) 
     })
     .await;
     // PostgreSQL's checkpointer applies the setting a little later, so some commits may still succeed.
-    let (early, last, others) = (&pairs[0], &pairs[1], &pairs[2..]);
+    let early = &pairs[0];
+    let last = &pairs[1];
+    let others = &pairs[2..];
     let mut version = 2;
     while server.sql(replication.waiting).unwrap() == "0" {
         version += u64::from(send(early, version).await.is_ok());

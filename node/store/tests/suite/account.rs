@@ -279,7 +279,8 @@ fn at(now_ms: i64, after: Option<BlockCursor>) -> BlockQuery {
 
 async fn account_is_blocked_until_the_block_expires(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, other) = (fresh.node().await, fresh.node().await);
+    let database = fresh.node().await;
+    let other = fresh.node().await;
     let alice = account("alice");
     let block = |until_ms| Block {
         account: alice.clone(),

@@ -59,7 +59,8 @@ async fn counts(database: &Database, kind: Kind) -> [u64; 2] {
 }
 
 async fn create_room(database: &Database, name: &str) -> Room {
-    let (mut room, founder) = (Room::named(name), account("user0"));
+    let mut room = Room::named(name);
+    let founder = account("user0");
     let creation = room.submission(&founder, &founder, RoomOperation::Create, room.creation());
     room.run(database, vec![creation]).await;
     room
@@ -109,7 +110,8 @@ async fn scan(database: &Database) {
 /// A plan is recorded for the large tenant, where the primary key is most tempting, and may be reused for the small one.
 async fn page_reads_its_own_index_in_order(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, [small, large]) = (fresh.node().await, ["small", "large"].map(Tenant::new));
+    let database = fresh.node().await;
+    let [small, large] = ["small", "large"].map(Tenant::new);
     fill(&database, 0..1_500).await;
     analyze(&fresh).await;
     database.explain_from_now_on();
@@ -139,7 +141,8 @@ async fn page_reads_its_own_index_in_order(engine: Engine) {
 
 async fn scan_adds_and_corrects_the_rows_of_older_nodes(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, small) = (fresh.node().await, Tenant::new("small"));
+    let database = fresh.node().await;
+    let small = Tenant::new("small");
     let count = async |kind: Kind| {
         account_index::count_in_range(&database, EPOCH, kind, &small, Slot(0))
             .await
@@ -246,7 +249,8 @@ async fn freed_room_id_is_listed_only_for_its_next_owner(engine: Engine) {
 
 /// Copies the large tenant's rows, spread over all slots. A row's encryption does not depend on its slot, so the copies are readable.
 async fn multiply(fresh: &Fresh, factor: u32) {
-    let (mut raw, width) = (Raw::open(fresh).await, SLOT_COUNT / factor);
+    let mut raw = Raw::open(fresh).await;
+    let width = SLOT_COUNT / factor;
     raw.run(
         "CREATE TEMPORARY TABLE originals AS SELECT d.*, a.credential, a.profile FROM tim_directory d \
          JOIN tim_account a ON a.slot = d.slot AND a.account = d.subject \
@@ -312,7 +316,8 @@ async fn full_page_time_by_number_of_accounts(engine: Engine) {
     ] {
         let mut pairs = Vec::new();
         for round in 0..PAIRS {
-            let (mut pair, first) = ([0.0; 2], round as usize % 2);
+            let mut pair = [0.0; 2];
+            let first = round as usize % 2;
             for side in [first, 1 - first] {
                 pair[side] = page_millis(&sides[side].0, filter, round * step).await;
             }

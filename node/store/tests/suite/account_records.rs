@@ -249,11 +249,9 @@ async fn concurrent_changes_to_an_older_account_merge_and_are_relayed(engine: En
 
 async fn concurrent_changes_to_different_profile_fields_both_survive(engine: Engine) {
     // A Thrift text begins with 16 times the distance to the previous field's number, plus 8. These are the fields 2 and 7.
-    let (nickname, area, both) = (
-        b"\x28\x04Ally\0",
-        b"\x78\x04west\0",
-        b"\x28\x04Ally\x58\x04west\0",
-    );
+    let nickname = b"\x28\x04Ally\0";
+    let area = b"\x78\x04west\0";
+    let both = b"\x28\x04Ally\x58\x04west\0";
     let (east, west) = Site::pair(engine).await;
     assert_eq!(east.set_profile(nickname).await, ProfileUpdate::NoAccount);
     east.create(42, "hash").await;
@@ -389,10 +387,8 @@ async fn deletion_is_final_and_starts_a_foreign_task(engine: Engine) {
 
 impl Site {
     async fn register(&self, id: &str) -> Option<DeviceClass> {
-        let (identity, none) = (
-            Identity::explicit(id, DeviceClass(1), None).unwrap(),
-            BTreeSet::new(),
-        );
+        let identity = Identity::explicit(id, DeviceClass(1), None).unwrap();
+        let none = BTreeSet::new();
         let register = |list: &mut DeviceList, used: &BTreeSet<DeviceClass>| {
             let constraints = Constraints {
                 used,

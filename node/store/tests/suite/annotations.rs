@@ -94,7 +94,8 @@ async fn annotations_are_read_within_a_byte_limit_and_erased_with_their_message(
         site.submit(vec![pair.message(b"first"), pair.message(b"second")])
             .await;
     }
-    let ([pair, other], large) = (&pairs, vec![b'x'; 20_000]);
+    let [pair, other] = &pairs;
+    let large = vec![b'x'; 20_000];
     // More edits than one query erases.
     let edits = (0..20).map(|number| edit(pair, Mid(3), format!("edit{number}").as_bytes()));
     site.submit(edits.collect()).await;
@@ -135,16 +136,19 @@ async fn annotations_are_read_within_a_byte_limit_and_erased_with_their_message(
 /// Without a head, a page looks up the annotations of exactly its messages.
 async fn prefetching_changes_no_page(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     pair.befriend(&site.database).await;
-    let (mut random, mut mids) = (StdRng::seed_from_u64(1), Vec::new());
+    let mut random = StdRng::seed_from_u64(1);
+    let mut mids = Vec::new();
     for round in 0..6 {
         let head = state_of(&site.database, &pair).await.head.0;
         site.submit(Vec::from_iter((0..4).map(|_| pair.message(b"text"))))
             .await;
         mids.extend((1..=4).map(|offset| Mid(head + offset)));
         let change = |number: u8| {
-            let (mid, text) = (mids[random.random_range(0..mids.len())], [b'a' + number]);
+            let mid = mids[random.random_range(0..mids.len())];
+            let text = [b'a' + number];
             if random.random() {
                 edit(&pair, mid, &text)
             } else {
@@ -153,7 +157,8 @@ async fn prefetching_changes_no_page(engine: Engine) {
         };
         site.submit((0..=3 * round).map(change).collect()).await;
     }
-    let (database, all) = (&site.database, Visibility::all());
+    let database = &site.database;
+    let all = Visibility::all();
     let head = history::reader(database, EPOCH, &pair.id, &pair.one)
         .await
         .unwrap()
@@ -191,7 +196,8 @@ async fn prefetching_changes_no_page(engine: Engine) {
 
 async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     site.store
         .merge_edits_with(|message, edit| Some([&message[..], &edit[..]].concat().into()));
     pair.befriend(&site.database).await;
@@ -207,7 +213,9 @@ async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: E
     let verdicts = site.submit(changes).await;
     assert!(matches!(&verdicts[3], Verdict::Known(_)));
 
-    let (database, mids, all) = (&site.database, [3, 4, 5, 99].map(Mid), Visibility::all());
+    let database = &site.database;
+    let mids = [3, 4, 5, 99].map(Mid);
+    let all = Visibility::all();
     let everything = Visibility::all();
     let existing = history::existing_messages(database, EPOCH, &pair.id, &everything, &mids).await;
     assert_eq!(existing.unwrap(), [Mid(3), Mid(5)]);
@@ -230,7 +238,8 @@ async fn large_messages_are_changed_repeated_and_paged_like_small_ones(engine: E
 
 async fn retention_and_account_deletion_remove_annotations(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     pair.befriend(&site.database).await;
     let of_bob = submission(&pair, &pair.other, &pair.one, Operation::Message, b"of bob");
     site.submit(vec![pair.message(b"old"), pair.message(b"of alice"), of_bob])
@@ -341,7 +350,8 @@ async fn annotations_that_change_during_a_repartition_are_moved() {
 
 async fn history_is_limited_to_windows_with_full_pages(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     let numbered = |seqs: std::ops::RangeInclusive<u64>| {
         let message = |seq: u64| pair.message(seq.to_string().as_bytes());
         seqs.map(message).collect::<Vec<_>>()
@@ -415,10 +425,13 @@ pub(crate) async fn moderation(site: &Site, room: &Room, member: &AccountId) -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stored_settings_and_mutes_win_against_older_replicated_ones() {
-    let (one, two) = (Fresh::new(Engine::Sqlite).await, Fresh::new(Engine::Sqlite).await);
+    let one = Fresh::new(Engine::Sqlite).await;
+    let two = Fresh::new(Engine::Sqlite).await;
     let east = Site::open(&one, 1).await.replicating(&[2]);
     let west = Site::open(&two, 2).await.replicating(&[1]);
-    let (room, alice, bob) = (Room::named("room"), account("alice"), account("bob"));
+    let room = Room::named("room");
+    let alice = account("alice");
+    let bob = account("bob");
     east.send(room.submission(&alice, &alice, RoomOperation::Create, room.creation()))
         .await;
     east.send(room.submission(&alice, &bob, RoomOperation::Pull, Bytes::new()))

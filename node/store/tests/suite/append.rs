@@ -39,7 +39,8 @@ async fn entries(database: &tim_store::Database, conversation: ConversationId) -
 
 async fn claim_raises_only_the_version(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (busy, starved) = (fresh.node().await, fresh.node().await);
+    let busy = fresh.node().await;
+    let starved = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&busy).await;
     let mut expected = state_of(&starved, &pair).await;
@@ -140,7 +141,9 @@ async fn one_id_names_one_message_on_every_path(engine: Engine) {
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
-    let (mut posted, mut framed, mut retry) = (pair.message(b"a"), pair.message(b"b"), pair.message(b"c"));
+    let mut posted = pair.message(b"a");
+    let mut framed = pair.message(b"b");
+    let mut retry = pair.message(b"c");
     posted.client_id = Some(1);
     posted.content_hash = ContentHash::ANY;
     framed.client_id = Some(-2);
@@ -171,8 +174,10 @@ async fn one_id_names_one_message_on_every_path(engine: Engine) {
 
 async fn another_version_is_a_conflict_and_writes_nothing(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (home, other_home) = (fresh.node().await, fresh.node().await);
-    let (pair, quiet) = (Pair::new("alice", "bob"), Pair::new("carol", "dave"));
+    let home = fresh.node().await;
+    let other_home = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    let quiet = Pair::new("carol", "dave");
     pair.befriend(&home).await;
     quiet.befriend(&home).await;
     let message = pair.message(b"one");
@@ -411,7 +416,8 @@ async fn erased_message_leaves_only_a_tombstone(engine: Engine) {
     let mut sent = pair.message(b"a word too much");
     sent.client_id = Some(5);
     let again = sent.clone();
-    let (sender, other) = (&pair.one, &pair.other);
+    let sender = &pair.one;
+    let other = &pair.other;
     stored(&append_one(&database, pair.batch(2, vec![sent])).await);
     let before = entries(&database, pair.id).await;
     let revoke = submission(&pair, sender, other, Operation::Revoke(Mid(3)), b"");

@@ -41,7 +41,8 @@ pub(crate) fn reservation(pair: &Pair, size: u64) -> Attachment {
 }
 
 async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
-    let (fresh, pair) = (Fresh::new(engine).await, Pair::new("alice", "bob"));
+    let fresh = Fresh::new(engine).await;
+    let pair = Pair::new("alice", "bob");
     let database = fresh.node().await;
     let reserve = async |size| {
         let attachment = reservation(&pair, size);
@@ -74,8 +75,10 @@ async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
 }
 
 async fn copy_is_reserved_once_and_listed_by_slot_and_owner(engine: Engine) {
-    let (fresh, pair) = (Fresh::new(engine).await, Pair::new("alice", "bob"));
-    let (database, mut copy) = (fresh.node().await, reservation(&pair, 600));
+    let fresh = Fresh::new(engine).await;
+    let pair = Pair::new("alice", "bob");
+    let database = fresh.node().await;
+    let mut copy = reservation(&pair, 600);
     copy.replication = Replication {
         copy_of: Some(Carrier {
             key: next_key(),

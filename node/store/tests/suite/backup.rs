@@ -175,14 +175,13 @@ async fn tokens(count: usize) -> (Vec<Batch>, Settings) {
 async fn fill_schema_9(store: &Store) {
     let database = store.database(&database_name("d0")).unwrap();
     for seed in 0..8 {
-        let (id, operations) = (MailboxId([seed; 32]), [mailbox::INVITATION, mailbox::accept(2)]);
+        let id = MailboxId([seed; 32]);
+        let operations = [mailbox::INVITATION, mailbox::accept(2)];
         let changed = mailbox::change((&database, EPOCH), id, mailbox::CONTEXT.today, operations);
         changed.await.unwrap();
         let address = Address([seed; 32]);
-        let (records, payer) = (
-            [RemoteRecord::Profile(address)],
-            Payer::account(ClusterId([1; 32]), address),
-        );
+        let records = [RemoteRecord::Profile(address)];
+        let payer = Payer::account(ClusterId([1; 32]), address);
         remote_usage::set_charges(&database, EPOCH, &records, payer, 1)
             .await
             .unwrap();
@@ -192,7 +191,8 @@ async fn fill_schema_9(store: &Store) {
 /// Backs up in each stage of a split, when both databases hold rows of the moving range.
 async fn cluster_in_a_repartition_is_restored(source: Engine, target: Engine) {
     let split = Split::new(source, source).await;
-    let (store, pairs) = (split.node().await, pairs(8));
+    let store = split.node().await;
+    let pairs = pairs(8);
     fill(&store, &pairs).await;
     fill_schema_9(&store).await;
     let reported = report::about(&AccountId::new("alice").unwrap(), "bob");
@@ -306,7 +306,8 @@ async fn snapshot_holds_a_prefix_of_ordered_writes(engine: Engine) {
 
 /// Returns the store after the writes have ended.
 async fn snapshots_hold_prefixes(databases: &Databases) -> Store {
-    let (store, map) = (databases.found().await, databases.even());
+    let store = databases.found().await;
+    let map = databases.even();
     let mut next = 0_i64;
     let mut write_next = async || {
         let token = format!("token-{next}");
@@ -320,7 +321,8 @@ async fn snapshots_hold_prefixes(databases: &Databases) -> Store {
         usize::try_from(next).unwrap()
     };
     for _ in 0..20 {
-        let (before, is_taken) = (write_next().await, AtomicBool::new(false));
+        let before = write_next().await;
+        let is_taken = AtomicBool::new(false);
         let mut after = before;
         let writing = async {
             while !is_taken.load(Ordering::Relaxed) {
@@ -380,12 +382,11 @@ async fn snapshot_outlasts_the_idle_timeout_of_the_pool(engine: Engine) {
 }
 
 async fn unfinished_restore_is_never_served_and_can_be_taken_over(engine: Engine) {
-    let ((stale, settings), (wanted, _)) = (tokens(8).await, tokens(3).await);
+    let (stale, settings) = tokens(8).await;
+    let (wanted, _) = tokens(3).await;
     let databases = Databases::new(engine, 2).await;
-    let (map, [first, second]) = (
-        databases.even(),
-        ["old", "place"].map(|place| databases.restore(place)),
-    );
+    let map = databases.even();
+    let [first, second] = ["old", "place"].map(|place| databases.restore(place));
     let unclaimed = second.inspect().await.unwrap().unwrap();
     let stalled = claim(&first, &map, &settings).await;
     let written = write(&stalled, &stale).await;
@@ -427,8 +428,10 @@ async fn unfinished_restore_is_never_served_and_can_be_taken_over(engine: Engine
 
 #[tokio::test]
 async fn restore_interrupted_after_its_commit_is_completed() {
-    let (backup, databases) = (tokens(4).await, Databases::new(Engine::Sqlite, 2).await);
-    let (restore, map) = (databases.restore("place"), databases.even());
+    let backup = tokens(4).await;
+    let databases = Databases::new(Engine::Sqlite, 2).await;
+    let restore = databases.restore("place");
+    let map = databases.even();
     let writer = claim(&restore, &map, &backup.1).await;
     let written = write(&writer, &backup.0).await;
     let last = &databases.0[1];
@@ -455,8 +458,10 @@ async fn restore_with_a_replaced_database_does_not_count_as_complete() {
 
 #[tokio::test]
 async fn rows_that_differ_from_the_backup_are_not_served() {
-    let (backup, databases) = (tokens(2).await, Databases::new(Engine::Sqlite, 1).await);
-    let (restore, map) = (databases.restore("place"), databases.even());
+    let backup = tokens(2).await;
+    let databases = Databases::new(Engine::Sqlite, 1).await;
+    let restore = databases.restore("place");
+    let map = databases.even();
     let writer = claim(&restore, &map, &backup.1).await;
     let written = write(&writer, &backup.0).await;
     databases.0[0].sql("UPDATE tim_token SET used = 1").await;
@@ -515,12 +520,11 @@ async fn one_used_database_stops_a_restore_before_any_other_is_touched() {
 #[tokio::test]
 async fn feature_level_and_an_unfinished_rotation_carry_over() {
     let source = Databases::new(Engine::Sqlite, 2).await;
-    let (store, map) = (source.found().await, source.even());
+    let store = source.found().await;
+    let map = source.even();
     let first = store.database(&database_name("d0")).unwrap();
-    let (base, level) = (
-        StoredLevel::at(FeatureLevel::BASE),
-        StoredLevel::at(FeatureLevel(2)),
-    );
+    let base = StoredLevel::at(FeatureLevel::BASE);
+    let level = StoredLevel::at(FeatureLevel(2));
     assert!(level::replace(&first, base, level).await.unwrap());
     let names: Vec<String> = (0..8).map(|number| format!("token-{number}")).collect();
     for name in &names {
@@ -532,7 +536,9 @@ async fn feature_level_and_an_unfinished_rotation_carry_over() {
     let restored = target.restore_all(&whole("d0"), &dump(&store).await).await;
     let database = restored.database(&database_name("d0")).unwrap();
     assert_eq!(level::stored(&database), Some(level));
-    let (required, active, completed) = (2, 2, 1);
+    let required = 2;
+    let active = 2;
+    let completed = 1;
     assert_eq!(
         rotation::key_state(&database),
         Some(KeyState {
@@ -634,7 +640,8 @@ async fn indexes_that_a_killed_restore_into_postgres_has_dropped_are_built() {
     let definitions = "(SELECT indexdef FROM pg_indexes WHERE tablename LIKE 'tim%' UNION ALL \
         SELECT conname::text FROM pg_constraint WHERE conname LIKE 'tim%') AS d";
     let schema = || databases.0[0].sum("hashtext(indexdef)", definitions);
-    let (restore, map) = (databases.restore("place"), databases.even());
+    let restore = databases.restore("place");
+    let map = databases.even();
     let killed = claim(&restore, &map, &backup.1).await;
     let before = schema().await;
     let sizes = (0..200).map(|table| (table, u64::MAX)).collect();

@@ -200,13 +200,16 @@ fn replicas(databases: &[&Database]) -> BootstrapReplicas {
 }
 
 async fn bootstrap_record_outlives_its_first_database(engine: Engine) {
-    let (one, other) = (Fresh::new(engine).await, Fresh::new(engine).await);
-    let (first, second) = (one.node().await, other.node().await);
+    let one = Fresh::new(engine).await;
+    let other = Fresh::new(engine).await;
+    let first = one.node().await;
+    let second = other.node().await;
     let group = |raft_id| Bootstrap {
         node: NodeName::new("chat-0").unwrap(),
         raft_id,
     };
-    let (both, only_second) = (replicas(&[&first, &second]), replicas(&[&second]));
+    let both = replicas(&[&first, &second]);
+    let only_second = replicas(&[&second]);
     migration::claim_bootstrap(&first, &group(1)).await.unwrap();
     assert!(!migration::has_joined_founded_cluster(&first).await.unwrap());
     assert_eq!(both.read().await.unwrap(), Some(group(1)));

@@ -27,7 +27,8 @@ on_every_engine!(
 );
 
 pub(crate) async fn count(database: &Database, conversation: ConversationId, account: &AccountId) -> u64 {
-    let (mut total, mut next) = (0, Some(CountPosition::START));
+    let mut total = 0;
+    let mut next = Some(CountPosition::START);
     while let Some(position) = next {
         let page = budget::count_storage(database, EPOCH, &conversation, account, position);
         let (bytes, after) = page.await.unwrap();
@@ -42,7 +43,8 @@ async fn sum(fresh: &Fresh, summand: &str, table: &str) -> u64 {
 }
 
 async fn concurrent_leases_fill_the_budget_exactly_until_a_count_or_deletion(engine: Engine) {
-    let (fresh, alice) = (Fresh::new(engine).await, account("alice"));
+    let fresh = Fresh::new(engine).await;
+    let alice = account("alice");
     let database = fresh.node().await;
     let lease = async |bytes: u64| {
         let purpose = Purpose::Content;

@@ -11,7 +11,8 @@ use crate::support::{EPOCH, Engine, Fresh, Pair, account, append_one, stored};
 
 async fn friends() -> (Fresh, Database, Pair) {
     let fresh = Fresh::new(Engine::Postgres).await;
-    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     (fresh, database, pair)
 }
@@ -144,12 +145,11 @@ async fn room_message_reads_only_the_fence_and_the_row_of_a_new_sender() {
 #[ignore = "needs a database server"]
 async fn cached_sender_is_refused_after_another_node_mutes_or_removes_it() {
     let fresh = Fresh::new(Engine::Postgres).await;
-    let (database, other) = (fresh.node().await, fresh.node().await);
-    let (alice, bob, body) = (
-        account("alice"),
-        account("bob"),
-        RoomMute { until_ms: i64::MAX }.to_body(),
-    );
+    let database = fresh.node().await;
+    let other = fresh.node().await;
+    let alice = account("alice");
+    let bob = account("bob");
+    let body = RoomMute { until_ms: i64::MAX }.to_body();
     for (operation, refusal) in [
         (RoomOperation::Mute, Refusal::Muted),
         (RoomOperation::Kick, Refusal::NotAMember),

@@ -134,7 +134,8 @@ async fn overlapping_batches_do_not_deadlock(engine: Engine) {
     }
     let mut homes = Vec::new();
     for home in 0..4_usize {
-        let (database, pairs) = (fresh.node().await, pairs.clone());
+        let database = fresh.node().await;
+        let pairs = pairs.clone();
         homes.push(tokio::spawn(async move {
             let mut stored = vec![0_u64; pairs.len()];
             for round in 0..15 {
@@ -187,8 +188,10 @@ async fn reads_see_no_gaps_during_writes(engine: Engine) {
     let acknowledged = Arc::new(AtomicU64::new(2));
     let done = Arc::new(AtomicBool::new(false));
     let writer = {
-        let (database, pair) = (fresh.node().await, pair.clone());
-        let (acknowledged, done) = (acknowledged.clone(), done.clone());
+        let database = fresh.node().await;
+        let pair = pair.clone();
+        let acknowledged = acknowledged.clone();
+        let done = done.clone();
         tokio::spawn(async move {
             for version in 2..60 {
                 let messages = (0..5).map(|_| pair.message(b"text")).collect();

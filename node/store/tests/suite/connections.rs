@@ -53,7 +53,8 @@ async fn tls_modes_are_enforced_and_unix_sockets_work(engine: Engine) {
     };
     let directory = tempfile::tempdir().unwrap();
     let folder = directory.path().display();
-    let (right, wrong) = (authority("right"), authority("wrong"));
+    let right = authority("right");
+    let wrong = authority("wrong");
     std::fs::write(format!("{folder}/right"), right.pem()).unwrap();
     std::fs::write(format!("{folder}/wrong"), wrong.pem()).unwrap();
     let key = KeyPair::generate().unwrap();

@@ -120,7 +120,9 @@ async fn the_server_is_killed(kind: Kind) {
     for round in 0..3 {
         let (events, mut event) = tokio::sync::mpsc::unbounded_channel();
         let sender = {
-            let (database, pair, acknowledged) = (database.clone(), pair.clone(), acknowledged.clone());
+            let database = database.clone();
+            let pair = pair.clone();
+            let acknowledged = acknowledged.clone();
             tokio::spawn(async move {
                 send(
                     &database,

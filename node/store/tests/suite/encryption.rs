@@ -137,7 +137,8 @@ pub(crate) async fn encrypted_room(site: &Site) -> Room {
 
 async fn direct_conversation_keeps_its_epoch_and_the_first_grant(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     let database = &site.database;
     let of_alice = |operation, body: &[u8]| submission(&pair, &pair.one, &pair.other, operation, body);
     pair.befriend(database).await;
@@ -292,7 +293,8 @@ async fn grants_outlive_their_entries_and_travel_in_a_baseline(engine: Engine) {
 async fn deleted_account_leaves_no_key_material(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let site = Site::open(&fresh, 1).await;
-    let (database, room) = (&site.database, encrypted_room(&site).await);
+    let database = &site.database;
+    let room = encrypted_room(&site).await;
     for sender in ["bob", "carol"] {
         put_grants(&site, &room, sender, &["alice", "bob", "carol"]).await;
     }

@@ -217,7 +217,8 @@ async fn nothing_is_left_of_a_deleted_account(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = friends(&database).await;
-    let (alice, bob) = (&pair.one, &pair.other);
+    let alice = &pair.one;
+    let bob = &pair.other;
     let mut room = room_of(&database, "bob", &["alice", "carol"]).await;
     room.ask(&database, "dora", "dora", RoomOperation::Join)
         .await
@@ -435,7 +436,8 @@ async fn departures(database: &Database) -> Vec<(RoomEvent, AccountId)> {
 async fn room_passes_to_its_longest_standing_member(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = announcing(&fresh, false).await;
-    let (alice, carol) = (account("alice"), account("carol"));
+    let alice = account("alice");
+    let carol = account("carol");
     let room = room_of(&database, "alice", &["carol", "bob"]).await;
     let of = |id: &Room| {
         let asked = [(id.conversation, EPOCH)];
@@ -484,7 +486,8 @@ async fn successor_of_a_deleted_founder_can_send(engine: Engine) {
     let database = fresh.node().await;
     for (founder, muted, successor) in [("f1", &["carol"][..], "bob"), ("f2", &["carol", "bob"], "carol")] {
         let mut room = room_of(&database, founder, &["carol", "bob"]).await;
-        let (founder, successor) = (account(founder), account(successor));
+        let founder = account(founder);
+        let successor = account(successor);
         let body = RoomMute { until_ms: i64::MAX }.to_body();
         let mute = |name: &&str| room.submission(&founder, &account(name), RoomOperation::Mute, body.clone());
         let mutes = muted.iter().map(mute).collect();
@@ -551,7 +554,8 @@ async fn only_active_blocks_are_found(engine: Engine) {
 
 async fn deletion_task_is_shared_between_nodes_and_begins_once(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, other) = (fresh.node().await, fresh.node().await);
+    let database = fresh.node().await;
+    let other = fresh.node().await;
     let alice = account("alice");
     let kept = wanted(&alice, SentMessages::Kept);
     assert_eq!(

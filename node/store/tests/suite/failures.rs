@@ -71,7 +71,8 @@ async fn cancellation_at_any_step_leaves_no_open_transaction() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let database = fresh.node().await;
     for steps in (1..=4).cycle().take(12) {
-        let (mut ping, mut left) = (Box::pin(migration::ping(&database)), steps);
+        let mut ping = Box::pin(migration::ping(&database));
+        let mut left = steps;
         poll_fn(move |context| {
             left -= 1;
             let is_over = ping.as_mut().poll(context).is_ready() || left == 0;

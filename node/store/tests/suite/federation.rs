@@ -88,11 +88,10 @@ fn kind(verdict: &Verdict) -> Result<EntryKind, Refusal> {
 async fn erased_message_is_relayed_as_a_proof_and_nothing_else_expires(engine: Engine) {
     let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
     let (alice, bob) = users();
-    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
-    let (from_alice, from_bob) = (
-        Request::direct(&alice, bob.address),
-        Request::direct(&bob, alice.address),
-    );
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
+    let from_alice = Request::direct(&alice, bob.address);
+    let from_bob = Request::direct(&bob, alice.address);
     let large = "large ".repeat(20_000);
     alpha
         .send(&from_alice, Operation::Message, large.as_bytes())
@@ -154,16 +153,15 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
         founder: alice.address,
         suffix: [1; 5],
     };
-    let (chat, both) = (Conversation::Room(name), [&alice, &bob]);
+    let chat = Conversation::Room(name);
+    let both = [&alice, &bob];
     let request = |sender, peer: &User| Request {
         chat,
         ..Request::direct(sender, peer.address)
     };
-    let (by_alice, about_bob, by_bob) = (
-        request(&alice, &alice),
-        request(&alice, &bob),
-        request(&bob, &bob),
-    );
+    let by_alice = request(&alice, &alice);
+    let about_bob = request(&alice, &bob);
+    let by_bob = request(&bob, &bob);
     let creation = RoomCreation {
         id: name.id(),
         private: true,
@@ -229,7 +227,8 @@ async fn room_converges_and_its_copy_can_be_removed(engine: Engine) {
 async fn retries_and_twins_are_stored_once() {
     let ([alpha, beta, gamma], _fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
-    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
     beta.ship(&gamma, chat, &both).await;
     let mut request = Request::direct(&bob, alice.address);
     let submission = request.submission(Operation::Message, b"once", 1);
@@ -264,9 +263,12 @@ async fn retries_and_twins_are_stored_once() {
 async fn revoking_a_void_message_erases_its_twin_in_any_order(engine: Engine) {
     let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
     let (alice, bob) = users();
-    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
     beta.ship(&gamma, chat, &both).await;
-    let (twin, void, revocation) = (0, 1, 2);
+    let twin = 0;
+    let void = 1;
+    let revocation = 2;
     let orders = [
         [twin, void, revocation],
         [void, twin, revocation],
@@ -346,7 +348,8 @@ async fn local_submission_is_refused_unless_it_can_cross_clusters() {
 async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
     let ([alpha, beta, _], fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
-    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
     let request = Request::direct(&alice, bob.address);
     let mid = alpha.send(&request, Operation::Message, b"by alice").await.mid();
     let honest = alpha.log(chat).await[2].header().clone();
@@ -399,13 +402,15 @@ async fn lying_host_cannot_grant_for_others_or_shadow_a_message() {
 async fn non_friend_can_store_only_a_bounded_amount_until_the_user_acts() {
     let ([alpha, beta, _], _fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
-    let (request, both) = (Request::direct(&bob, alice.address), [&alice, &bob]);
+    let request = Request::direct(&bob, alice.address);
+    let both = [&alice, &bob];
     beta.send(&request, Operation::AddFriend, b"").await;
     beta.ship(&alpha, request.chat, &both).await;
     // Sends a chain of messages after alpha's log, and returns how many are stored.
     let flood = async |count: usize, body: &[u8]| {
         let log = alpha.log(request.chat).await;
-        let (first, mut last) = (log[0].header(), log[log.len() - 1].id());
+        let first = log[0].header();
+        let mut last = log[log.len() - 1].id();
         let mut events = Vec::new();
         for _ in 0..count {
             let header = Header {
@@ -437,7 +442,9 @@ async fn non_friend_can_store_only_a_bounded_amount_until_the_user_acts() {
 #[tokio::test]
 async fn logged_record_ends_a_former_hosts_authority() {
     let ([alpha, beta, gamma], _fresh) = clusters(Engine::Sqlite).await;
-    let (alice, bob, moved) = (user(11, 1, &[ALPHA]), user(12, 1, &[BETA]), user(12, 2, &[GAMMA]));
+    let alice = user(11, 1, &[ALPHA]);
+    let bob = user(12, 1, &[BETA]);
+    let moved = user(12, 2, &[GAMMA]);
     let chat = alpha.befriend(&alice, &beta, &bob).await;
     let restate = async |what| {
         let submission = restatement(next_key(), &moved, chat, what);
@@ -475,10 +482,8 @@ async fn logged_record_ends_a_former_hosts_authority() {
 #[tokio::test]
 async fn federation_adds_no_statement_to_messages_of_local_accounts() {
     let fresh = [Fresh::new(Engine::Sqlite).await, Fresh::new(Engine::Sqlite).await];
-    let (plain, federated) = (
-        Site::open(&fresh[0], 1).await,
-        Cluster::open(&fresh[1], ALPHA).await,
-    );
+    let plain = Site::open(&fresh[0], 1).await;
+    let federated = Cluster::open(&fresh[1], ALPHA).await;
     let mut counts = Vec::new();
     for database in [&plain.database, &federated.site.database] {
         let pair = Pair::new("alice", "bob");

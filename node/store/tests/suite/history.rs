@@ -49,7 +49,8 @@ async fn page_is_bounded_in_bytes_and_always_makes_progress(engine: Engine) {
     let lengths = talk(&database, &pair).await;
     // Like a client, request the page that starts with the oldest known message.
     for max_bytes in [300 * KIB, 1] {
-        let (mut up_to, mut read) = (None, Vec::new());
+        let mut up_to = None;
+        let mut read = Vec::new();
         while up_to != Some(Mid(3)) {
             let query = HistoryQuery {
                 up_to,
@@ -76,7 +77,8 @@ async fn large_entries_among_small_ones_are_delivered_whole(engine: Engine) {
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     let lengths = talk(&database, &pair).await;
-    let (mut after, mut read) = (Seq(2), Vec::new());
+    let mut after = Seq(2);
+    let mut read = Vec::new();
     loop {
         let query = EntriesAfter {
             conversation: pair.id,

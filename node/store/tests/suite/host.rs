@@ -107,7 +107,8 @@ async fn host_record_never_goes_back_and_only_hosted_addresses_are_listed(engine
 
 async fn claim_changes_only_from_the_expected_value(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, owner) = (fresh.node().await, account("alice"));
+    let database = fresh.node().await;
+    let owner = account("alice");
     let [first, second] = [1, 2].map(|seed| {
         Some(Claim {
             address: address(seed),
@@ -129,7 +130,8 @@ async fn claim_changes_only_from_the_expected_value(engine: Engine) {
 
 async fn cluster_keeps_its_newest_record_and_stays_known(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, cluster) = (fresh.node().await, ClusterId(key(1).public_key()));
+    let database = fresh.node().await;
+    let cluster = ClusterId(key(1).public_key());
     let peer = |version, is_known| {
         let record = ClusterRecord {
             cluster,
@@ -178,7 +180,8 @@ async fn cluster_keeps_its_newest_record_and_stays_known(engine: Engine) {
 
 async fn cached_key_record_never_replaces_real_keys(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, id) = (fresh.node().await, address(1).account());
+    let database = fresh.node().await;
+    let id = address(1).account();
     create(&database, &id, ADDRESS_CREDENTIAL).await;
     let cache = async |record: &'static str| {
         account::cache_key_record(&database, EPOCH, &id, &record.into())

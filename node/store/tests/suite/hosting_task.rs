@@ -31,7 +31,8 @@ async fn task_that_is_queued_again_survives_its_earlier_attempt(engine: Engine) 
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let address = Address([1; 32]);
-    let (sync, follower) = (Work::Sync.of(address), announce(address, 1));
+    let sync = Work::Sync.of(address);
+    let follower = announce(address, 1);
     let done = Next::Done(vec![follower.clone()]);
     hosting_task::queue(&database, EPOCH, &sync).await.unwrap();
     let outdated = read(&database, &sync).await;
@@ -41,7 +42,8 @@ async fn task_that_is_queued_again_survives_its_earlier_attempt(engine: Engine) 
         .unwrap();
     assert_eq!(tasks(&database).await, std::slice::from_ref(&sync));
 
-    let (current, later) = (read(&database, &sync).await, Next::RetryAt(i64::MAX));
+    let current = read(&database, &sync).await;
+    let later = Next::RetryAt(i64::MAX);
     hosting_task::settle(&database, EPOCH, &current, &later)
         .await
         .unwrap();
@@ -79,11 +81,13 @@ async fn tasks_finished_during_a_copy_stay_finished(engine: Engine) {
     let address = addresses
         .find(|one| Subject::Address(*one).slot() >= HALF)
         .unwrap();
-    let (first, follower) = (announce(address, 1), announce(address, 2));
+    let first = announce(address, 1);
+    let follower = announce(address, 2);
     hosting_task::queue(&database, EPOCH, &first).await.unwrap();
     split.copied(&store).await;
 
-    let (queued, done) = (read(&database, &first).await, Next::Done(vec![follower.clone()]));
+    let queued = read(&database, &first).await;
+    let done = Next::Done(vec![follower.clone()]);
     hosting_task::settle(&database, EPOCH, &queued, &done)
         .await
         .unwrap();

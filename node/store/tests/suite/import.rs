@@ -98,8 +98,10 @@ fn read(first_unread: u8) -> Change {
 
 async fn import_appends_once_and_ends_tenures(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, other_node) = (fresh.node().await, fresh.node().await);
-    let (pair, id) = (Pair::new("alice", "bob"), RoomId::new("room").unwrap());
+    let database = fresh.node().await;
+    let other_node = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    let id = RoomId::new("room").unwrap();
     let room = placement::room_conversation(&id);
     pair.befriend(&database).await;
     let direct = (1..=40).map(|id| message(id, EntryKind::Message, (id == 40).then_some(1)));
@@ -214,7 +216,8 @@ async fn import_appends_once_and_ends_tenures(engine: Engine) {
 
 async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
     let direct = |id| message(id, EntryKind::Message, None);
     let run = async |changes: Vec<Change>, late| {
         let imports = [of(pair.id, changes)];
@@ -289,8 +292,10 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
 
 async fn export_finds_the_newest_request_and_counts_application_messages(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
-    let (request, application) = (EntryKind::FriendRequest, EntryKind::Application);
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    let request = EntryKind::FriendRequest;
+    let application = EntryKind::Application;
     let kinds = [
         application,
         request,

@@ -31,13 +31,15 @@ on_every_engine!(
 /// Each step adds and removes a few rows, so some steps change the list but not its length.
 async fn cached_list_equals_the_stored_one(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, me) = (fresh.node().await, account("me"));
+    let database = fresh.node().await;
+    let me = account("me");
     let mut random = StdRng::seed_from_u64(1);
     let mut list = inbox::list(&database, EPOCH, &me, None).await.unwrap();
     for _ in 0..25 {
         for _ in 0..2 {
             let pair = Pair::new(&format!("peer{}", random.random_range(0..4)), "me");
-            let (account, epoch) = (me.clone(), EPOCH);
+            let account = me.clone();
+            let epoch = EPOCH;
             match random.random_range(0..7) {
                 0..3 => {
                     let listed = ListedConversation {
@@ -223,7 +225,9 @@ async fn previews_and_unread_counts_follow_the_log(engine: Engine) {
 async fn shared_call_equals_one_call_per_account(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let site = Site::open(&fresh, 1).await;
-    let (database, pair, mut room) = (&site.database, Pair::new("alice", "bob"), Room::named("room"));
+    let database = &site.database;
+    let pair = Pair::new("alice", "bob");
+    let mut room = Room::named("room");
     pair.befriend(database).await;
     site.submit(messages(&pair, 3, b"text")).await;
     for (sender, target, operation) in [
@@ -250,10 +254,13 @@ async fn shared_call_equals_one_call_per_account(engine: Engine) {
         (room.conversation, EPOCH),
     ]
     .map(|(id, epoch)| (inbox::key(database, id), epoch));
-    let (mut wanted, mut summaries) = (Vec::new(), Vec::new());
-    let (mut queries, mut pages) = (Vec::new(), Vec::new());
+    let mut wanted = Vec::new();
+    let mut summaries = Vec::new();
+    let mut queries = Vec::new();
+    let mut pages = Vec::new();
     for (name, peer) in [("alice", "bob"), ("bob", "alice"), ("carol", "alice")] {
-        let (owner, start) = (account(name), queries.len());
+        let owner = account(name);
+        let start = queries.len();
         let found = inbox::summaries(database, &owner, &keys).await.unwrap();
         for ((key, epoch), summary) in keys.into_iter().zip(&found) {
             wanted.push(((owner.clone(), key), epoch));
@@ -282,13 +289,15 @@ async fn shared_call_equals_one_call_per_account(engine: Engine) {
 
 async fn replicated_conversation_is_scanned_by_mid(engine: Engine) {
     let fresh = [Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await];
-    let (east, west) = (Site::open(&fresh[0], 1).await, Site::open(&fresh[1], 2).await);
+    let east = Site::open(&fresh[0], 1).await;
+    let west = Site::open(&fresh[1], 2).await;
     let pair = Pair::new("peer", "me");
     for site in [&east, &west] {
         pair.befriend(&site.database).await;
         site.send(pair.message(b"old")).await;
     }
-    let (east, west) = (east.replicating(&[2]), west.replicating(&[1]));
+    let east = east.replicating(&[2]);
+    let west = west.replicating(&[1]);
     let earlier = west.send(pair.message(b"west")).await;
     east.submit(messages(&pair, 5, b"east")).await;
     west.ship(&east).await;
@@ -299,7 +308,8 @@ async fn replicated_conversation_is_scanned_by_mid(engine: Engine) {
 
 async fn data_centers_show_the_same_list_after_a_cut(engine: Engine) {
     let fresh = [Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await];
-    let (east, west) = (Site::open(&fresh[0], 1).await, Site::open(&fresh[1], 2).await);
+    let east = Site::open(&fresh[0], 1).await;
+    let west = Site::open(&fresh[1], 2).await;
     let mut pairs = ["reader", "requester", "friend", "founder"].map(|peer| Pair::new(peer, "me"));
     let room = Room::named("room");
     pairs[3].id = room.conversation;
@@ -317,7 +327,8 @@ async fn data_centers_show_the_same_list_after_a_cut(engine: Engine) {
         reader.befriend(&site.database).await;
         site.store.features().raise(Feature::Convergence.level());
     }
-    let (east, west) = (east.replicating(&[2]), west.replicating(&[1]));
+    let east = east.replicating(&[2]);
+    let west = west.replicating(&[1]);
     let from =
         |pair: &Pair, operation, text: &[u8]| submission(pair, &pair.one, &pair.other, operation, text);
     east.send(room.submission(founder, founder, RoomOperation::Create, room.creation()))
@@ -397,7 +408,8 @@ impl Known {
             .unwrap()
             .receipts;
         let receipt = receipts.first().map(|(_, mid)| *mid).unwrap_or_default();
-        let (mut covered, mut read) = (self.mids(), self.mids());
+        let mut covered = self.mids();
+        let mut read = self.mids();
         covered.retain(|mid| *mid <= receipt);
         read.truncate(read.iter().take_while(|mid| self.read.contains(mid)).count());
         assert_eq!(covered, read, "{self:?}");
@@ -407,7 +419,8 @@ impl Known {
 /// Two data centres take random messages and read positions, and exchange them at random.
 async fn concurrent_messages_are_unread_until_the_reader_has_them(engine: Engine) {
     let fresh = [Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await];
-    let (east, west) = (Site::open(&fresh[0], 1).await, Site::open(&fresh[1], 2).await);
+    let east = Site::open(&fresh[0], 1).await;
+    let west = Site::open(&fresh[1], 2).await;
     let pairs = [0, 1, 2, 3, 4, 5].map(|seed| Pair::new(&format!("peer{seed}"), "me"));
     for pair in &pairs {
         pair.befriend(&east.database).await;
@@ -418,10 +431,12 @@ async fn concurrent_messages_are_unread_until_the_reader_has_them(engine: Engine
         site.store.features().raise(Feature::Convergence.level());
     }
     for (seed, pair) in (0..).zip(&pairs) {
-        let (mut random, mut known) = (StdRng::seed_from_u64(seed), [Known::default(), Known::default()]);
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut known = [Known::default(), Known::default()];
         for _ in 0..30 {
             let at = random.random_range(0..2);
-            let (site, mids) = (&sites[at], known[at].mids());
+            let site = &sites[at];
+            let mids = known[at].mids();
             let own = |operation| submission(pair, &pair.other, &pair.one, operation, b"own");
             match random.random_range(0..10) {
                 0..3 => {

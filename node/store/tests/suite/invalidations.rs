@@ -121,7 +121,8 @@ impl World<'_> {
     }
 
     fn direct(&self, who: Who, operation: Operation) -> Submission {
-        let (sender, peer) = (self.account(who), self.account(1 - who));
+        let sender = self.account(who);
+        let peer = self.account(1 - who);
         submission(&self.pair, sender, peer, operation, b"text")
     }
 
@@ -136,14 +137,17 @@ impl World<'_> {
             RoomOperation::Configure => configuration.to_body(),
             _ => Bytes::from_static(b"text"),
         };
-        let (sender, target) = (self.account(who), self.account(1 - who));
+        let sender = self.account(who);
+        let target = self.account(1 - who);
         self.room.submission(sender, target, operation, body)
     }
 
     /// Returns all that nodes cache, each value with the invalidations that apply to it.
     async fn observe(&self) -> Vec<(Vec<Invalidation>, String)> {
-        let (database, ids) = (&self.site.database, [self.pair.id, self.room.conversation]);
-        let (keys, mut values) = (ids.map(|id| (inbox::key(database, id), EPOCH)), Vec::new());
+        let database = &self.site.database;
+        let ids = [self.pair.id, self.room.conversation];
+        let keys = ids.map(|id| (inbox::key(database, id), EPOCH));
+        let mut values = Vec::new();
         for account in [&self.pair.one, &self.pair.other] {
             let list = inbox::list(database, EPOCH, account, None).await.unwrap();
             values.push((
@@ -160,7 +164,8 @@ impl World<'_> {
         let wanted = ids.map(|id| (id, EPOCH));
         let states = load::open_conversations(database, &wanted).await.unwrap();
         for (id, state) in ids.iter().zip(states) {
-            let (state, members) = (state.unwrap(), room::members(database, id, EPOCH).await.unwrap());
+            let state = state.unwrap();
+            let members = room::members(database, id, EPOCH).await.unwrap();
             let membership = (state.relations, state.room, members);
             values.push((covering(Kind::Membership, &id.0), format!("{membership:?}")));
         }
@@ -168,7 +173,9 @@ impl World<'_> {
     }
 
     async fn run(&self, step: Step) {
-        let (site, database, guest) = (self.site, &self.site.database, self.account(GUEST));
+        let site = self.site;
+        let database = &self.site.database;
+        let guest = self.account(GUEST);
         match step {
             Step::Direct(who, operation) => drop(site.submit(vec![self.direct(who, operation)]).await),
             Step::InRoom(who, operation) => drop(site.submit(vec![self.in_room(who, operation)]).await),
@@ -244,7 +251,8 @@ impl World<'_> {
                     foreign: false,
                     is_lost: false,
                 };
-                let (id, mut next) = (self.conversation(which), Some(Seq(0)));
+                let id = self.conversation(which);
+                let mut next = Some(Seq(0));
                 while let Some(behind) = next {
                     let erased = erase::entries(database, EPOCH, &id, &deletion, behind);
                     next = erased.await.unwrap();
@@ -258,7 +266,8 @@ impl World<'_> {
                 .await
                 .unwrap(),
             Step::RemoveListing(who, which) => {
-                let (account, id) = (self.account(who), self.conversation(which));
+                let account = self.account(who);
+                let id = self.conversation(which);
                 erase::remove_listing(database, EPOCH, account, &id)
                     .await
                     .unwrap();

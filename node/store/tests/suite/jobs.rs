@@ -144,7 +144,8 @@ async fn erasure_reads_only_the_segments_that_name_the_account(engine: Engine) {
     let mut costs = Vec::new();
     for segments in [1, 10] {
         let fresh = Fresh::new(engine).await;
-        let (database, mut room) = (&fresh.node_at(5).await, Room::named("room"));
+        let database = &fresh.node_at(5).await;
+        let mut room = Room::named("room");
         room.ask(database, "alice", "alice", RoomOperation::Create)
             .await
             .unwrap();
@@ -213,7 +214,8 @@ async fn erasure_skips_the_monologue_of_a_direct_peer(engine: Engine) {
     let mut costs = Vec::new();
     for segments in [1, 10] {
         let fresh = Fresh::new(engine).await;
-        let (database, pair) = (&fresh.node_at(5).await, Pair::new("alice", "bob"));
+        let database = &fresh.node_at(5).await;
+        let pair = Pair::new("alice", "bob");
         let append = async |submissions: Vec<Submission>| {
             let version = state_of(database, &pair).await.version.0;
             stored(&append_one(database, pair.batch(version, submissions)).await)[0]
@@ -248,7 +250,8 @@ async fn erasure_skips_the_monologue_of_a_direct_peer(engine: Engine) {
 
 async fn erasure_finds_an_account_that_only_events_name(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, room) = (Site::open(&fresh, 1).await.replicating(&[2]), Room::named("room"));
+    let site = Site::open(&fresh, 1).await.replicating(&[2]);
+    let room = Room::named("room");
     site.store.features().raise(FeatureLevel(5));
     site.send(by_alice(&room, "alice", RoomOperation::Create, room.creation()))
         .await;
@@ -270,7 +273,8 @@ async fn erasure_finds_an_account_that_only_events_name(engine: Engine) {
 
 /// Creates conversations with two notices, a message with a reaction, and another message. Returns the last messages.
 async fn chats(database: &Database, count: i64) -> Vec<(ConversationId, Carrier)> {
-    let (mut batches, mut carriers) = ([Vec::new(), Vec::new()], Vec::new());
+    let mut batches = [Vec::new(), Vec::new()];
+    let mut carriers = Vec::new();
     for number in 0..count {
         let pair = Pair::new("alice", &format!("bob{number}"));
         let by_bob = |operation| submission(&pair, &pair.other, &pair.one, operation, b"x");
@@ -344,7 +348,8 @@ async fn messages_of_files_are_looked_up_together(engine: Engine) {
 
 async fn removed_devices_leave_only_the_furthest_cursor(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
     let cursors = [
         ("alice", 1, 1),
         ("alice", 64, 10),
@@ -368,7 +373,8 @@ async fn removed_devices_leave_only_the_furthest_cursor(engine: Engine) {
 }
 
 async fn record_is_kept_until_its_job_finishes(engine: Engine) {
-    let (fresh, job) = (Fresh::new(engine).await, [1; 16]);
+    let fresh = Fresh::new(engine).await;
+    let job = [1; 16];
     let record = |byte| JobRecord {
         position: vec![byte; 36],
         due_ms: 5,
@@ -401,7 +407,8 @@ async fn send_at(database: &Database, now_ns: i64) {
 
 async fn late_event_is_never_overtaken(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (writer, reader) = (announcing(&fresh, false).await, fresh.node_at(5).await);
+    let writer = announcing(&fresh, false).await;
+    let reader = fresh.node_at(5).await;
     let position = PollPosition::default();
     for hours in [[50, 51], [40, 52], [53, 54], [1, 55], [56, 30]] {
         for hour in hours {
@@ -455,7 +462,8 @@ async fn postgres_polls_do_not_reread_what_a_snapshot_keeps() {
     const POLLS: u64 = 10;
     for delivered in [1_000, 10_000] {
         let fresh = Fresh::new(Engine::Postgres).await;
-        let (database, mut snapshot) = (fresh.node_at(5).await, Raw::open(&fresh).await);
+        let database = fresh.node_at(5).await;
+        let mut snapshot = Raw::open(&fresh).await;
         snapshot
             .run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
             .await;
@@ -464,7 +472,8 @@ async fn postgres_polls_do_not_reread_what_a_snapshot_keeps() {
              FROM generate_series(1, {delivered}) n, unnest(ARRAY[1, 4]) target; DELETE FROM tim_outbox"
         );
         Raw::open(&fresh).await.run(&fill).await;
-        let ([events, notices], began) = (<[PollPosition; 2]>::default(), std::time::Instant::now());
+        let [events, notices] = <[PollPosition; 2]>::default();
+        let began = std::time::Instant::now();
         for _ in 0..POLLS {
             outbox::waiting_events_after(&database, Recipient::Webhook, None, 100, &events)
                 .await

@@ -53,10 +53,8 @@ async fn seqs(database: &Database, reader: &mut Reader) -> Vec<u64> {
 }
 
 pub(crate) fn delivery(conversation: ConversationId, seq: u64, names: &[&str]) -> DeliveryRecord {
-    let (mut record, accounts) = (
-        Record::default(),
-        Vec::from_iter(names.iter().copied().map(account)),
-    );
+    let mut record = Record::default();
+    let accounts = Vec::from_iter(names.iter().copied().map(account));
     record.add_delivery(conversation, Seq(seq), &accounts);
     record.deliveries.remove(0)
 }
@@ -64,8 +62,11 @@ pub(crate) fn delivery(conversation: ConversationId, seq: u64, names: &[&str]) -
 /// The writer is at the base level, like a node that has not yet heard of a higher one.
 async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (peer, site) = (fresh.node().await, Site::of(&fresh.raw_node().0, "d0", EPOCH, 1));
-    let (writer, pair, room) = (fresh.node().await, Pair::new("alice", "bob"), Room::named("room"));
+    let peer = fresh.node().await;
+    let site = Site::of(&fresh.raw_node().0, "d0", EPOCH, 1);
+    let writer = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    let room = Room::named("room");
     pair.befriend(&writer).await;
     let reader = &mut follow(&peer).await;
 
@@ -110,7 +111,8 @@ async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
 async fn late_rows_and_several_pages_are_read_once(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (database, pair) = with_friends(&fresh.dsn, Limits::default()).await;
-    let (mut early, mut raw) = (follow(&database).await, Raw::open(&fresh).await);
+    let mut early = follow(&database).await;
+    let mut raw = Raw::open(&fresh).await;
     for version in 2..8 {
         pair.send(&database, version).await.unwrap();
     }
@@ -154,8 +156,10 @@ async fn late_rows_and_several_pages_are_read_once(engine: Engine) {
 
 async fn only_a_loss_resets(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (writer, (store, database)) = (fresh.node().await, fresh.raw_node());
-    let (reader, pair) = (&mut follow(&database).await, Pair::new("alice", "bob"));
+    let writer = fresh.node().await;
+    let (store, database) = fresh.raw_node();
+    let reader = &mut follow(&database).await;
+    let pair = Pair::new("alice", "bob");
     let before = database.statements_sent();
     assert_eq!(changes(&database, reader).await, Record::default());
     assert!(engine != Engine::Sqlite || database.statements_sent() == before + 1);

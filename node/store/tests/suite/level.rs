@@ -56,7 +56,8 @@ async fn entries_at(fresh: &Fresh, level: u8) -> String {
 
 async fn level_changes_only_from_the_expected_value_and_never_falls(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (leader, follower) = (fresh.node().await, fresh.node().await);
+    let leader = fresh.node().await;
+    let follower = fresh.node().await;
     let pair = Pair::new("alice", "bob");
     let replace = async |expected, wanted| level::replace(&leader, expected, wanted).await.unwrap();
     assert!(replace(stored(1, 1), stored(1, 2)).await);
@@ -83,7 +84,8 @@ async fn level_changes_only_from_the_expected_value_and_never_falls(engine: Engi
 }
 
 async fn database_added_later_starts_at_the_active_level(engine: Engine) {
-    let (first, added) = (Fresh::new(Engine::Sqlite).await, Fresh::new(engine).await);
+    let first = Fresh::new(Engine::Sqlite).await;
+    let added = Fresh::new(engine).await;
     level::replace(&first.node().await, stored(1, 1), stored(2, 2))
         .await
         .unwrap();

@@ -75,9 +75,13 @@ pub(crate) fn contents(page: &Page) -> Vec<Bytes> {
 }
 
 async fn one_guest_wins_a_race_and_pages_hold_every_entry(engine: Engine) {
-    let (fresh, id, today) = (Fresh::new(engine).await, MailboxId([7; 32]), CONTEXT.today);
-    let (one, other) = (fresh.node().await, fresh.node().await);
-    let (at, elsewhere) = ((&one, EPOCH), (&other, EPOCH));
+    let fresh = Fresh::new(engine).await;
+    let id = MailboxId([7; 32]);
+    let today = CONTEXT.today;
+    let one = fresh.node().await;
+    let other = fresh.node().await;
+    let at = (&one, EPOCH);
+    let elsewhere = (&other, EPOCH);
     let (first, second) = tokio::join!(
         change(at, id, today, [INVITATION, accept(2)]),
         change(elsewhere, id, today, [INVITATION, accept(3)]),
@@ -98,7 +102,8 @@ async fn one_guest_wins_a_race_and_pages_hold_every_entry(engine: Engine) {
     change(at, id, today, entries.iter().cloned().map(put))
         .await
         .unwrap();
-    let (mut position, mut pages) = (first.or(second).unwrap(), Vec::new());
+    let mut position = first.or(second).unwrap();
+    let mut pages = Vec::new();
     while pages.last().is_none_or(|page: &Page| page.more) {
         pages.push(read(elsewhere, id, &position).await.unwrap());
         position = pages.last().unwrap().end.clone();
@@ -126,7 +131,8 @@ async fn one_guest_wins_a_race_and_pages_hold_every_entry(engine: Engine) {
 }
 
 async fn entries_trimmed_during_a_copy_are_deleted_afterwards(engine: Engine) {
-    let (split, today) = (Split::new(Engine::Sqlite, engine).await, CONTEXT.today);
+    let split = Split::new(Engine::Sqlite, engine).await;
+    let today = CONTEXT.today;
     let store = split.node().await;
     let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
     let mut ids = (0..=u8::MAX).map(|byte| MailboxId([byte; 32]));

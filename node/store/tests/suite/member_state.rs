@@ -83,14 +83,13 @@ pub(crate) async fn ship_states(site: &Site, peer: &Site) {
 async fn batch_of_changes_is_validated_and_applied_in_order(engine: Engine) {
     use MemberStateOutcome::{Applied, BeyondNewest, NoConversation};
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     pair.befriend(&site.database).await;
     site.submit(vec![pair.message(b"three"), pair.message(b"four")])
         .await;
-    let (bob, unknown) = (
-        id(pair.id, &pair.other),
-        id(Pair::new("bob", "carol").id, &pair.other),
-    );
+    let bob = id(pair.id, &pair.other);
+    let unknown = id(Pair::new("bob", "carol").id, &pair.other);
     let changes = [
         read(Mid(4)),
         read(Mid(3)),
@@ -144,7 +143,8 @@ async fn batch_of_changes_is_validated_and_applied_in_order(engine: Engine) {
 async fn damaged_state_fails_only_its_own_account(engine: Engine) {
     use MemberStateOutcome::{Applied, Unreadable};
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     let database = &site.database;
     pair.befriend(database).await;
     read_up_to(&site, &pair, &pair.one, Mid(1)).await;
@@ -178,7 +178,8 @@ async fn damaged_state_fails_only_its_own_account(engine: Engine) {
 
 async fn concurrent_first_changes_are_both_kept(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (one, two) = (Site::open(&fresh, 1).await, Site::open(&fresh, 1).await);
+    let one = Site::open(&fresh, 1).await;
+    let two = Site::open(&fresh, 1).await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&one.database).await;
     for number in 0..10 {
@@ -195,7 +196,8 @@ async fn concurrent_first_changes_are_both_kept(engine: Engine) {
 async fn receipts_are_paged_and_list_current_members_only(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let site = Site::open(&fresh, 1).await;
-    let (room, founder) = (Room::named("room"), account("founder"));
+    let room = Room::named("room");
+    let founder = account("founder");
     let members: Vec<AccountId> = (0..150).map(|number| account(&format!("m{number:03}"))).collect();
     let all = |operation, members: &[AccountId]| {
         let one = |member| room.submission(&founder, member, operation, Bytes::new());
@@ -234,7 +236,8 @@ async fn receipts_are_paged_and_list_current_members_only(engine: Engine) {
 }
 
 async fn states_converge_between_data_centers_and_are_relayed_once(engine: Engine) {
-    let (one, two) = (Fresh::new(engine).await, Fresh::new(Engine::Sqlite).await);
+    let one = Fresh::new(engine).await;
+    let two = Fresh::new(Engine::Sqlite).await;
     let east = Site::open(&one, 1).await.replicating(&[2, 3]);
     let west = Site::open(&two, 2).await.replicating(&[1]);
     let pair = Pair::new("alice", "bob");
@@ -312,7 +315,8 @@ async fn history_pages_both_ways_past_cleared_messages_but_keeps_late_ones(engin
         site.store.features().raise(Feature::PersonalViews.level());
         site.replicating(&[peer])
     };
-    let (east, west) = (open(&databases[0], 1, 2).await, open(&databases[1], 2, 1).await);
+    let east = open(&databases[0], 1, 2).await;
+    let west = open(&databases[1], 2, 1).await;
     let bob = id(pair.id, &pair.other);
     let clear = async |mid| {
         let clear = MemberStateChange {

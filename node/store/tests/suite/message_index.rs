@@ -41,7 +41,8 @@ async fn index_is_replaced_only_at_level_3() {
 #[ignore = "needs a database server"]
 async fn retries_are_found_by_index_with_plans_of_an_empty_table() {
     let fresh = Fresh::new(Engine::Postgres).await;
-    let (database, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
     migrate_online(&database).await;
     fresh.sql("ANALYZE tim_message").await;
     database.explain_from_now_on();

@@ -382,7 +382,8 @@ impl World {
     }
 
     async fn confirm(&mut self, node: usize, confirmed: &[Confirmed]) -> Result<(), TestCaseError> {
-        let (mut advances, mut expected) = (Vec::new(), Vec::new());
+        let mut advances = Vec::new();
+        let mut expected = Vec::new();
         for &Confirmed {
             conversation,
             lag,
@@ -418,7 +419,8 @@ impl World {
         for (number, round) in rounds.iter().enumerate() {
             self.now_ns = NOW_NS - i64::try_from(number % 3).unwrap();
             let node = number / 5 % 2;
-            let (mut rivals, mut batches) = (Vec::new(), Vec::new());
+            let mut rivals = Vec::new();
+            let mut batches = Vec::new();
             for (pair, turn) in self.pairs.iter().zip(&round.turns) {
                 if turn.rival.is_some() {
                     rivals.push(self.batch(1 - node, pair, Belief::Current, turn.rival.as_slice()));

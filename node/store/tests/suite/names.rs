@@ -195,7 +195,8 @@ async fn terms_follow_the_latest_name_until_the_deletion(engine: Engine) {
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_name_term").await, "3");
 
     // A node without the directory deletes the account, while another is about to index it.
-    let (stale, other) = (node.read(Source::All, 1).await, fresh.node_at(5).await);
+    let stale = node.read(Source::All, 1).await;
+    let other = fresh.node_at(5).await;
     let deletion = Deletion {
         account: account("Alexandra"),
         begun_ms: 1,
@@ -246,7 +247,8 @@ async fn search_reads_its_index_in_order(engine: Engine) {
 
 /// Replaces each account by copies in all parts of the slots. A row's encryption does not depend on its slot, so they are readable.
 async fn multiply(fresh: &Fresh, factor: u32) {
-    let (mut raw, width) = (Raw::open(fresh).await, SLOT_COUNT / factor);
+    let mut raw = Raw::open(fresh).await;
+    let width = SLOT_COUNT / factor;
     let table = if matches!(fresh.engine, Engine::MariaDb) {
         " ON tim_name_term"
     } else {

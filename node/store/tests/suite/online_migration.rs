@@ -99,7 +99,8 @@ async fn generate(fresh: &Fresh) {
         Engine::Postgres => ("/", |number| format!("decode(md5(({number})::text), 'hex')")),
         Engine::MariaDb => ("DIV", |number| format!("UNHEX(MD5({number}))")),
     };
-    let (conversation, message) = (key(&format!("n {divide} 25")), key("n"));
+    let conversation = key(&format!("n {divide} 25"));
+    let message = key("n");
     let text = format!(
         "INSERT INTO tim_message (slot, conversation, lane, seq, message, kind, timestamp_ns, sealed, version) \
          WITH RECURSIVE numbers(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM numbers WHERE n < 599) \
@@ -116,7 +117,8 @@ pub(crate) async fn chat_during(
 ) -> (u64, Duration) {
     let done = AtomicBool::new(false);
     let chat = async {
-        let (mut sent, mut longest) = (0, Duration::ZERO);
+        let mut sent = 0;
+        let mut longest = Duration::ZERO;
         while !done.load(Ordering::Relaxed) {
             let started = Instant::now();
             pair.send(database, 2 + sent).await.unwrap();
@@ -142,7 +144,8 @@ async fn crash_and_compete(fresh: &Fresh, dsn: &str) {
     let (database, pair) = with_friends(dsn, PATIENT).await;
     generate(fresh).await;
     fresh.sql(ADD_COLUMN).await;
-    let (steps, crash) = ([BACKFILL, INDEX], Notify::new());
+    let steps = [BACKFILL, INDEX];
+    let crash = Notify::new();
     let migrations = async {
         let updated = AtomicU64::new(0);
         let observe = |event| match event {
@@ -271,10 +274,8 @@ async fn index_build_of_a_crashed_runner_is_taken_over(engine: Engine) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
 async fn migrations_and_their_lock_timeout_work_through_transaction_pooling() {
-    let (first, second) = (
-        Fresh::new(Engine::Postgres).await,
-        Fresh::new(Engine::Postgres).await,
-    );
+    let first = Fresh::new(Engine::Postgres).await;
+    let second = Fresh::new(Engine::Postgres).await;
     let pooler = PgBouncer::start(first.port(), "pool_mode = transaction").unwrap();
     within_limit(Box::pin(crash_and_compete(
         &first,
@@ -298,7 +299,8 @@ async fn index_build_outlasts_the_pools_statement_and_lock_timeouts() {
         statement: Duration::from_secs(2),
         ..PATIENT
     };
-    let (database, pace) = (limited(&fresh.dsn, limits), Pace::default());
+    let database = limited(&fresh.dsn, limits);
+    let pace = Pace::default();
     let unblock = async {
         let waiting = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND state = 'active' \
             AND query LIKE 'CREATE INDEX%' AND query_start < now() - interval '2.5 s'";
@@ -360,7 +362,8 @@ async fn full_ten_million_rows_are_migrated_while_chat_continues() {
                 .unwrap()
         };
         let (sent, longest) = chat_during(&database, &pair, Box::pin(migrate)).await;
-        let (name, took) = (step.name, started.elapsed());
+        let name = step.name;
+        let took = started.elapsed();
         println!(
             "{name}: {rows} rows in {took:.1?}; {sent} appends meanwhile, the longest took {longest:.1?}"
         );

@@ -172,7 +172,8 @@ async fn room_messages_and_changes_add_events(engine: Engine) {
     let events = outbox::waiting_events(&database, Recipient::Webhook, 10)
         .await
         .unwrap();
-    let (mut changes, mut said) = (Vec::new(), 0);
+    let mut changes = Vec::new();
+    let mut said = 0;
     for event in &events {
         match event.happened.as_ref().unwrap() {
             EventBody::RoomChanged { room: of, change, by } => {

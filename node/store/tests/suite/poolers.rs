@@ -35,9 +35,11 @@ async fn chat_through(fresh: &Fresh, dsn: &str) {
     let (store, second) = limited_node(dsn, PATIENT);
     let nodes = [first, second];
     let users = Foreign::open(dsn, 4, PATIENT.connect, 1).unwrap();
-    let (nodes, users) = (&nodes, &users);
+    let nodes = &nodes;
+    let users = &users;
     join_all((0..6).map(|number| async move {
-        let (database, pair) = (&nodes[number % 2], Pair::new("carol", &format!("friend{number}")));
+        let database = &nodes[number % 2];
+        let pair = Pair::new("carol", &format!("friend{number}"));
         pair.befriend(database).await;
         for version in 2..5 {
             pair.send(database, version).await.unwrap();

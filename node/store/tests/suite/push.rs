@@ -114,7 +114,8 @@ async fn classes(database: &Database, name: &str, epoch: Epoch, now_ms: i64) -> 
 
 async fn notice_keeps_its_first_message_and_then_moves_to_the_newest(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (without_push, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let without_push = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
     let database = with_push(&fresh, "d0", FeatureLevel::SUPPORTED).await;
     pair.befriend(&database).await;
     pair.send(&without_push, 2).await.unwrap();
@@ -154,7 +155,8 @@ async fn notice_keeps_its_first_message_and_then_moves_to_the_newest(engine: Eng
 
 async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, bob) = (fresh.node().await, account("bob"));
+    let database = fresh.node().await;
+    let bob = account("bob");
     let made = Account {
         id: bob.clone(),
         password_hash: "hash".to_owned(),

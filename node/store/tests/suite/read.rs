@@ -173,7 +173,8 @@ async fn positions_of_many_sessions_take_one_query(engine: Engine) {
 async fn conversations_with_new_entries_are_detected(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
-    let (friends, strangers) = (Pair::new("alice", "bob"), Pair::new("alice", "carol"));
+    let friends = Pair::new("alice", "bob");
+    let strangers = Pair::new("alice", "carol");
     friends.befriend(&database).await;
     let known = [
         (friends.id, EPOCH, Seq(1)),

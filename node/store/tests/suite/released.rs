@@ -151,7 +151,9 @@ impl Released {
         };
         let facts = fixture::extract(release, &format!("{prefix}{name}"), directory.path()).unwrap();
         let ring = key_ring(&facts["storage_key"]);
-        let (mut stores, mut databases, mut tables) = (Vec::new(), Vec::new(), Vec::new());
+        let mut stores = Vec::new();
+        let mut databases = Vec::new();
+        let mut tables = Vec::new();
         for (side, name) in sides.iter().zip(["d0", "d1"]) {
             if engine == Engine::Sqlite {
                 copy_sqlite(directory.path(), "chat", name, side);
@@ -354,7 +356,8 @@ impl Released {
 
     /// Returns the highest of a member's cursors.
     async fn read_cursors(&mut self, name: &str, member: &str) -> Option<u64> {
-        let (conversation, account) = (self.conversation(name), self.id(member));
+        let conversation = self.conversation(name);
+        let account = self.id(member);
         let (database, epoch) = self.place(&conversation.0);
         let query = PositionQuery {
             conversation,
@@ -371,7 +374,8 @@ impl Released {
     }
 
     async fn read_member(&mut self, room: &str, member: &str) -> Option<RoomMember> {
-        let (conversation, account) = (self.conversation(room), self.id(member));
+        let conversation = self.conversation(room);
+        let account = self.id(member);
         let (database, epoch) = self.place(&conversation.0);
         let query = StandingQuery {
             conversation,
@@ -388,7 +392,8 @@ impl Released {
     }
 
     async fn read_state(&mut self, name: &str, member: &str) -> Option<MemberState> {
-        let (conversation, account) = (self.conversation(name), self.id(member));
+        let conversation = self.conversation(name);
+        let account = self.id(member);
         let (database, epoch) = self.place(&conversation.0);
         let id = MemberStateId {
             conversation,
@@ -467,7 +472,9 @@ impl Released {
 
     /// Reads the blocks, the deletions and the outbox.
     async fn read_queues(&mut self) {
-        let (mut blocks, mut deletions, mut events) = (Vec::new(), Vec::new(), Vec::new());
+        let mut blocks = Vec::new();
+        let mut deletions = Vec::new();
+        let mut events = Vec::new();
         let mut push_notices = Vec::new();
         for database in &self.databases {
             push_notices.extend(

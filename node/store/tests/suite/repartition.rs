@@ -119,7 +119,8 @@ async fn a_range_moves_while_people_write(split: Split) {
         .iter()
         .position(|pair| placement::slot(&pair.id.0) >= HALF)
         .unwrap();
-    let (mut nodes, mut writers) = (Vec::new(), Writers::paused());
+    let mut nodes = Vec::new();
+    let mut writers = Writers::paused();
     for pair in pairs {
         let node = split.node().await;
         nodes.push(node.clone());

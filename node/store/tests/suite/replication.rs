@@ -56,7 +56,8 @@ impl Two {
             }
             site.replicating(&[&[peer], further_peers].concat())
         };
-        let (east, west) = (open(&databases[0], 1, 2).await, open(&databases[1], 2, 1).await);
+        let east = open(&databases[0], 1, 2).await;
+        let west = open(&databases[1], 2, 1).await;
         Self {
             east,
             west,
@@ -139,7 +140,8 @@ async fn histories_converge_behind_older_entries(engine: Engine) {
             .collect()
     };
     let from_two = [sent[1].mid(), sent[0].mid(), Mid(3)];
-    let (up_to, moment_ns) = (Some(sent[1].mid()), sent[1].timestamp_ns);
+    let up_to = Some(sent[1].mid());
+    let moment_ns = sent[1].timestamp_ns;
     assert_eq!(page(HistoryQuery { up_to, ..all }).await, from_two);
     assert_eq!(
         page(HistoryQuery {
@@ -250,7 +252,9 @@ async fn twin_is_listed_once_and_either_mid_revokes_it(engine: Engine) {
 
 async fn concurrent_room_changes_converge(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (east, west, room) = (&two.east, &two.west, Room::named("room"));
+    let east = &two.east;
+    let west = &two.west;
+    let room = Room::named("room");
     east.send(in_room(&room, "alice", "alice", RoomOperation::Create))
         .await;
     east.send(in_room(&room, "alice", "bob", RoomOperation::Pull))
@@ -283,7 +287,8 @@ async fn concurrent_room_changes_converge(engine: Engine) {
 
 async fn cursor_digests_differ_until_the_cursors_are_shipped(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (Two { east, west, pair, .. }, room) = (&two, Room::named("room"));
+    let Two { east, west, pair, .. } = &two;
+    let room = Room::named("room");
     east.send(room.submission(&pair.one, &pair.one, RoomOperation::Create, room.creation()))
         .await;
     // The two logs have different orders.
@@ -331,7 +336,8 @@ async fn cursor_digests_differ_until_the_cursors_are_shipped(engine: Engine) {
 async fn cursor_passes_only_confirmed_entries(engine: Engine) {
     let two = Two::new(engine, &["old"], &[3]).await;
     let Two { east, west, pair, .. } = &two;
-    let (phone, laptop) = (two.bobs_cursor(1), two.bobs_cursor(2));
+    let phone = two.bobs_cursor(1);
+    let laptop = two.bobs_cursor(2);
     east.confirm(&phone, 2).await;
     east.confirm(&laptop, 0).await;
     assert_eq!(east.ship_cursors(west).await, 0);
@@ -418,7 +424,9 @@ async fn log_reads_are_limited_and_isolate_damage(engine: Engine) {
     )
     .await;
     let range = |pair: &Pair, from, to, epoch| {
-        let (conversation, from, to) = (pair.id, Seq(from), Seq(to));
+        let conversation = pair.id;
+        let from = Seq(from);
+        let to = Seq(to);
         (
             LogRange {
                 conversation,
@@ -492,7 +500,9 @@ async fn log_reads_are_limited_and_isolate_damage(engine: Engine) {
 
 async fn events_after_a_damaged_one_are_replicated(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (east, west, pair) = (&two.east, &two.west, &two.pair);
+    let east = &two.east;
+    let west = &two.west;
+    let pair = &two.pair;
     let revoked = east.send(pair.message(b"revoked")).await.mid();
     for text in ["lost", "kept", "later"] {
         east.send(pair.message(text.as_bytes())).await;
@@ -533,7 +543,9 @@ async fn events_after_a_damaged_one_are_replicated(engine: Engine) {
 
 async fn register_repair_enables_encryption(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (east, west, pair) = (&two.east, &two.west, &two.pair);
+    let east = &two.east;
+    let west = &two.west;
+    let pair = &two.pair;
     east.send(pair.message(b"plain")).await;
     two.exchange().await;
     east.send(submission(pair, &pair.one, &pair.other, Operation::Encrypt, b""))
@@ -543,7 +555,8 @@ async fn register_repair_enables_encryption(engine: Engine) {
         let page = digest::page(&site.database, EPOCH, Kind::Registers, all, 100);
         page.await.unwrap().digests
     };
-    let (mut own, theirs) = (digests(east).await, digests(west).await);
+    let mut own = digests(east).await;
+    let theirs = digests(west).await;
     assert_eq!(unmatched(&own, &theirs), []);
     own[0].hash_encryption();
     assert_eq!(unmatched(&own, &theirs), own);

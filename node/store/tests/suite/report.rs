@@ -72,7 +72,8 @@ pub(crate) async fn list(database: &Database, (epoch, from): (Epoch, Slot), quer
 
 async fn reports_are_limited_per_day_and_expire(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, all) = (fresh.node().await, (EPOCH, Slot(0)));
+    let database = fresh.node().await;
+    let all = (EPOCH, Slot(0));
     let [first, second] = ["bob", "carol"].map(|name| about(&AccountId::new("alice").unwrap(), name));
     let stored = file(&database, &first, 0).await;
     let id = list(&database, all, &query(false)).await[0].id;

@@ -285,7 +285,8 @@ async fn range_is_not_trimmed_during_a_copy(engine: Engine) {
         .find(moves)
         .unwrap();
     pair.befriend(&source).await;
-    let (retention, now_ns) = (direct(older_than(1)), NOW_NS + 2 * HOUR_NS);
+    let retention = direct(older_than(1));
+    let now_ns = NOW_NS + 2 * HOUR_NS;
     split.copied(&store).await;
     assert_eq!(walk(&source, &retention, now_ns).await, 0);
     assert!(split.is_equal(&store).await);

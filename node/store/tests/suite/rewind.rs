@@ -113,9 +113,11 @@ async fn operate(database: &Database, pair: &Pair) -> Vec<(&'static str, Option<
             what: Listed::Direct(pair.other.clone()),
         },
     }];
-    let (batches, advances) = ([pair.batch(2, vec![pair.message(b"text")])], advance(pair, 1));
+    let batches = [pair.batch(2, vec![pair.message(b"text")])];
+    let advances = advance(pair, 1);
     let invitation = [((MailboxId([1; 32]), INVITATION), EPOCH)];
-    let (alice, start) = (person(pair.one.clone(), "hash"), ScanPosition::at(Slot(0)));
+    let alice = person(pair.one.clone(), "hash");
+    let start = ScanPosition::at(Slot(0));
     let mut codes = Vec::new();
     macro_rules! run {
         ($($module:ident::$function:ident($($argument:expr),*);)+) => {$(
@@ -144,7 +146,8 @@ async fn operate(database: &Database, pair: &Pair) -> Vec<(&'static str, Option<
 }
 
 async fn operations_are_refused_until_the_timeline_is_settled(engine: Engine) {
-    let (fresh, pair) = (Fresh::new(engine).await, Pair::new("alice", "bob"));
+    let fresh = Fresh::new(engine).await;
+    let pair = Pair::new("alice", "bob");
     let (store, database) = node(&fresh).await;
     pair.befriend(&database).await;
     let restore = format!("UPDATE tim_timeline SET server = '{RESTORED}'");
@@ -171,7 +174,8 @@ async fn operations_are_refused_until_the_timeline_is_settled(engine: Engine) {
 }
 
 async fn concurrent_nodes_declare_one_rewind(engine: Engine) {
-    let (fresh, pair) = (Fresh::new(engine).await, Pair::new("alice", "bob"));
+    let fresh = Fresh::new(engine).await;
+    let pair = Pair::new("alice", "bob");
     let mut nodes = Vec::new();
     for _ in 0..4 {
         nodes.push(fresh.node().await);
@@ -211,7 +215,8 @@ async fn concurrent_nodes_declare_one_rewind(engine: Engine) {
     assert_eq!(*rewinds.borrow(), declared[0].epoch);
 
     // Positions that were read before it may name other entries.
-    let (epoch, advances) = (rewind(&fresh, &nodes[0]).await, advance(&pair, 3));
+    let epoch = rewind(&fresh, &nodes[0]).await;
+    let advances = advance(&pair, 3);
     for database in [&nodes[0], &idle] {
         assert_server_changed(cursor::advance_as_of(database, declared[0].epoch, &advances).await);
     }
@@ -244,8 +249,10 @@ async fn new_process_finds_lost_commits_only_through_a_saved_mark(engine: Engine
 
 async fn every_rewind_changes_every_key_epoch(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, other) = (Site::open(&fresh, 1).await, fresh.node().await);
-    let (pair, plain) = (Pair::new("alice", "bob"), Pair::new("alice", "carol"));
+    let site = Site::open(&fresh, 1).await;
+    let other = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    let plain = Pair::new("alice", "carol");
     for friends in [&pair, &plain] {
         friends.befriend(&site.database).await;
     }
@@ -274,7 +281,8 @@ async fn every_rewind_changes_every_key_epoch(engine: Engine) {
             assert_eq!(verdicts, [Verdict::Refuse(Refusal::StaleKeyEpoch)]);
         }
 
-        let (current, cached) = (Box::pin(messages()).await, site.store.cached_batches());
+        let current = Box::pin(messages()).await;
+        let cached = site.store.cached_batches();
         for outcome in append::commit(&site.database, &current, now_ns()).await.unwrap() {
             assert_eq!(stored(&outcome).len(), 1);
         }
@@ -291,7 +299,8 @@ async fn every_rewind_changes_every_key_epoch(engine: Engine) {
     let rekey = submission(&pair, &pair.one, &pair.other, Operation::Rekey, b"");
     let mut batch = site.batch(vec![rekey]).await;
     append_one(&site.database, batch.clone()).await;
-    let (mut message, cached) = (pair.message(b"text"), site.store.cached_batches());
+    let mut message = pair.message(b"text");
+    let cached = site.store.cached_batches();
     let shown = key_epoch(&other, pair.id).await;
     assert!(key_epochs.insert((pair.id, shown)));
     message.key_epoch = Some(shown);
@@ -365,7 +374,8 @@ async fn scan_finds_the_accounts_of_changed_conversations(engine: Engine) {
     let mut pairs = Vec::from_iter((0..70).map(|number| Pair::new("alice", &format!("asked-{number}"))));
     let request = |pair: &Pair| first(pair, Operation::AddFriend, pair.other.as_bytes());
     let mut batches = Vec::from_iter(pairs.iter().map(request));
-    let (own, old) = (Pair::new("bob", "bob"), Pair::new("old", "older"));
+    let own = Pair::new("bob", "bob");
+    let old = Pair::new("old", "older");
     let system = Pair {
         one: AccountId::system(),
         other: account("carol"),
@@ -384,7 +394,8 @@ async fn scan_finds_the_accounts_of_changed_conversations(engine: Engine) {
     assert_eq!(stored(&outcomes.unwrap()[0]).len(), 1);
 
     // Only the senders name the accounts. Frank's ID has been freed.
-    let (friends, freed) = (Pair::new("dave", "erin"), Pair::new("dave", "frank"));
+    let friends = Pair::new("dave", "erin");
+    let freed = Pair::new("dave", "frank");
     for pair in [&friends, &freed] {
         pair.befriend(&database).await;
     }
@@ -410,8 +421,10 @@ async fn scan_finds_the_accounts_of_changed_conversations(engine: Engine) {
         expected.insert((account(member), Some(listed)));
     }
 
-    let (mut position, mut found) = (ScanPosition::at(Slot(0)), BTreeSet::new());
-    let (mut pages, mut unidentified) = (0, 0);
+    let mut position = ScanPosition::at(Slot(0));
+    let mut found = BTreeSet::new();
+    let mut pages = 0;
+    let mut unidentified = 0;
     while position.slot().0 < SLOT_COUNT {
         let page = rewind::changed_conversations(&database, EPOCH, &position, SINCE_NS, addressee);
         let page = page.await.unwrap();

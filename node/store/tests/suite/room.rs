@@ -244,7 +244,8 @@ async fn removed_member_sees_only_earlier_messages(engine: Engine) {
         .unwrap();
     let came = room.ask(&database, "f", "p", RoomOperation::Pull).await.unwrap();
     let position = room.position(&database, "p").await;
-    let (p, class) = (account("p"), DeviceClass(1));
+    let p = account("p");
+    let class = DeviceClass(1);
     assert_eq!(
         (position.cursor(&p, class), position.head),
         (Seq(came.0 - 1), came),

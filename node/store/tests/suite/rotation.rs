@@ -82,7 +82,8 @@ pub(crate) async fn rotate(database: &Database) -> RotationStep {
 async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let (store, without_key) = fresh.raw_node();
-    let (writer, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let writer = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
     pair.befriend(&writer).await;
     // More than one batch.
     let messages = (0..1_100).map(|_| pair.message(b"text")).collect();
@@ -91,10 +92,8 @@ async fn rotation_survives_a_restart_after_each_step_and_late_writers(engine: En
         .sql("UPDATE tim_message SET sealed = substr(sealed, 1, 40) WHERE seq = 1")
         .await;
     assert_eq!(with_old_key(&fresh).await, 1_102);
-    let (ticket, late_writer) = (
-        attachment::issue_ticket(&store, &7_u8).unwrap(),
-        restarted(&fresh),
-    );
+    let ticket = attachment::issue_ticket(&store, &7_u8).unwrap();
+    let late_writer = restarted(&fresh);
 
     let mut version = 3;
     loop {
@@ -166,9 +165,12 @@ async fn retired_key_opens_no_row_and_is_refused_while_in_use(engine: Engine) {
         name: None,
         domain: None,
     };
-    let (fresh, alice, forged) = (Fresh::new(engine).await, row("alice"), row("forged"));
+    let fresh = Fresh::new(engine).await;
+    let alice = row("alice");
+    let forged = row("forged");
     account::create(&fresh.node().await, EPOCH, &alice).await.unwrap();
-    let (old, strict) = (restarted(&fresh), with_retired_key(&fresh));
+    let old = restarted(&fresh);
+    let strict = with_retired_key(&fresh);
     let early = migration::prepare(&strict).await;
     assert!(
         matches!(early, Err(StoreError::StorageKeyRetired { generation: 1, .. })),
@@ -253,7 +255,8 @@ async fn repartition_pauses_the_scan_and_restarts_it_in_the_target(engine: Engin
 #[ignore = "needs a database server"]
 async fn postgres_rewrites_messages_in_stored_order_and_returns_for_moved_ones() {
     let fresh = Fresh::new(Engine::Postgres).await;
-    let (writer, pair) = (fresh.node().await, Pair::new("alice", "bob"));
+    let writer = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
     pair.befriend(&writer).await;
     for version in 2..6 {
         let messages = (0..500).map(|_| pair.message(&[b'x'; 600])).collect();
@@ -270,7 +273,8 @@ async fn postgres_rewrites_messages_in_stored_order_and_returns_for_moved_ones()
         );
         fresh.sql(&text).await
     };
-    let (old, database) = (key_of(1).await, restarted(&fresh));
+    let old = key_of(1).await;
+    let database = restarted(&fresh);
     while key_of(2_000).await == old {
         assert_ne!(rotation::rotate(&database, 2).await.unwrap(), RotationStep::Done);
     }

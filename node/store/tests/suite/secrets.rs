@@ -195,7 +195,8 @@ pub(crate) async fn dump(fresh: &Fresh) -> Vec<u8> {
             let columns = sqlx::query(list).fetch_all(&mut connection).await.unwrap();
             let mut bytes = Vec::new();
             for column in columns {
-                let (table, column): (String, String) = (column.get(0), column.get(1));
+                let table: String = column.get(0);
+                let column: String = column.get(1);
                 // The result is text. In its escape format, `bytea` shows printable bytes unchanged.
                 let text = format!(
                     "SELECT convert_to(CASE WHEN pg_typeof({column})::text = 'bytea' \
@@ -223,7 +224,8 @@ pub(crate) async fn dump(fresh: &Fresh) -> Vec<u8> {
             let columns = sqlx::query(list).fetch_all(&mut connection).await.unwrap();
             let mut bytes = Vec::new();
             for column in columns {
-                let (table, column): (String, String) = (column.get(0), column.get(1));
+                let table: String = column.get(0);
+                let column: String = column.get(1);
                 let text = format!("SELECT CAST({column} AS BINARY) FROM {table}");
                 for row in sqlx::query(sqlx::AssertSqlSafe(text))
                     .fetch_all(&mut connection)

@@ -136,7 +136,8 @@ impl Site {
         let of_one = |operation, body: &[u8]| submission(pair, &pair.one, &pair.other, operation, body);
         let enable = vec![of_one(Operation::Encrypt, b"")];
         append_one(&self.database, pair.batch(state().await.version.0, enable)).await;
-        let (state, names) = (state().await, [pair.one.as_str(), pair.other.as_str()]);
+        let state = state().await;
+        let names = [pair.one.as_str(), pair.other.as_str()];
         let grants = (0..sessions).map(|session| {
             let body = crate::encryption::grants(names[0], &session.to_string(), "key", &names);
             let mut grants = of_one(Operation::Grants, &body);
@@ -209,7 +210,8 @@ impl Site {
     }
 
     async fn digests(&self, kind: Kind, limit: usize) -> Vec<Digest> {
-        let (mut all, mut from) = (Vec::new(), Slot(0));
+        let mut all = Vec::new();
+        let mut from = Slot(0);
         while from < END {
             let page = digest::page(&self.database, EPOCH, kind, (from, END), limit)
                 .await
@@ -303,8 +305,10 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
         Engine::Postgres => Engine::MariaDb,
         Engine::MariaDb => Engine::Sqlite,
     };
-    let (source, target) = (Site::new(engine, 1).await, Site::new(other, 2).await);
-    let (pair, heavy) = (Pair::new("alice", "bob"), Pair::new("alice", "carol"));
+    let source = Site::new(engine, 1).await;
+    let target = Site::new(other, 2).await;
+    let pair = Pair::new("alice", "bob");
+    let heavy = Pair::new("alice", "carol");
     pair.befriend(&source.database).await;
     source.say(&pair, 8, b"older than replication").await;
     source.keep_newest(5).await;
@@ -377,7 +381,8 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
         Kind::Conversations,
         Kind::MemberStates,
     ] {
-        let (own, other) = (source.digests(kind, 500).await, target.digests(kind, 4_096).await);
+        let own = source.digests(kind, 500).await;
+        let other = target.digests(kind, 4_096).await;
         assert_eq!(BucketHashes::of(&own), BucketHashes::of(&other));
     }
     let accounts = ["alice", "gone"].map(|name| (account(name), EPOCH));
@@ -392,9 +397,11 @@ async fn copy_equals_the_source_under_another_map_engine_and_key(engine: Engine)
 }
 
 async fn large_room_is_copied_at_one_version_while_it_changes(engine: Engine) {
-    let (source, target) = (Site::new(engine, 1).await, Site::new(engine, 2).await);
+    let source = Site::new(engine, 1).await;
+    let target = Site::new(engine, 2).await;
     source.replicate(1);
-    let (mut room, founder) = (Room::named("room"), account("founder"));
+    let mut room = Room::named("room");
+    let founder = account("founder");
     room.ask(&source.database, "founder", "founder", RoomOperation::Create)
         .await
         .unwrap();
@@ -419,7 +426,8 @@ async fn large_room_is_copied_at_one_version_while_it_changes(engine: Engine) {
     // Most of these rows have been copied already.
     let kicks = all(&room, RoomOperation::Kick, &members[..20]);
     room.run(&source.database, kicks).await;
-    let (totals, entries) = (source.totals().await, source.entries(room.conversation).await);
+    let totals = source.totals().await;
+    let entries = source.entries(room.conversation).await;
     let heads = source.digests(Kind::Conversations, 10).await;
     join.until_rows_in("tim_message").await;
     assert_eq!(
@@ -450,10 +458,8 @@ async fn large_room_is_copied_at_one_version_while_it_changes(engine: Engine) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn edit_after_the_copied_head_is_left_to_replication() {
-    let (source, target) = (
-        Site::new(Engine::Sqlite, 1).await,
-        Site::new(Engine::Sqlite, 2).await,
-    );
+    let source = Site::new(Engine::Sqlite, 1).await;
+    let target = Site::new(Engine::Sqlite, 2).await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&source.database).await;
     source.say(&pair, 1_200, b"text").await;
@@ -472,7 +478,8 @@ async fn edit_after_the_copied_head_is_left_to_replication() {
 }
 
 async fn interrupted_copy_discards_its_partial_conversation(engine: Engine) {
-    let (source, target) = (Site::new(engine, 1).await, Site::new(engine, 2).await);
+    let source = Site::new(engine, 1).await;
+    let target = Site::new(engine, 2).await;
     source.replicate(1);
     let pair = Pair::new("alice", "bob");
     pair.befriend(&source.database).await;
@@ -504,7 +511,8 @@ async fn interrupted_copy_discards_its_partial_conversation(engine: Engine) {
 }
 
 async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
-    let (ahead, behind) = (Site::new(engine, 1).await, Site::new(engine, 2).await);
+    let ahead = Site::new(engine, 1).await;
+    let behind = Site::new(engine, 2).await;
     ahead.replicate(1);
     let pairs =
         [("alice", "bob"), ("alice", "carol"), ("gone", "bob")].map(|(one, other)| Pair::new(one, other));
@@ -552,10 +560,8 @@ async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
         );
     }
 
-    let (live, deleted) = (
-        ahead.digests(Kind::Accounts, 1).await,
-        behind.digests(Kind::Accounts, 1).await,
-    );
+    let live = ahead.digests(Kind::Accounts, 1).await;
+    let deleted = behind.digests(Kind::Accounts, 1).await;
     let ([live], [deleted]) = (&unmatched(&live, &deleted)[..], &unmatched(&deleted, &live)[..]) else {
         panic!("one account has changed");
     };
@@ -564,7 +570,8 @@ async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
     for pair in &pairs {
         ahead.list(pair).await;
     }
-    let (mut position, mut added) = (Position::at(Stage::Lists, Slot(0)), 0);
+    let mut position = Position::at(Stage::Lists, Slot(0));
+    let mut added = 0;
     while position.stage == Stage::Lists {
         let page = snapshot::read(&ahead.database, EPOCH, &position, END)
             .await

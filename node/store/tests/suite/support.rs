@@ -134,7 +134,8 @@ impl Fresh {
 
     /// Changes the DSN to a PostgreSQL role that owns no table. Returns a connection of the owner.
     pub(crate) async fn use_ordinary_role(&mut self) -> Raw {
-        let (mut owner, role) = (Raw::open(self).await, format!("user_{}", self.name()));
+        let mut owner = Raw::open(self).await;
+        let role = format!("user_{}", self.name());
         let text = format!(
             "CREATE ROLE {role} LOGIN IN ROLE pg_read_all_data, pg_write_all_data; GRANT ALL ON SCHEMA public TO {role}"
         );
@@ -250,7 +251,8 @@ pub(crate) struct Pair {
 
 impl Pair {
     pub(crate) fn new(one: &str, other: &str) -> Self {
-        let (one, other) = (account(one), account(other));
+        let one = account(one);
+        let other = account(other);
         let id = placement::direct_conversation(&one, &other);
         Self { one, other, id }
     }

@@ -60,7 +60,8 @@ impl Rows {
         let name = names().find(|name| is_upper(account(name).as_bytes())).unwrap();
         let created = room.ask(database, &name, &name, RoomOperation::Create);
         created.await.unwrap();
-        let (conversation, founder) = (room.conversation, account(&name));
+        let conversation = room.conversation;
+        let founder = account(&name);
         let what = Listed::Room(room.id);
         let entry = ListEntry {
             account: founder.clone(),
@@ -75,7 +76,9 @@ impl Rows {
     }
 
     async fn read(&self, database: &Database, read: Read) -> Admitted<String> {
-        let (conversation, epoch, account) = (self.conversation, EPOCH, self.founder.clone());
+        let conversation = self.conversation;
+        let epoch = EPOCH;
+        let account = self.founder.clone();
         match read {
             Read::Entries => {
                 let query = EntriesAfter {
@@ -172,7 +175,8 @@ async fn read_adds_one_statement_for_its_fence_except_through_a_pooler() {
 
 /// Returns the result of each of [`READS`] on a handle whose cached fence predates a cutover and its cleanup.
 async fn reads_after_a_cutover(bug: Option<PlantedBug>) -> Vec<Admitted<String>> {
-    let (mut results, mut attempts) = (vec![None; READS.len()], 0);
+    let mut results = vec![None; READS.len()];
+    let mut attempts = 0;
     while results.contains(&None) {
         attempts += 1;
         assert!(attempts <= 20, "always read in a transaction: {results:?}");

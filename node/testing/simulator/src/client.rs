@@ -222,7 +222,9 @@ impl World {
         }
         one.line = Line::Offline;
         one.nonce += 1;
-        let (node, boot, session) = (one.node, one.node_boot, one.session);
+        let node = one.node;
+        let boot = one.node_boot;
+        let session = one.session;
         self.checker.session_left(self.now, session);
         if node_learns {
             // The node usually notices at once, but sometimes only after a timeout.
@@ -251,7 +253,9 @@ impl World {
         }
         let at = one.last_sent.max(self.now + after);
         one.last_sent = at;
-        let (node, boot, session) = (one.node, one.node_boot, one.session);
+        let node = one.node;
+        let boot = one.node_boot;
+        let session = one.session;
         self.queue.push(
             at,
             Event::FromClient {

@@ -145,7 +145,8 @@ impl World {
     }
 
     fn monitor(&mut self, node: NodeIndex, event: reachability::Event) {
-        let (now, mut effects) = (self.moment(), Vec::new());
+        let now = self.moment();
+        let mut effects = Vec::new();
         self.nodes[node]
             .reachability
             .monitor
@@ -198,11 +199,10 @@ impl World {
         if self.now + DRILL_LENGTH > self.options.calm() {
             return;
         }
-        let (id, all) = (self.random.random::<[u8; 8]>(), self.nodes.len());
-        let (first, count) = (
-            self.random.random_range(0..all),
-            self.random.random_range(1..=all),
-        );
+        let id = self.random.random::<[u8; 8]>();
+        let all = self.nodes.len();
+        let first = self.random.random_range(0..all);
+        let count = self.random.random_range(1..=all);
         let nodes: BTreeSet<NodeIndex> = (first..first + count).map(|node| node % all).collect();
         let database = self.database_of(&id);
         for node in &nodes {

@@ -143,7 +143,8 @@ impl Row {
 
     /// Returns the notices that need not be delivered to a member.
     fn settled(&self, member: Member, accounts: &[AccountId]) -> SettledNotices {
-        let (account, class) = (&accounts[member.account], DeviceClass(member.class));
+        let account = &accounts[member.account];
+        let class = DeviceClass(member.class);
         SettledNotices::of(&self.cursors(accounts), account, class, self.state.relations)
     }
 

@@ -268,7 +268,8 @@ impl World {
             self.later(after, Event::Fault(Fault::Stop { node: home, away }));
             // The sender's node detects the failure first, so its message reaches the next home before the friendship
             // does.
-            let (observer, subject) = (self.clients[first].node, home);
+            let observer = self.clients[first].node;
+            let subject = home;
             self.later(after + SOONEST_SUSPICION, Event::Opinion { observer, subject });
         }
     }
@@ -287,10 +288,8 @@ impl World {
             })
         };
         let apart = |race: &Race| {
-            let (first, second) = (
-                self.clients[race.clients.0].node,
-                self.clients[race.clients.1].node,
-            );
+            let first = self.clients[race.clients.0].node;
+            let second = self.clients[race.clients.1].node;
             first != second && first != race.home && second != race.home
         };
         let mut races = self

@@ -86,7 +86,8 @@ impl World {
         let earliest = self.now + latency;
         let stream = self.network.stream(from, to);
         stream.last_arrival = stream.last_arrival.max(earliest);
-        let (at, epoch) = (stream.last_arrival, Some(stream.epoch));
+        let at = stream.last_arrival;
+        let epoch = Some(stream.epoch);
         self.queue.push(
             at,
             Event::Peer {

@@ -116,7 +116,8 @@ impl World {
         config.delivery.max_named_members = 4;
         config.presence.devices = Some(self.options.device_limits());
         // Nodes differ in their number of shards, and a restart changes it.
-        let (count, seed) = (1 + (index + boot as usize) % 3, self.random.random());
+        let count = 1 + (index + boot as usize) % 3;
+        let seed = self.random.random();
         let shards = Shard::all(count, &config, &self.names[index], &view, &self.map, now, seed);
         let reader = Reader::with_mutations(self.options.core_mutations());
         self.later(0, Event::Tick { node: index, boot });

@@ -124,10 +124,8 @@ impl World {
     }
 
     pub(crate) fn read_map_soon(&mut self, node: NodeIndex) {
-        let (boot, after) = (
-            self.nodes[node].boot,
-            self.between(MILLISECOND, 100 * MILLISECOND),
-        );
+        let boot = self.nodes[node].boot;
+        let after = self.between(MILLISECOND, 100 * MILLISECOND);
         self.repartition_later(after, RepartitionEvent::ReadMap { node, boot });
     }
 
@@ -221,7 +219,8 @@ impl World {
 
     /// Counts and checks a repartition that has just ended.
     fn repartition_ended(&mut self, progress: &Progress) {
-        let (plan, state) = (&progress.plan, &mut self.repartitions);
+        let plan = &progress.plan;
+        let state = &mut self.repartitions;
         match (&progress.phase, plan.kind) {
             (Phase::Completed, Kind::Split) => state.counts.splits += 1,
             (Phase::Completed, Kind::Move) => state.counts.moves += 1,

@@ -243,7 +243,8 @@ async fn deletion_completes_during_a_split() {
     let it = Administered::start(1, &format!("{MORE}\n{layout}")).await;
     let mut ids = Vec::new();
     for number in 0..8 {
-        let (one, other) = (format!("one-{number}"), format!("other-{number}"));
+        let one = format!("one-{number}");
+        let other = format!("other-{number}");
         ids.push(it.cluster.friends(&one, &other).await);
     }
     let mut control = operator::connect(&it.cluster, 0).await;
@@ -280,7 +281,8 @@ async fn deletion_completes_during_a_split() {
     );
     let looked = Databases::of(&it.cluster).await;
     for (one, other) in &ids {
-        let (one, other) = (AccountId::new(one).unwrap(), AccountId::new(other).unwrap());
+        let one = AccountId::new(one).unwrap();
+        let other = AccountId::new(other).unwrap();
         looked
             .nothing_in(placement::direct_conversation(&one, &other), &one)
             .await;

@@ -87,7 +87,8 @@ async fn change_password(cluster: &TestCluster, name: &str, old: &str, new: &str
 #[tim_macros::scenario]
 async fn an_issuer_disables_registration_and_takes_over_older_accounts() {
     let mut cluster = TestCluster::start_with(1, &["d0"], MANY_SESSIONS).await;
-    let (carol, token) = (password("carol", "mine"), signed(&claims("carol")));
+    let carol = password("carol", "mine");
+    let token = signed(&claims("carol"));
     let id = outcome(post(&cluster, Command::Register, &carol).await);
 
     let with_issuer = format!("{MANY_SESSIONS}{}", issuer(&cluster));
@@ -262,7 +263,8 @@ async fn call_2_0(it: &Administered, path: &str, body: Value) -> bool {
 
 /// Returns which of the paths from a name to its account lead there.
 async fn open_paths(it: &Administered, name: &str, domain: &str, id: &str) -> Vec<&'static str> {
-    let (cluster, auth) = (&it.cluster, in_domain(name, domain));
+    let cluster = &it.cluster;
+    let auth = in_domain(name, domain);
     let lookup = format!("/accounts?name={name}&domain={domain}");
     let tokens = format!("/accounts/{id}/tokens");
     let (_, token) = it.api("POST", &tokens, Value::Null).await;
@@ -303,10 +305,8 @@ async fn colliding_name_reaches_no_account_however_it_was_bound() {
         issuer(&cluster)
     );
     let it = Administered::start_on(cluster, &more).await;
-    let (cluster, hash) = (
-        &it.cluster,
-        tim_node_service::accounts::hash_password("secret").unwrap(),
-    );
+    let cluster = &it.cluster;
+    let hash = tim_node_service::accounts::hash_password("secret").unwrap();
     let admin = async |call, body| assert!(it.call(0, &it.admin, call, body).await.0 < 300);
     let import = ("POST", "/accounts/import");
     for way in [

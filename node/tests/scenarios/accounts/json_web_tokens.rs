@@ -100,7 +100,8 @@ async fn login(cluster: &TestCluster, node: usize, token: &str, name: Option<&st
 
 #[tim_macros::scenario]
 async fn only_valid_issuer_tokens_log_in() {
-    let (issuer, signer) = (Issuer::start().await, Signer::new("one"));
+    let issuer = Issuer::start().await;
+    let signer = Signer::new("one");
     issuer.publishes(&signer);
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     cluster.extra = issuer.section()
@@ -171,7 +172,8 @@ async fn late_and_rotated_keys_are_fetched() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.extra = issuer.section();
     cluster.run_all().await;
-    let (first, second) = (Signer::new("one"), Signer::new("two"));
+    let first = Signer::new("one");
+    let second = Signer::new("two");
     let (_, refused) = login(&cluster, 0, &first.token("tim1", 60), None).await;
     assert_eq!(code(&refused), Some(5104), "{refused:?}");
     assert!(refused.error.unwrap().info.unwrap().starts_with("TIM-N123"));

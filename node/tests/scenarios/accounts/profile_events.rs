@@ -28,7 +28,8 @@ async fn change_reaches_the_account_its_friends_and_its_rooms_once_in_every_data
         sites[EAST].register(0, name).await;
     }
     let session = |site: usize, name| Raw::messenger(sites[site].port(0), name, None, Encoding::Json);
-    let (mut alice, mut member) = (session(EAST, "alice").await, session(EAST, "member").await);
+    let mut alice = session(EAST, "alice").await;
+    let mut member = session(EAST, "member").await;
     member.offline().await;
     let room = alice.new_room(OPEN, &[]).await;
     let join = TimReq {
@@ -38,7 +39,8 @@ async fn change_reaches_the_account_its_friends_and_its_rooms_once_in_every_data
     member.send_struct(Command::Business, &join).await;
     member.notice(business::PASS_ROOM).await;
     sites.in_sync().await;
-    let (mut friend, mut stranger) = (session(WEST, "friend").await, session(EAST, "stranger").await);
+    let mut friend = session(WEST, "friend").await;
+    let mut stranger = session(EAST, "stranger").await;
 
     rename(&mut alice, "Alice").await;
     for client in [&mut alice, &mut member, &mut friend] {

@@ -46,7 +46,8 @@ async fn code_admits_its_number_of_accounts_across_nodes_and_refusals_use_none()
     let ports = [it.cluster.port(0), it.cluster.port(1)];
     assert_eq!(about(ports[0]).await, (json!(false), json!(true)));
     let code = create(&it, json!({"uses": 3, "note": "team"})).await;
-    let (secret, code) = (code.clone(), Some(code.as_str()));
+    let secret = code.clone();
+    let code = Some(code.as_str());
     it.register("taken").await;
     // Without a valid code, the response does not reveal that the name is taken.
     assert_eq!(register(ports[0], "taken", None).await, "4105 TIM-P156");
@@ -97,11 +98,10 @@ async fn code_ends_by_expiry_or_revocation_and_guesses_are_rate_limited() {
             "{problem}"
         );
     }
-    let (by_id, by_code) = (create(&it, json!({})).await, create(&it, json!({})).await);
-    let (expired, valid) = (
-        create(&it, json!({"seconds": 1})).await,
-        create(&it, json!({})).await,
-    );
+    let by_id = create(&it, json!({})).await;
+    let by_code = create(&it, json!({})).await;
+    let expired = create(&it, json!({"seconds": 1})).await;
+    let valid = create(&it, json!({})).await;
     let (_, listed) = it.get(0, CODES).await;
     for named in [listed["codes"][0]["id"].as_str().unwrap(), by_code.as_str()] {
         let path = format!("{CODES}/{named}");
@@ -132,7 +132,8 @@ async fn tenant_code_admits_only_to_its_tenant_until_that_is_erased() {
     let it = Administered::with_lists(TestCluster::prepare(1, &["d0", "d1"]), &config).await;
     let port = it.cluster.port(0);
     let (_, created) = it.call(0, &own.token, ("POST", CODES), json!({"uses": 5})).await;
-    let (code, shared) = (created["code"].as_str(), create(&it, json!({})).await);
+    let code = created["code"].as_str();
+    let shared = create(&it, json!({})).await;
     assert_eq!(register(port, "alice", code).await, "ok");
     for domain in ["bank", ""] {
         let foreign = create(&it, json!({"domain": domain})).await;
@@ -170,7 +171,8 @@ async fn only_a_tenant_code_needs_feature_level_4() {
 #[tim_macros::scenario]
 async fn closed_registration_admits_only_the_backends_accounts() {
     let it = Administered::start(1, "[accounts]\nregistration = \"closed\"\n").await;
-    let (port, code) = (it.cluster.port(0), create(&it, json!({})).await);
+    let port = it.cluster.port(0);
+    let code = create(&it, json!({})).await;
     assert_eq!(about(port).await, (json!(false), json!(false)));
     assert_eq!(register(port, "alice", Some(&code)).await, "4107 TIM-P158");
     it.register("alice").await;

@@ -83,7 +83,8 @@ fn view(nodes: usize) -> View {
 
 /// Returns the indexes of an account's primary and follower.
 fn owners(account: &str, nodes: usize) -> Vec<usize> {
-    let (account, view) = (AccountId::new(account).unwrap(), view(nodes));
+    let account = AccountId::new(account).unwrap();
+    let view = view(nodes);
     let owners = shard_owners_of(&account, &view);
     let both = [owners.primary, owners.follower].into_iter().flatten();
     both.map(|owner| view.nodes().iter().position(|node| node.name == *owner).unwrap())
@@ -112,7 +113,8 @@ async fn known_by_owners(cluster: &TestCluster, node: usize, name: &str) -> (boo
 #[tim_macros::scenario]
 async fn reconnect_after_a_node_crash_costs_no_hash() {
     let mut cluster = TestCluster::start_for_many_devices(3, &["d0"]).await;
-    let (mut accounts, mut sessions) = (Vec::new(), Vec::new());
+    let mut accounts = Vec::new();
+    let mut sessions = Vec::new();
     for name in names() {
         let account = cluster.register(0, &name).await;
         sessions.push(cluster.login(0, &name).await);
@@ -126,7 +128,8 @@ async fn reconnect_after_a_node_crash_costs_no_hash() {
     kept_by_owners(&cluster, &[0, 1, 2], 2 * ACCOUNTS as u64).await;
     cluster.kill(0);
     // The other nodes have not detected the crash yet.
-    let (mut asked, mut late) = (0, 0);
+    let mut asked = 0;
+    let mut late = 0;
     for (name, owners) in &accounts {
         let is_owner = |node: &usize| owners.contains(node);
         let Some(asking) = [1, 2].into_iter().find(|node| !is_owner(node)) else {
@@ -167,7 +170,8 @@ async fn tag_of_an_open_session_does_not_expire() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);
     cluster.passwords = "remembered_seconds = 15\n".to_owned();
     let cluster = cluster.run_for_many_devices().await;
-    let (mut registered, mut kept_elsewhere) = (0, None);
+    let mut registered = 0;
+    let mut kept_elsewhere = None;
     while kept_elsewhere.is_none() {
         let name = format!("anna{registered}");
         let account = cluster.register(0, &name).await;

@@ -81,7 +81,8 @@ async fn oldest_session_is_evicted_and_notified(nodes: usize) {
 async fn login_within_the_interval_is_refused(nodes: usize) {
     let sessions = "[sessions]\nlogin_interval_seconds = 8\nlogin_timeout_millis = 60000\ntoken_lifetime_seconds = 60\nlogin_probe_timeout_millis = 60000";
     let admin = Administered::start_steady(nodes, sessions).await;
-    let (cluster, name) = (&admin.cluster, "bob");
+    let cluster = &admin.cluster;
+    let name = "bob";
     cluster.register(0, name).await;
     let port = cluster.port(0);
     let token = raw::post(port, Command::Token, Encoding::Json, &raw::auth(name, "secret")).await;
@@ -211,7 +212,8 @@ async fn session_without_pings_is_closed_despite_other_frames() {
     cluster.register(0, "alice").await;
     cluster.register(0, "bob").await;
     let begun = Instant::now();
-    let (mut pinging, mut talking) = (cluster.login(0, "alice").await, cluster.login(0, "bob").await);
+    let mut pinging = cluster.login(0, "alice").await;
+    let mut talking = cluster.login(0, "bob").await;
     loop {
         talking.ask_offline().await;
         pinging.ping().await;
@@ -417,7 +419,8 @@ async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
     let bob = cluster.register(0, "bob").await;
     let port = cluster.port(0);
     let ack = raw::post(port, Command::Token, Encoding::Json, &raw::auth("bob", "secret")).await;
-    let (number, text) = (ack.t.unwrap(), ack.n.unwrap());
+    let number = ack.t.unwrap();
+    let text = ack.n.unwrap();
     assert!((1..1_i64 << 53).contains(&number), "browsers can hold it");
     let by = |token: Token| by_token(token);
     // All forms of one token are presented on all nodes at once. Exactly one login succeeds.

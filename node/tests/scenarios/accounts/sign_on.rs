@@ -65,7 +65,9 @@ async fn only_the_response_to_a_flow_finishes_it() {
     let provider = Provider::start().await;
     let keys = "app_redirect_urls = ['org.example:/in']\nlogout_parameters = 'logout_uri=x&client_id='\naccount_claim = 'oid'";
     let it = start(1, &provider.entry("staff", keys)).await;
-    let (cluster, port, cookie) = (&it.cluster, it.cluster.port(0), provider.authenticate("alice"));
+    let cluster = &it.cluster;
+    let port = it.cluster.port(0);
+    let cookie = provider.authenticate("alice");
     let finish = |flow: &Value, response: &str| {
         step(
             port,
@@ -73,18 +75,12 @@ async fn only_the_response_to_a_flow_finishes_it() {
             json!({"flow": flow, "response": response, "device": "laptop"}),
         )
     };
-    let (own, other) = (
-        step(port, "begin", json!({})).await,
-        step(port, "begin", json!({})).await,
-    );
-    let (response, foreign) = (
-        provider.redirect(&own, &cookie),
-        provider.redirect(&other, &cookie),
-    );
-    let (state, foreign_state) = (
-        query(&response)["state"].clone(),
-        query(&foreign)["state"].clone(),
-    );
+    let own = step(port, "begin", json!({})).await;
+    let other = step(port, "begin", json!({})).await;
+    let response = provider.redirect(&own, &cookie);
+    let foreign = provider.redirect(&other, &cookie);
+    let state = query(&response)["state"].clone();
+    let foreign_state = query(&foreign)["state"].clone();
     for wrong in [
         response.replace(&state, &foreign_state),
         foreign.replace(&foreign_state, &state),
@@ -150,7 +146,8 @@ async fn wrong_claims_are_refused(cluster: &TestCluster, provider: &Provider) {
 }
 
 async fn logouts_end_only_their_sign_ons(cluster: &TestCluster, provider: &Provider) {
-    let (port, cookie) = (cluster.port(0), provider.authenticate("bob"));
+    let port = cluster.port(0);
+    let cookie = provider.authenticate("bob");
     let first = provider.sign_on(port, json!({}), &cookie, "laptop").await;
     assert_eq!(back_channel(port, &provider.token(&cookie, json!({}))).await, 400);
     assert_eq!(
@@ -189,7 +186,8 @@ async fn logouts_end_only_their_sign_ons(cluster: &TestCluster, provider: &Provi
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn an_outage_logs_nobody_out_until_its_limit() {
-    let (provider, file) = (Provider::start().await, tempfile::NamedTempFile::new().unwrap());
+    let provider = Provider::start().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "\u{feff}hush\r\n").unwrap();
     provider.records().secret = Some("hush");
     provider.records().has_single_token = true;
@@ -250,7 +248,8 @@ async fn an_outage_logs_nobody_out_until_its_limit() {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn identities_are_linked_exported_and_return_after_a_deletion() {
-    let (staff, guests) = (Provider::start().await, Provider::start().await);
+    let staff = Provider::start().await;
+    let guests = Provider::start().await;
     let sections = staff.entry("staff", "") + &guests.entry("guests", "return_after_deletion = false");
     let it = start(1, &sections).await;
     let cluster = &it.cluster;
@@ -384,7 +383,8 @@ async fn a_provider_serves_only_its_tenant() {
         &format!("{entry}[tenants]\nenabled = true\n[[tenants.list]]\ndomain = 'shop'"),
     )
     .await;
-    let (cluster, shop) = (&it.cluster, json!({"tenant": "shop"}));
+    let cluster = &it.cluster;
+    let shop = json!({"tenant": "shop"});
     assert_eq!(
         sign_on(cluster, &provider, "dave", shop.clone()).await["error"],
         "notAllowed"

@@ -47,7 +47,8 @@ async fn lose_connection(it: &Administered, account: &str, client: Raw) {
 #[tim_macros::scenario]
 async fn session_resumes_on_another_node_after_a_kill_until_logout() {
     let mut it = Administered::start(3, "[sessions]\ntoken_lifetime_seconds = 600").await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
     let with_name = token_login(&it.cluster, "alice").await;
     // As timjs sends it: a number, without name or domain.
     let issued = token_login(&it.cluster, "bob").await.token.unwrap();
@@ -59,7 +60,8 @@ async fn session_resumes_on_another_node_after_a_kill_until_logout() {
     it.cluster.kill(0);
     let cluster = &it.cluster;
 
-    let (resource, termtyp) = (Some("laptop".to_owned()), Some(2));
+    let resource = Some("laptop".to_owned());
+    let termtyp = Some(2);
     let other_devices = [
         TimAuth {
             resource,
@@ -135,7 +137,8 @@ async fn administrators_revoke_used_and_unused_tokens() {
         ("deleted", "DELETE", "", Value::Null),
     ] {
         let account = it.register(name).await;
-        let (used, unused) = (token_login(cluster, name).await, token_login(cluster, name).await);
+        let used = token_login(cluster, name).await;
+        let unused = token_login(cluster, name).await;
         // The second round resumes the first.
         for _ in 0..2 {
             lose_connection(&it, &account, cluster.try_login(0, &used).await.unwrap()).await;

@@ -224,7 +224,8 @@ async fn presence_events_reach_consoles_on_all_nodes() {
 #[tim_macros::scenario]
 async fn console_users_push_into_virtual_rooms() {
     let it = Administered::start(3, "tim_2_1_websocket = true").await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
     let mut owner = it.cluster.login(1, "alice").await;
     let room = owner.create_room().await;
     let mut reader = it.cluster.login(2, "bob").await;

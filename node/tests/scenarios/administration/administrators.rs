@@ -101,7 +101,8 @@ async fn chosen_token_is_rate_limited_after_failed_guesses() {
         file.display()
     );
     let it = Administered::start_on(cluster, &more).await;
-    let (random, blocks) = (it.admin.as_str(), ("GET", "/blocks"));
+    let random = it.admin.as_str();
+    let blocks = ("GET", "/blocks");
     let mut codes = Vec::new();
     for token in [chosen, "a-guess", "another-guess", chosen, random] {
         codes.push(it.call(0, token, blocks, Value::Null).await.0);
@@ -178,7 +179,8 @@ async fn wrong_tokens_roles_fields_and_sizes_get_specific_errors() {
         let (answered, problem) = it.call(0, &it.read, what, Value::Null).await;
         assert_eq!((answered, told(&problem).0), (code, cause), "{what:?}: {problem}");
     }
-    let (mut codes, blocks) = (Vec::new(), ("GET", "/blocks"));
+    let mut codes = Vec::new();
+    let blocks = ("GET", "/blocks");
     for _ in 0..5 {
         codes.push(it.call(0, "tim-admin-wrong", blocks, Value::Null).await.0);
     }
@@ -286,7 +288,8 @@ async fn detect_call_closes_dead_connections() {
 #[tim_macros::scenario]
 async fn detect_call_pings_clients_despite_invalid_entries() {
     let it = Administered::start(1, "tim_2_0_api = true").await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
     let mut of_alice = it.cluster.login(0, "alice").await;
     let mut of_bob = it.cluster.login(0, "bob").await;
     let nodes = format!("nodes={alice},");
@@ -391,7 +394,8 @@ async fn invalid_block_ends_are_refused(it: &Administered, block: &str) {
 
 async fn blocks_and_forced_logouts_reach_every_node() {
     let it = Administered::start(3, "[sessions]\nper_account_max = 3\nper_device_class_max = 3").await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
     let mut devices = Vec::new();
     for node in 0..3 {
         devices.push(it.cluster.login(node, "alice").await);

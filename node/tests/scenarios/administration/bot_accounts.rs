@@ -94,10 +94,8 @@ async fn room_with(it: &Administered, founder: &str, account: &str) -> String {
 #[tim_macros::scenario]
 async fn only_the_server_marks_profiles_and_messages() {
     let it = Administered::start(1, "").await;
-    let (bot, mut alice) = (
-        Bot::create(&it, "helper", None).await,
-        it.cluster.person(0, "alice").await,
-    );
+    let bot = Bot::create(&it, "helper", None).await;
+    let mut alice = it.cluster.person(0, "alice").await;
     let me = alice.id.clone();
     bot.befriend(&it, &me).await;
     alice.offline().await;
@@ -162,7 +160,8 @@ async fn only_the_server_marks_profiles_and_messages() {
 #[tim_macros::scenario]
 async fn bot_joins_only_when_asked_and_reads_and_deletes_only_its_own() {
     let it = Administered::start_on(TestCluster::prepare(1, &["d0"]).with_attachments(""), CONSENT).await;
-    let (bot, alice) = (Bot::create(&it, "helper", None).await, it.register("alice").await);
+    let bot = Bot::create(&it, "helper", None).await;
+    let alice = it.register("alice").await;
     let (status, problem) = bot
         .call(&it, "PUT", &format!("roster/{alice}"), Value::Null)
         .await;
@@ -171,7 +170,8 @@ async fn bot_joins_only_when_asked_and_reads_and_deletes_only_its_own() {
     let room = room_with(&it, &alice, &bot.id).await;
     let file = json!({"room": room, "name": "a.txt", "size": 2});
     let upload = done(&it, "POST", &format!("/accounts/{alice}/attachments"), file).await;
-    let (port, path) = (it.cluster.port(0), text(&upload["path"]));
+    let port = it.cluster.port(0);
+    let path = text(&upload["path"]);
     assert!(http::request(port, "PUT", &path, b"hi").await.unwrap().0 < 300);
     let question = post(
         &it,
@@ -194,7 +194,8 @@ async fn bot_joins_only_when_asked_and_reads_and_deletes_only_its_own() {
     assert_eq!(downloaded, (200, "hi".to_owned()));
     let (_, members) = bot.call(&it, "GET", &members, Value::Null).await;
     assert!(members["accounts"].as_array().unwrap().contains(&json!(alice)));
-    let (name, path) = (json!({"nickname": "Alice"}), format!("/accounts/{alice}/profile"));
+    let name = json!({"nickname": "Alice"});
+    let path = format!("/accounts/{alice}/profile");
     done(&it, "PATCH", &path, name).await;
     let path = format!("profiles/{alice}");
     assert_eq!(
@@ -228,7 +229,8 @@ async fn bot_joins_only_when_asked_and_reads_and_deletes_only_its_own() {
 #[tim_macros::scenario]
 async fn bot_account_reaches_only_the_listed_routes() {
     let it = Administered::start(1, "failed_authentications_per_address_per_minute = 0").await;
-    let (bot, other) = (Bot::create(&it, "helper", None).await, it.register("other").await);
+    let bot = Bot::create(&it, "helper", None).await;
+    let other = it.register("other").await;
     let (_, document) = it.call(0, "", ("GET", "/openapi.json"), Value::Null).await;
     let mut further = Vec::new();
     for (template, methods) in document["paths"].as_object().unwrap() {
@@ -256,7 +258,8 @@ async fn bot_account_reaches_only_the_listed_routes() {
 #[tim_macros::scenario]
 async fn only_a_bot_account_logs_in_and_reaches_only_the_listed_operations() {
     let it = Administered::start(1, "").await;
-    let (bot, alice) = (Bot::create(&it, "helper", None).await, it.register("alice").await);
+    let bot = Bot::create(&it, "helper", None).await;
+    let alice = it.register("alice").await;
     let mut session = Raw::logged_in(it.cluster.port(0), &bot.login()).await;
     let mut reached = Vec::new();
     for name in op::ALL {
@@ -326,7 +329,8 @@ async fn webhooks_poll_below_feature_level_4() {
 }
 
 async fn webhooks_get_their_events(config: &str) {
-    let (working, failing) = (Receiver::start().await, Receiver::start().await);
+    let working = Receiver::start().await;
+    let failing = Receiver::start().await;
     failing.answers(503);
     let it = Administered::start(2, config).await;
     let bot = Bot::create(&it, "helper", Some(&working)).await;

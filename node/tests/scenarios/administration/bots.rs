@@ -28,12 +28,11 @@ async fn first_request_with_an_id_wins() {
     let it = Administered::start_on(TestCluster::prepare(2, &["d0"]).with_attachments(""), "").await;
     let (bot, bob) = it.cluster.friends("bot", "bob").await;
     let token = issue(&it, &bot, "helper").await;
-    let (as_bot, mut session) = ((&token[..], &bot[..]), it.cluster.login(1, "bob").await);
+    let as_bot = (&token[..], &bot[..]);
+    let mut session = it.cluster.login(1, "bob").await;
     session.offline().await;
-    let (path, file) = (
-        format!("/accounts/{bot}/attachments"),
-        json!({"peer": bob, "name": "a.txt", "size": 2}),
-    );
+    let path = format!("/accounts/{bot}/attachments");
+    let file = json!({"peer": bob, "name": "a.txt", "size": 2});
     let (status, upload) = it.call(0, &token, ("POST", &path), file).await;
     assert_eq!(status, 201, "{upload}");
     let put = http::request(it.cluster.port(0), "PUT", upload["path"].as_str().unwrap(), b"hi");
@@ -42,7 +41,8 @@ async fn first_request_with_an_id_wins() {
     let body = json!({"id": 7, "peer": bob, "text": "one", "replyTo": 1, "mentions": [bob], "attachment": upload["id"]});
     let (status, sent) = send(&it, 0, as_bot, body.clone()).await;
     assert_eq!(status, 201, "{sent}");
-    let (message, number) = (session.message().await, &sent["message"]["number"]);
+    let message = session.message().await;
+    let number = &sent["message"]["number"];
     assert_eq!(
         json!([message.id, message.mid, message.data_string]),
         json!([7, number, "one"])
@@ -82,10 +82,8 @@ async fn first_request_with_an_id_wins() {
         json!([one.1["message"]])
     );
 
-    let (path, cleared) = (
-        format!("/accounts/{bot}/conversations/{bob}"),
-        json!({"clearedNumber": one.1["message"]["number"]}),
-    );
+    let path = format!("/accounts/{bot}/conversations/{bob}");
+    let cleared = json!({"clearedNumber": one.1["message"]["number"]});
     assert_eq!(it.api("PATCH", &path, cleared).await.0, 204);
     let (status, unreadable) = send(&it, 0, as_bot, text(8, "a")).await;
     assert_eq!((status, &unreadable["message"]["text"]), (200, &Value::Null));
@@ -156,7 +154,8 @@ async fn credential_opens_only_the_listed_routes_of_its_account() {
         "failed_authentications_per_address_per_minute = 0\ntim_2_0_api = true",
     )
     .await;
-    let (bot, other) = (it.register("bot").await, it.register("other").await);
+    let bot = it.register("bot").await;
+    let other = it.register("other").await;
     let token = issue(&it, &bot, "helper").await;
     let (_, document) = it.call(0, "", ("GET", "/openapi.json"), Value::Null).await;
     let mut open = Vec::new();
@@ -201,7 +200,8 @@ async fn credential_opens_only_the_listed_routes_of_its_account() {
 #[tim_macros::scenario]
 async fn bot_is_an_ordinary_user_until_its_credential_ends() {
     let it = Administered::start(2, "").await;
-    let (bot, stranger) = (it.register("bot").await, it.register("stranger").await);
+    let bot = it.register("bot").await;
+    let stranger = it.register("stranger").await;
     let to = |peer: &str| json!({"id": 1, "peer": peer, "text": "hello"});
     let token = issue(&it, &bot, "helper").await;
     assert_eq!(send(&it, 1, (&token, &bot), to(&stranger)).await.0, 409);

@@ -158,7 +158,8 @@ async fn unread(it: &Administered, name: &str) -> [usize; 2] {
 
 /// Asserts that a conversation's history holds exactly these imported messages, in order and with their times.
 async fn has_history(person: &mut Person, (rtype, of): (i32, &str), live: usize, expected: &[Said]) {
-    let (mut all, mut number) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut number = 0;
     while all.len() < expected.len() + live {
         all.extend(person.pull(&history(rtype, of, number, 100)).await);
         number = all.last().unwrap().mid.unwrap() - 1;
@@ -179,10 +180,8 @@ async fn has_history(person: &mut Person, (rtype, of): (i32, &str), live: usize,
 
 #[tim_macros::scenario]
 async fn import_catches_up_silently_beside_live_clients() {
-    let (receiver, cluster) = (
-        Receiver::start().await,
-        TestCluster::prepare(2, &["d0", "d1"]).steady(),
-    );
+    let receiver = Receiver::start().await;
+    let cluster = TestCluster::prepare(2, &["d0", "d1"]).steady();
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know\n").unwrap();
     let port = receiver.port;
@@ -297,7 +296,9 @@ async fn import_catches_up_silently_beside_live_clients() {
 async fn files_are_imported_and_tenants_and_deletions_are_respected() {
     let cluster = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
     let it = start(cluster, "[tenants]\nenabled = true").await;
-    let (alice, bob, foreign) = (id("alice"), id("bob"), json!({"name": "eve", "domain": "bank"}));
+    let alice = id("alice");
+    let bob = id("bob");
+    let foreign = json!({"name": "eve", "domain": "bank"});
     let message = json!({"type": "message", "id": "a", "from": alice, "to": bob, "sentAt": START_MS, "file": {"path": "notes/a.txt"}});
     let records = [
         json!({"type": "account", "account": alice, "domain": DOMAIN}),

@@ -29,7 +29,8 @@ async fn assert_refused(person: &mut Person, request: TimRequest, cause: &str) {
 
 #[tim_macros::scenario]
 async fn report_reaches_the_webhook_and_an_administrator_who_resolves_it() {
-    let (receiver, cluster) = (Receiver::start().await, TestCluster::prepare(1, &["d0", "d1"]));
+    let receiver = Receiver::start().await;
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know").unwrap();
     let more = format!(
@@ -38,10 +39,8 @@ async fn report_reaches_the_webhook_and_an_administrator_who_resolves_it() {
         receiver.port
     );
     let it = Administered::with_lists(cluster, &more).await;
-    let (mut alice, mut bob) = (
-        it.cluster.person(0, "alice").await,
-        it.cluster.person(0, "bob").await,
-    );
+    let mut alice = it.cluster.person(0, "alice").await;
+    let mut bob = it.cluster.person(0, "bob").await;
     alice.befriend(&mut bob).await;
     let mid = bob.says(&alice.id, &"€".repeat(6_000)).await;
     assert_refused(&mut alice, report(&bob.id, Some(mid), "rude"), "valid: spam").await;
@@ -81,7 +80,8 @@ async fn report_reaches_the_webhook_and_an_administrator_who_resolves_it() {
         2 * 86_400_000
     );
 
-    let (path, decision) = (format!("{path}/resolution"), json!({"outcome": "actioned"}));
+    let path = format!("{path}/resolution");
+    let decision = json!({"outcome": "actioned"});
     let (_, resolved) = it.call(0, &it.operate, ("PUT", &path), decision).await;
     assert_eq!(resolved["resolution"]["by"], "operate");
     for (state, expected) in [("open", json!([])), ("resolved", json!([resolved]))] {
@@ -136,7 +136,8 @@ async fn pages_have_each_report_once_oldest_first(it: &Administered, accused: &s
 #[tim_macros::scenario]
 async fn report_needs_feature_level_4() {
     let cluster = TestCluster::start_with(1, &["d0"], "[upgrade]\nhold_feature_level = 3\n").await;
-    let (mut alice, bob) = (cluster.person(0, "alice").await, cluster.register(0, "bob").await);
+    let mut alice = cluster.person(0, "alice").await;
+    let bob = cluster.register(0, "bob").await;
     assert_refused(&mut alice, report(&bob, None, "spam"), "level 4").await;
 }
 

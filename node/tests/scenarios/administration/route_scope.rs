@@ -50,7 +50,8 @@ async fn permissions_list_exactly_the_routes_that_accept_a_token() {
         let (_, own) = it.call(0, token, ("GET", "/permissions"), Value::Null).await;
         assert_eq!(json!([own["role"], own["tenant"]]), expected, "{own}");
         for route in tim_node_admin::routes() {
-            let (method, template) = (route.method.as_str(), route.path.trim_start_matches("/api/v1"));
+            let method = route.method.as_str();
+            let template = route.path.trim_start_matches("/api/v1");
             let path = template.replace("{domain}", "shop").replace(['{', '}'], "");
             let (status, body) = it.call(0, token, (method, &path), Value::Null).await;
             let name = json!(format!("{method} {template}"));

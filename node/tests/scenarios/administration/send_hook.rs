@@ -49,7 +49,8 @@ async fn respond(State(hook): State<Shared>, headers: HeaderMap, body: Bytes) ->
         hook.largest_batch = hook.largest_batch.max(messages.len());
         hook.forced
     };
-    let (mut status, mut results) = (StatusCode::OK, Vec::new());
+    let mut status = StatusCode::OK;
+    let mut results = Vec::new();
     for message in messages {
         let text = forced.or(message["content"]["dataString"].as_str()).unwrap();
         let (word, rest) = text.split_once(' ').unwrap_or((text, ""));
@@ -83,7 +84,8 @@ struct Stage {
 
 impl Stage {
     async fn start(more: &str) -> Self {
-        let (hook, listener) = (Shared::default(), tokio::net::TcpListener::bind("127.0.0.1:0"));
+        let hook = Shared::default();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0");
         let listener = listener.await.unwrap();
         let url = format!("http://{}/?key=sesame", listener.local_addr().unwrap());
         let router = axum::Router::new()
@@ -120,7 +122,8 @@ impl Stage {
 
     /// Requires that both friends receive this text next, and returns its `mid`.
     async fn delivered(&mut self, text: &str) -> Option<i64> {
-        let (echo, message) = (self.alice.message().await, self.bob.message().await);
+        let echo = self.alice.message().await;
+        let message = self.bob.message().await;
         assert_eq!(echo.data_string.as_deref(), Some(text));
         assert_eq!((message.data_string, message.mid), (echo.data_string, echo.mid));
         message.mid
@@ -157,7 +160,8 @@ async fn verdicts_apply_to_messages_edits_and_reactions() {
     let mut reply = direct(&stage.ids.1, operation::NORMAL, None, "replace ***");
     reply.extend = Some([(REPLY_TO.into(), "1".into()), ("own".into(), "rude".into())].into());
     stage.alice.send_struct(Command::Message, &reply).await;
-    let (echo, message) = (stage.alice.message().await, stage.bob.message().await);
+    let echo = stage.alice.message().await;
+    let message = stage.bob.message().await;
     assert_eq!(
         (echo.data_string.as_deref(), message.data_string.as_deref()),
         (Some("***"), Some("***"))
@@ -199,10 +203,8 @@ async fn verdicts_apply_to_notices_rooms_and_the_admin_api() {
         req_str: Some("refuse no links".to_owned()),
         ..TimReq::default()
     };
-    let (carol, new_room) = (
-        stage.it.register("carol").await,
-        request(business::NEW_ROOM, "topic"),
-    );
+    let carol = stage.it.register("carol").await;
+    let new_room = request(business::NEW_ROOM, "topic");
     stage
         .alice
         .send_struct(Command::Business, &request(business::ADD_ROSTER, &carol))

@@ -241,7 +241,8 @@ async fn unknown_account_does_not_stop_a_bulk_block() {
 async fn messages_and_presence_reach_accounts_on_other_nodes() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
-    let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
+    let alice = register(&mut client, "alice");
+    let bob = register(&mut client, "bob");
     let mut of_alice = Raw::connect(served.it.cluster.port(1)).await;
     let login = of_alice.login("alice", "secret").await;
     let mut of_bob = served.it.cluster.login(2, "bob").await;
@@ -313,7 +314,8 @@ async fn messages_and_presence_reach_accounts_on_other_nodes() {
 async fn messages_are_sent_on_behalf_of_offline_accounts() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
-    let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
+    let alice = register(&mut client, "alice");
+    let bob = register(&mut client, "bob");
     let mut of_bob = served.it.cluster.login(2, "bob").await;
     let said = |kinds: (i8, i8), to: (i16, &str), text: &str| {
         let message = vec![
@@ -326,7 +328,8 @@ async fn messages_are_sent_on_behalf_of_offline_accounts() {
         ];
         only(vec![(2, Value::Struct(message))])
     };
-    let (account, room) = (7, 9);
+    let account = 7;
+    let room = 9;
     // A stored message and a transient one.
     for (kind, text) in [(1, "we have your parcel"), (5, "it is on its way")] {
         client.done("ProxyMessage", said((2, kind), (account, bob.as_str()), text));
@@ -413,7 +416,8 @@ async fn offline_messages_are_read_and_confirmed() {
 async fn roster_methods_work() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
-    let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
+    let alice = register(&mut client, "alice");
+    let bob = register(&mut client, "bob");
     let pair = |one: &str, other: &str| texts(&[one, DOMAIN, other, "hi"]);
     assert_eq!(
         client.call("Roster", texts(&[&alice, DOMAIN])).unwrap().texts(1),
@@ -445,7 +449,8 @@ async fn roster_methods_work() {
 async fn room_methods_work() {
     let served = Served::start(1, "").await;
     let mut client = served.client(0);
-    let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
+    let alice = register(&mut client, "alice");
+    let bob = register(&mut client, "bob");
     let mut founding = texts(&[&alice, DOMAIN, "plans"]);
     if let Value::Struct(fields) = &mut founding {
         fields.push((4, Value::I8(1)));
@@ -515,7 +520,8 @@ async fn room_methods_work() {
 async fn virtual_room_methods_work() {
     let served = Served::start(3, "").await;
     let mut client = served.client(0);
-    let (alice, bob) = (register(&mut client, "alice"), register(&mut client, "bob"));
+    let alice = register(&mut client, "alice");
+    let bob = register(&mut client, "bob");
     let mut of_bob = Raw::connect(served.it.cluster.port(2)).await;
     let login = of_bob.login("bob", "secret").await;
     let room = named(&client.done("VirtualroomRegister", texts(&[&alice, DOMAIN])));

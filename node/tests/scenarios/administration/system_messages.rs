@@ -44,7 +44,8 @@ fn is_from_the_system(message: &TimMessage, to: &str, text: &str) {
 #[tim_macros::scenario]
 async fn system_messages_reach_online_and_offline_accounts() {
     let it = Administered::start(3, "").await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
     let (mut here, _) = login(&it, 1, "alice").await;
     let body = json!({"accounts": [alice, bob, "nobody", alice], "text": "maintenance at ten", "id": 7, "extend": {"k": "v"}});
     let told = tell(&it, 0, body.clone()).await;
@@ -166,7 +167,8 @@ fn json_frame(to: &str, text: &str) -> Vec<u8> {
 #[tim_macros::scenario]
 async fn tim_2_0_api_sends_as_the_system_and_as_a_connection() {
     let it = Administered::start(3, "tim_2_0_api = true").await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
     let (mut hers, connection) = login(&it, 2, "alice").await;
     let (mut his, _) = login(&it, 1, "bob").await;
     befriend((&mut hers, &alice), (&mut his, &bob)).await;

@@ -82,7 +82,8 @@ async fn populate(it: &Administered) -> String {
         it.register(name).await;
     }
     it.must("POST", "/bots", named("bot")).await;
-    let (room, outsider) = (named("lobby"), json!({"name": "outsider", "domain": "bank"}));
+    let room = named("lobby");
+    let outsider = json!({"name": "outsider", "domain": "bank"});
     let direct = |number: i64, from: &str, to: &str| json!({"type": "message", "id": number, "from": id(from), "to": id(to), "sentAt": START_MS + number, "text": from});
     let records = [
         json!({"type": "account", "account": outsider}),
@@ -129,7 +130,8 @@ async fn populate(it: &Administered) -> String {
 
 #[tim_macros::scenario]
 async fn export_restores_a_tenant_with_its_logins_in_another_cluster() {
-    let (old, new) = (start(&["d0", "d1"]).await, start(&["d0"]).await);
+    let old = start(&["d0", "d1"]).await;
+    let new = start(&["d0"]).await;
     let room = Box::pin(populate(&old)).await;
     let path = format!("/tenants/export?domain={DOMAIN}");
     assert_eq!(
@@ -159,7 +161,8 @@ async fn export_restores_a_tenant_with_its_logins_in_another_cluster() {
             "{name}"
         );
     }
-    let (alice, bob) = (id("alice"), id("bob"));
+    let alice = id("alice");
+    let bob = id("bob");
     for path in [
         format!("/accounts?domain={DOMAIN}"),
         "/bots".to_owned(),
@@ -197,7 +200,8 @@ async fn export_restores_a_tenant_with_its_logins_in_another_cluster() {
 
 #[tim_macros::scenario]
 async fn export_continues_within_an_account_and_a_conversation() {
-    let (it, mut records) = (start(&["d0"]).await, Vec::new());
+    let it = start(&["d0"]).await;
+    let mut records = Vec::new();
     for name in ["a", "b", "c"] {
         records.push(json!({"type": "account", "account": named(name)}));
     }
@@ -264,7 +268,8 @@ async fn erasure_waits_for_a_rewind_and_leaves_only_other_tenants() {
 
 #[tim_macros::scenario]
 async fn erasure_reaches_the_other_data_center() {
-    let (mut all, (token, lines)) = (Deployment::prepare(&[1, 1]), make_token("admin", "admin"));
+    let mut all = Deployment::prepare(&[1, 1]);
+    let (token, lines) = make_token("admin", "admin");
     for site in [EAST, WEST] {
         all[site].extra = lines.replace("[[tokens]]", "[[admin.tokens]]") + TENANTS;
     }

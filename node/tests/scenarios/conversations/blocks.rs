@@ -80,7 +80,8 @@ async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() 
     block(&mut people, "bob", "alice").await;
     let room = people.room("bob", OPEN).await;
     people.join("alice", &room).await;
-    let (bob, carol) = (people.id("bob"), people.id("carol"));
+    let bob = people.id("bob");
+    let carol = people.id("carol");
 
     let alice = people.at("alice");
     for od_type in [operation::NORMAL, operation::STREAM, operation::APPLICATION_FIRST] {
@@ -123,7 +124,8 @@ async fn nothing_addressed_to_the_blocker_arrives_where_non_friends_may_write() 
 #[tim_macros::scenario]
 async fn backend_acting_for_a_blocked_account_is_blocked_too() {
     let it = Administered::start_with_server_api(1, "", "enabled = true").await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
     let mut of_bob = it.cluster.login(0, "bob").await;
     let mut backend = ThriftClient::authenticated(it.cluster.nodes[0].server_api_port);
     backend.done("Blockroster", texts(&[&bob, DOMAIN, &alice]));

@@ -45,7 +45,8 @@ async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str
             data_string: Some((*text).to_owned()),
             ..TimMessage::direct(to.as_str(), operation::NORMAL)
         };
-        let (sender, receiver) = (Tid::of(from.as_str()), Tid::of(to.as_str()));
+        let sender = Tid::of(from.as_str());
+        let receiver = Tid::of(to.as_str());
         let (body, content_hash) = Envelope::seal(message, &sender, Some(receiver), None);
         Arc::new(Submission {
             key: MessageKey(u128::from(number).to_be_bytes()),

@@ -182,7 +182,8 @@ async fn concurrent_first_uses_add_each_member_once(count: usize) {
         client.say_in("crowd", name).await;
     }
     for client in &mut clients {
-        let (mut texts, mut notices) = (Vec::new(), 0);
+        let mut texts = Vec::new();
+        let mut notices = 0;
         while texts.len() < EVERYBODY.len() {
             let message = client.message().await;
             match message.bn_type {

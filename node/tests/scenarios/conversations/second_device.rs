@@ -127,10 +127,8 @@ async fn waits_for(device: &mut Raw) -> Vec<(Option<String>, Option<i32>)> {
 async fn second_device_skips_settled_friend_requests(nodes: usize) {
     let cluster = TestCluster::start_for_many_devices(nodes, &["d0", "d1"]).await;
     let bob = cluster.register(0, "bob").await;
-    let (carol, _) = (
-        cluster.register(0, "carol").await,
-        cluster.register(0, "dave").await,
-    );
+    let carol = cluster.register(0, "carol").await;
+    let _ = cluster.register(0, "dave").await;
     let mut telephone = device(&cluster, TELEPHONE).await;
     telephone.offline().await;
     visit(&cluster, LAPTOP).await;

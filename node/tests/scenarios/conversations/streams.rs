@@ -147,7 +147,8 @@ async fn idle_rooms_and_closed_subscriptions_are_released() {
     cluster.register(0, "guest").await;
     let mut owner = cluster.login(0, "owner").await;
     let mut guest = cluster.login(0, "guest").await;
-    let (removed, idle) = (owner.create_room().await, owner.create_room().await);
+    let removed = owner.create_room().await;
+    let idle = owner.create_room().await;
     for room in [&removed, &idle] {
         assert!(owner.subscribe(room, false).await.ok);
         assert!(guest.subscribe(room, true).await.ok);
@@ -288,7 +289,8 @@ async fn streams_and_big_data_cross_nodes() {
 
 /// Pushes at least `count` frames until the last one arrives; checks order and absence of duplicates.
 async fn push_and_check(pusher: &mut Raw, reader: &mut Raw, room: &str, from: &mut u32, count: u32) {
-    let (mut since, mut last) = (Instant::now(), None);
+    let mut since = Instant::now();
+    let mut last = None;
     let mut end = *from + count;
     while last.is_none_or(|last| last + 1 < end) {
         // Frames may be lost until a new relay is chosen, so silence causes more pushes.

@@ -114,7 +114,8 @@ async fn one_registration_wins_and_changes_hold_everywhere() {
     let winner = codes.iter().position(Option::is_none).unwrap();
     codes.sort_unstable();
     assert_eq!(codes, [None, Some(4101), Some(4101)]);
-    let (alice, password) = (acks[winner].n.clone().unwrap(), attempts[winner].1);
+    let alice = acks[winner].n.clone().unwrap();
+    let password = attempts[winner].1;
 
     // Neither a login nor a friend request has to wait for replication.
     let bob = sites.all[EAST].register(0, "bob").await;
@@ -384,10 +385,8 @@ async fn deleted_account_stays_detached_and_its_room_gets_one_founder() {
     let mut sites = Sites::prepare(&[1, 1]);
     let webhooks = [Receiver::start().await, Receiver::start().await];
     for (site, receiver) in webhooks.iter().enumerate() {
-        let (port, secret) = (
-            receiver.port,
-            sites.all[site].directory.path().join("webhook.secret"),
-        );
+        let port = receiver.port;
+        let secret = sites.all[site].directory.path().join("webhook.secret");
         std::fs::write(&secret, "0123456789abcdef0123456789abcdef").unwrap();
         let section = format!(
             "[webhooks]\nurl = \"http://127.0.0.1:{port}/hook\"\nsecret_file = {secret:?}\nevents = [\"room.changed\"]\n"

@@ -103,7 +103,8 @@ async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     let mut wait = Wait::start();
     let listed = loop {
         deployment.in_sync().await;
-        let (east, west) = (history(&returned, &to).await, history(&alice, &to).await);
+        let east = history(&returned, &to).await;
+        let west = history(&alice, &to).await;
         if east == west {
             break east;
         }

@@ -42,7 +42,8 @@ impl Alice {
     async fn log_in_as(cluster: &TestCluster, name: &str, id: &str) -> Self {
         let mut client = cluster.login(0, name).await;
         client.offline().await;
-        let (id, port) = (id.to_owned(), cluster.port(0));
+        let id = id.to_owned();
+        let port = cluster.port(0);
         Self { id, client, port }
     }
 
@@ -57,7 +58,8 @@ impl Alice {
         assert_eq!(put.unwrap().0, 201);
         let mut message = TimMessage::direct(self.id.as_str(), NORMAL);
         message.extend = Some([(ATTACHMENT.to_owned(), upload.id.clone())].into());
-        let (id, mid) = (upload.id, self.client.echo_of(&message).await.mid);
+        let id = upload.id;
+        let mid = self.client.echo_of(&message).await.mid;
         Sent { id, mid, size }
     }
 
@@ -180,7 +182,8 @@ async fn new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_of_a_
     sites[WEST].until_files(2).await;
 
     // A conversation's home copies its files. Only one of the two nodes also compares the lists.
-    let (mut was_killed, mut senders) = ([false; 2], Vec::new());
+    let mut was_killed = [false; 2];
+    let mut senders = Vec::new();
     while was_killed != [true; 2] {
         assert!(senders.len() < 20, "one node is the home of every conversation");
         // Lets the comparisons that follow a start end.
@@ -218,7 +221,8 @@ async fn new_data_center_gets_earlier_files_and_any_node_finishes_the_copy_of_a_
 /// Sends a file, and moves the record of its unfinished copy to west's other database.
 async fn send_during_split(sites: &Deployment, alice: &mut Alice) -> Sent {
     repartition::await_control_group(&sites[WEST]).await;
-    let (mut control, id) = (operator::connect(&sites[WEST], 0).await, "split");
+    let mut control = operator::connect(&sites[WEST], 0).await;
+    let id = "split";
     let split = StartRepartitionRequest {
         operation_id: id.to_owned(),
         at: 1,
@@ -312,7 +316,8 @@ async fn copies_survive_a_repartition_a_key_rotation_and_a_restore() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a server"]
 async fn copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
-    let (s3, mut sites) = (Seaweed::start().unwrap(), Deployment::default());
+    let s3 = Seaweed::start().unwrap();
+    let mut sites = Deployment::default();
     sites.adopt(site().with_attachments(""));
     sites.adopt(site().with_s3(&s3));
     sites.run_all().await;

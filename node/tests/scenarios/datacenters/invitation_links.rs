@@ -27,7 +27,8 @@ async fn link_works_in_another_data_center_after_a_storage_key_rotation() {
         register(port, name, "secret").await;
         Raw::messenger(port, name, None, Encoding::Json).await
     };
-    let (mut alice, mut bob) = (log_in(EAST, "alice").await, log_in(WEST, "bob").await);
+    let mut alice = log_in(EAST, "alice").await;
+    let mut bob = log_in(WEST, "bob").await;
     let room = alice.new_room(PRIVATE, &[]).await;
     let create = TimRequest {
         seconds: Some(3_600),

@@ -62,10 +62,8 @@ async fn joiner_is_refused_with_the_reason_until_it_is_corrected() {
 
     // Without the section west is a cluster of its own, and leaves the border port closed.
     sites.kill(WEST);
-    let (section, port) = (
-        std::mem::take(&mut sites[WEST].data_center),
-        sites[WEST].nodes[0].border_port,
-    );
+    let section = std::mem::take(&mut sites[WEST].data_center);
+    let port = sites[WEST].nodes[0].border_port;
     sites[WEST].extra.clear();
     sites[WEST].listeners = format!("border = \"127.0.0.1:{port}\"\n");
     sites.run(WEST).await;
@@ -107,7 +105,8 @@ async fn lost_data_centre_is_retired_for_good() {
     assert_eq!(sites.peer_status(WEST, EAST).await["cause"]["code"], "TIM-N150");
     until_metric(&sites[WEST], "tim_border_peer_up", "east", |up| up == 0.0).await;
     assert!(owed_rows(&sites[WEST], EAST).await > 0);
-    let (port, bearer) = (sites[WEST].nodes[1].admin_port, format!("Bearer {token}"));
+    let port = sites[WEST].nodes[1].admin_port;
+    let bearer = format!("Bearer {token}");
     let shows_backlog = async {
         loop {
             let headers = [("Authorization", bearer.as_str())];
@@ -166,10 +165,8 @@ async fn wrong_clock_is_reported_and_keeps_causal_order() {
     // Registering in west stores the account in both.
     let bob = sites[WEST].register(0, "bob").await;
     let alice = sites[EAST].register(0, "alice").await;
-    let (mut asker, mut answerer) = (
-        sites[EAST].login(0, "alice").await,
-        sites[WEST].login(0, "bob").await,
-    );
+    let mut asker = sites[EAST].login(0, "alice").await;
+    let mut answerer = sites[WEST].login(0, "bob").await;
     asker.offline().await;
     answerer.offline().await;
     asker.add_friend(&bob).await;

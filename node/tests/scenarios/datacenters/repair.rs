@@ -47,7 +47,8 @@ async fn send(session: &mut Raw, to: &str, text: &str) -> (i64, String) {
 
 /// Makes two registered accounts friends. Each is given as its name and ID.
 async fn befriend(cluster: &TestCluster, one: (&str, &str), other: (&str, &str)) {
-    let (mut first, mut second) = (cluster.login(0, one.0).await, cluster.login(0, other.0).await);
+    let mut first = cluster.login(0, one.0).await;
+    let mut second = cluster.login(0, other.0).await;
     person::befriend((&mut first, one.1), (&mut second, other.1)).await;
     first.close().await;
     second.close().await;

@@ -94,7 +94,8 @@ async fn clients_in_different_data_centres_chat_and_move() {
     let deployment = Deployment::start(&[1, 1]).await;
     let mut alice = new_user(&deployment, EAST, "alice").await;
     let mut bob = new_user(&deployment, WEST, "bob").await;
-    let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
+    let alice_id = alice.id.clone();
+    let bob_id = bob.id.clone();
     alice.befriend(&mut bob).await;
     assert_eq!(bob.list(business::ROSTER, "").await, [alice_id.as_str()]);
     let echo = alice.send_text(&bob_id, "revoked").await;
@@ -255,7 +256,8 @@ async fn both_sides_of_a_cut_merge(engine: Option<Kind>) {
     let mut bob = new_user(&deployment, WEST, "bob").await;
     let mut carol = new_user(&deployment, WEST, "carol").await;
     let mut dave = new_user(&deployment, WEST, "dave").await;
-    let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
+    let alice_id = alice.id.clone();
+    let bob_id = bob.id.clone();
     alice.befriend(&mut bob).await;
     alice.befriend(&mut dave).await;
     let room = room_with(&mut alice, &mut dave).await;
@@ -353,7 +355,8 @@ async fn retention_keeps_owed_entries_and_a_baseline_replaces_deleted_ones() {
     deployment.run_all().await;
     let mut alice = new_user(&deployment, EAST, "alice").await;
     let mut bob = new_user(&deployment, WEST, "bob").await;
-    let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
+    let alice_id = alice.id.clone();
+    let bob_id = bob.id.clone();
     let backup = deployment.backup(WEST);
     alice.befriend(&mut bob).await;
     let room = room_with(&mut alice, &mut bob).await;

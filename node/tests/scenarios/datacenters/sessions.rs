@@ -29,7 +29,8 @@ impl Sites {
         let (token, lines) = make_token("admin", "admin");
         let mut webhooks = Vec::new();
         for site in 0..count {
-            let (receiver, directory) = (Receiver::start().await, deployment[site].directory.path());
+            let receiver = Receiver::start().await;
+            let directory = deployment[site].directory.path();
             let [tokens, secret] = ["tokens.toml", "webhook.secret"].map(|name| directory.join(name));
             std::fs::write(&tokens, &lines).unwrap();
             std::fs::write(&secret, "only the two of us know").unwrap();
@@ -146,7 +147,8 @@ async fn exchange_transient_frames(from: &mut Person, to: &mut Person) {
 }
 
 async fn route(cluster: &TestCluster, query: &str) -> Vec<Value> {
-    let (path, origin) = (format!("/route{query}"), [("Origin", "https://page.example")]);
+    let path = format!("/route{query}");
+    let origin = [("Origin", "https://page.example")];
     let response = http::exchange(cluster.port(0), "GET", &path, &origin)
         .await
         .unwrap();

@@ -133,7 +133,8 @@ async fn share_keys_and_profile(one: &mut User, other: &mut User) {
         ..with_peer(op::PUT_GRANTS, &other.id)
     };
     one.client.call(grants).await;
-    let (sender, session) = (one.id.clone(), "session".to_owned());
+    let sender = one.id.clone();
+    let session = "session".to_owned();
     let wanted = TimRequest {
         sessions: Some(vec![TimSessionName { sender, session }]),
         ..with_peer(op::GRANTS, &one.id)
@@ -278,7 +279,8 @@ async fn administer(cluster: &TestCluster, token: &str, (method, path): (&str, &
 
 /// `owner` has joined with `Master(1)`.
 async fn refuse_invalid_joins(net: &Federation, owner: &mut Owner) {
-    let (own, mut carol) = ([owner.cluster], Owner::register(net, ALPHA, "carol").await);
+    let own = [owner.cluster];
+    let mut carol = Owner::register(net, ALPHA, "carol").await;
     assert_eq!(carol.network().await.address, None);
     let borrowed_proof = owner.join_request(Master(3), 1, &own);
     let elsewhere = carol.join_request(Master(3), 1, &[tim_federation::ClusterId([1; 32])]);
@@ -297,7 +299,8 @@ async fn refuse_invalid_joins(net: &Federation, owner: &mut Owner) {
     ] {
         assert_error(owner.client.try_call(refused).await.error, text);
     }
-    let (before, repeated) = (owner.network().await, owner.join_request(Master(1), 1, &own));
+    let before = owner.network().await;
+    let repeated = owner.join_request(Master(1), 1, &own);
     assert_eq!(owner.client.call(repeated).await.network, Some(before));
 }
 

@@ -36,7 +36,8 @@ async fn host(net: &Federation, site: usize, master: Master) -> String {
 }
 
 async fn until_found(client: &mut Raw, master: Master, host: ClusterId) {
-    let (address, expected) = (master.address().to_string(), Ok(master.record(1, &[host])));
+    let address = master.address().to_string();
+    let expected = Ok(master.record(1, &[host]));
     eventually("the address is found", async || {
         find(client, &address).await == expected
     })
@@ -128,11 +129,9 @@ async fn lookups_and_publications_continue_without_node_0() {
 
     // A new cluster joins through node 2, which also republishes what node 0 had published.
     net.kill(ALPHA);
-    let (gamma, old, new) = (
-        net.add(1),
-        net[BETA].nodes[0].directory_port,
-        net[BETA].nodes[2].directory_port,
-    );
+    let gamma = net.add(1);
+    let old = net[BETA].nodes[0].directory_port;
+    let new = net[BETA].nodes[2].directory_port;
     net.configure(gamma, |settings| settings.bootstrap = vec![BETA]);
     net[gamma].federation = net[gamma]
         .federation
@@ -192,10 +191,8 @@ async fn admin_api_reads_a_checksummed_address_as_its_account_id() {
     let (_other_owner, mut bob) = join(&net, ALPHA, "bob", Master(2)).await;
     befriend(&mut alice, &mut bob).await;
     alice.send(&bob.id, "hello").await;
-    let (shown, bearer) = (
-        tim_client::network::display_address(&bob.id),
-        format!("Bearer {token}"),
-    );
+    let shown = tim_client::network::display_address(&bob.id);
+    let bearer = format!("Bearer {token}");
     let headers = [
         ("Authorization", bearer.as_str()),
         ("Content-Type", "application/json"),
@@ -213,7 +210,8 @@ async fn admin_api_reads_a_checksummed_address_as_its_account_id() {
     ] {
         let call = async |address: &str| {
             let fill = |text: &str| text.replace("ALICE", &alice.id).replace("BOB", address);
-            let (path, body) = (format!("/api/v1/accounts/{}", fill(path)), fill(body));
+            let path = format!("/api/v1/accounts/{}", fill(path));
+            let body = fill(body);
             let port = net[ALPHA].nodes[0].admin_port;
             let response = http::request_with(port, (method, &path), &headers, body.as_bytes()).await;
             let (status, body) = response.unwrap();
@@ -268,7 +266,8 @@ async fn chat_needs_no_directory_and_guard_bootstrap_and_deny_reload() {
     net.until(ALPHA, "connected to beta", |status| status["peers"] == 1)
         .await;
 
-    let (beta, open) = (net.id(BETA), net.dial(net.seed(BETA), ALPHA).await.unwrap());
+    let beta = net.id(BETA);
+    let open = net.dial(net.seed(BETA), ALPHA).await.unwrap();
     lookup(&open, Master(1)).await.unwrap();
     net.configure(ALPHA, |settings| settings.deny.push(beta));
     eventually("the open link is closed", async || {
@@ -304,7 +303,8 @@ async fn peers_update_only_known_records_and_read_only_those_of_hosts() {
     let invitation = host(&net, BETA, Master(1)).await;
     let mut alice = Owner::register(&net, ALPHA, "alice").await;
     find(&mut alice.client, &invitation).await.unwrap();
-    let (beta, gamma) = (net.id(BETA), net.id(GAMMA));
+    let beta = net.id(BETA);
+    let gamma = net.id(GAMMA);
     let peer = net.dial(net.seed(GAMMA), ALPHA).await.unwrap();
     assert_eq!(
         lookup(&peer, Master(1)).await.unwrap(),

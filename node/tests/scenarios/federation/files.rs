@@ -36,7 +36,8 @@ async fn send(cluster: &TestCluster, sender: &mut User, chat: &str, content: Vec
     let mut message = sender.encrypt(chat, "file key").await;
     let extend = message.extend.get_or_insert_default();
     extend.insert(ATTACHMENT.to_owned(), upload.id.clone());
-    let (id, mid) = (upload.id, Some(sender.submit(&message).await.unwrap()));
+    let id = upload.id;
+    let mid = Some(sender.submit(&message).await.unwrap());
     Sent { id, mid, content }
 }
 
@@ -58,7 +59,8 @@ async fn assert_downloads(cluster: &TestCluster, user: &mut User, chat: &str, fi
 
 /// Alice on alpha and Bob on beta are friends. Returns alpha's admin token too.
 async fn prepare(gamma: TestCluster) -> (Federation, Owner, [User; 2], String) {
-    let (mut net, (token, lines)) = (Federation::default(), make_token("read", "read"));
+    let mut net = Federation::default();
+    let (token, lines) = make_token("read", "read");
     let mut alpha = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
     let file = alpha.directory.path().join("administrators.toml");
     std::fs::write(&file, lines).unwrap();
@@ -132,14 +134,10 @@ async fn files_reach_a_standby_intact_and_a_move_waits_for_all_of_them() {
     leave(&net, &mut old).await;
     let advice = format!("message {} to {} exceeds", excess.mid.unwrap(), bob.id);
     assert_eq!(until_stalled(&mut old, &advice).await, (Some(2), Some(3)));
-    let (path, bearer) = (
-        format!("/api/v1/accounts/{}/attachments", old.id),
-        format!("Bearer {token}"),
-    );
-    let (port, headers) = (
-        net[ALPHA].nodes[0].admin_port,
-        [("Authorization", bearer.as_str())],
-    );
+    let path = format!("/api/v1/accounts/{}/attachments", old.id);
+    let bearer = format!("Bearer {token}");
+    let port = net[ALPHA].nodes[0].admin_port;
+    let headers = [("Authorization", bearer.as_str())];
     let (_, body) = http::request_with(port, ("GET", &path), &headers, b"")
         .await
         .unwrap();

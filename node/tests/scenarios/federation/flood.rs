@@ -39,10 +39,8 @@ fn send(
     peer: &TestPeer,
     requests: impl Stream<Item = ShipRequest> + Send + 'static,
 ) -> (Arc<AtomicU64>, AbortOnDropHandle<()>) {
-    let (answered, mut client) = (
-        Arc::new(AtomicU64::new(0)),
-        EventsClient::new(peer.channel.clone()),
-    );
+    let answered = Arc::new(AtomicU64::new(0));
+    let mut client = EventsClient::new(peer.channel.clone());
     let count = Arc::clone(&answered);
     let task = tokio::spawn(async move {
         let mut responses = Box::pin(client.ship(requests)).await.unwrap().into_inner();
@@ -57,10 +55,8 @@ fn send(
 /// Two local friends who are logged in, and the second one's ID.
 async fn local_friends(net: &Federation) -> (Raw, Raw, String) {
     let (_, id) = net[ALPHA].friends("bob", "dave").await;
-    let (mut bob, mut dave) = (
-        net[ALPHA].login(0, "bob").await,
-        net[ALPHA].login(0, "dave").await,
-    );
+    let mut bob = net[ALPHA].login(0, "bob").await;
+    let mut dave = net[ALPHA].login(0, "dave").await;
     bob.offline().await;
     dave.offline().await;
     (bob, dave, id)

@@ -17,7 +17,8 @@ const ROOT: [u8; 32] = [1; 32];
 const THIEFS_ROOT: [u8; 32] = [2; 32];
 
 fn rotated(net: &Federation, file: &str, root: [u8; 32], signing_key: u8, now_ms: u64) -> String {
-    let (file, root) = (KeyFile::parse(file).unwrap(), Ed25519Key::from_seed(&root));
+    let file = KeyFile::parse(file).unwrap();
+    let root = Ed25519Key::from_seed(&root);
     let text = file.rotate(net.scheme(), &root, &[signing_key; 32], now_ms);
     text.unwrap().as_str().to_owned()
 }
@@ -113,7 +114,8 @@ async fn rotation_locks_out_copies_of_the_key_and_loses_no_message() {
 
     configured_root_key_overrides_a_pin(&mut net, &first, &forged).await;
 
-    let (backup, stolen) = (net.backup(BETA), connect(&net, &first, BETA).await.unwrap());
+    let backup = net.backup(BETA);
+    let stolen = connect(&net, &first, BETA).await.unwrap();
     replace_file(&path, &second);
     until_closed(&stolen).await;
     let is_published = |status: &Value| status["unpublished"] == 0;

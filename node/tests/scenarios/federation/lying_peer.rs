@@ -69,15 +69,14 @@ async fn found_room(honest: &TestPeer, liar: &TestPeer, alice: &mut User, name: 
 async fn forged_events_in_a_room_have_no_effect() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let (honest, liar) = (
-        TestPeer::connect(&net, ALPHA, 1).await,
-        TestPeer::connect(&net, ALPHA, 2).await,
-    );
+    let honest = TestPeer::connect(&net, ALPHA, 1).await;
+    let liar = TestPeer::connect(&net, ALPHA, 2).await;
     let name = RoomName {
         founder: CAROL.address(),
         suffix: [1; 5],
     };
-    let (room, id) = (Scope::Room(name), name.id().as_str().to_owned());
+    let room = Scope::Room(name);
+    let id = name.id().as_str().to_owned();
     let deps = [Box::pin(found_room(&honest, &liar, &mut alice, name)).await];
 
     // These are stored as void events, because the liar hosts a member.
@@ -136,7 +135,8 @@ async fn forged_events_in_a_room_have_no_effect() {
 /// A local user requests a copy of a room that they are not in, and names an accomplice on another cluster as its
 /// member.
 async fn check_that_naming_a_member_reveals_nothing(net: &Federation, name: RoomName) {
-    let (outsider, accomplice) = (TestPeer::connect(net, ALPHA, 3).await, Master(6));
+    let outsider = TestPeer::connect(net, ALPHA, 3).await;
+    let accomplice = Master(6);
     let mut owner = Owner::register(net, ALPHA, "trudy").await;
     let request = TimRequest {
         accounts: Some(vec![accomplice.address().to_string()]),
@@ -190,11 +190,10 @@ async fn signal_typing(peer: &TestPeer, sender: Master) {
 async fn former_host_and_blocked_sender_cannot_reach_a_direct_conversation() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let (honest, liar) = (
-        TestPeer::connect(&net, ALPHA, 1).await,
-        TestPeer::connect(&net, ALPHA, 2).await,
-    );
-    let (to_alice, mallory) = (Scope::Direct(ALICE.address()), MALLORY.address().to_string());
+    let honest = TestPeer::connect(&net, ALPHA, 1).await;
+    let liar = TestPeer::connect(&net, ALPHA, 2).await;
+    let to_alice = Scope::Direct(ALICE.address());
+    let mallory = MALLORY.address().to_string();
     let heads = liar.befriend(CAROL, &mut alice).await;
     let mut moved = honest.draft(CAROL, to_alice, &heads).message("moved");
     moved.header.record = Some(CAROL.record(2, &[honest.id]));

@@ -55,7 +55,8 @@ async fn acquainted(net: &Federation) -> (Owner, User, User, [String; 2]) {
 
 /// Sends one message each way, in a room or directly.
 async fn exchange(alice: &mut User, bob: &mut User, room: Option<&String>, text: &str) {
-    let (question, answer) = (format!("{text} question"), format!("{text} answer"));
+    let question = format!("{text} question");
+    let answer = format!("{text} answer");
     alice.send(room.unwrap_or(&bob.id), &question).await;
     bob.message_where(|message| ciphertext(message) == question).await;
     bob.send(room.unwrap_or(&alice.id), &answer).await;
@@ -72,7 +73,8 @@ async fn own_record(user: &mut User) -> Option<String> {
 async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     let net = Federation::start(&[1, 1, 1]).await;
     let (mut old, mut alice, mut bob, rooms) = acquainted(&net).await;
-    let (address, gamma) = (alice.id.clone(), net.id(GAMMA));
+    let address = alice.id.clone();
+    let gamma = net.id(GAMMA);
     assert_error(
         old.client.try_call(leave_request(2, &[gamma])).await.error,
         "join that cluster first",
@@ -80,7 +82,8 @@ async fn move_while_a_contact_writes_loses_and_duplicates_nothing() {
     alice.client.ping().await;
     alice.client.close().await;
 
-    let (has_moved, mut sent) = (Cell::new(false), Vec::new());
+    let has_moved = Cell::new(false);
+    let mut sent = Vec::new();
     let write = async {
         // The history of each conversation must fit one page.
         for (number, chat) in [&address, &rooms[0], &rooms[1]]
@@ -291,10 +294,8 @@ async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
 async fn contacts_host_restates_after_a_move_and_shares_no_account() {
     let net = Federation::start(&[1]).await;
     let (_owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let (old, new) = (
-        TestPeer::connect(&net, ALPHA, 1).await,
-        TestPeer::connect(&net, ALPHA, 2).await,
-    );
+    let old = TestPeer::connect(&net, ALPHA, 1).await;
+    let new = TestPeer::connect(&net, ALPHA, 2).await;
     let heads = old.befriend(BOB, &mut alice).await;
     let mut draft = new.draft(BOB, Scope::Direct(ALICE.address()), &heads);
     draft.header.record = Some(BOB.record(2, &[new.id]));

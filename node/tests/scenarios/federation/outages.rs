@@ -31,7 +31,8 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     let mut net = Federation::start(&[1, 1]).await;
     let (alice_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
     let (bob_owner, mut bob) = join(&net, BETA, "bob", Master(2)).await;
-    let (alice_login, bob_login) = (("alice", alice_owner.id.as_str()), ("bob", bob_owner.id.as_str()));
+    let alice_login = ("alice", alice_owner.id.as_str());
+    let bob_login = ("bob", bob_owner.id.as_str());
     befriend(&mut alice, &mut bob).await;
 
     // The sender restarts while the receiver is down.

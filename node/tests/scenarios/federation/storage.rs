@@ -38,7 +38,8 @@ async fn deliver(sender: &mut User, recipient: &mut User, chat: &str, text: &str
 
 /// Prepares clusters of which the first has a small account quota, and returns a token for its admin API.
 fn with_quota(nodes: &[usize]) -> (Federation, String) {
-    let (mut net, (token, lines)) = (Federation::prepare(nodes), make_token("read", "read"));
+    let mut net = Federation::prepare(nodes);
+    let (token, lines) = make_token("read", "read");
     let file = net[ALPHA].directory.path().join("administrators.toml");
     std::fs::write(&file, lines).unwrap();
     net[ALPHA].extra = format!("[admin]\ntokens_file = {file:?}\n");
@@ -53,10 +54,8 @@ async fn exceed_quota() -> (Federation, String, Vec<String>) {
     let (mut net, token) = with_quota(&[1, 1]);
     net.run_all().await;
     let (owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
-    let ((_, mut bob), (_, mut carol)) = (
-        join(&net, BETA, "bob", BOB).await,
-        join(&net, BETA, "carol", CAROL).await,
-    );
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
+    let (_, mut carol) = join(&net, BETA, "carol", CAROL).await;
     befriend(&mut alice, &mut bob).await;
     befriend(&mut alice, &mut carol).await;
     eventually("quotas are enforced", async || {
@@ -65,10 +64,8 @@ async fn exceed_quota() -> (Federation, String, Vec<String>) {
     .await;
 
     // Three of them fit beside Bob's key record.
-    let (address, texts) = (
-        alice.id.clone(),
-        ["1", "2", "3", "4", "5"].map(|digit| digit.repeat(8_000)),
-    );
+    let address = alice.id.clone();
+    let texts = ["1", "2", "3", "4", "5"].map(|digit| digit.repeat(8_000));
     for text in &texts {
         bob.send(&address, text).await;
     }
@@ -117,14 +114,14 @@ async fn account_over_its_quota_waits_alone() {
 async fn standby_charges_a_friend_but_not_its_own_user() {
     let (mut net, token) = with_quota(&[1, 1]);
     net.run_all().await;
-    let ((_, mut alice), (_, mut bob)) = (
-        join(&net, BETA, "alice", ALICE).await,
-        join(&net, BETA, "bob", BOB).await,
-    );
+    let (_, mut alice) = join(&net, BETA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
     befriend(&mut alice, &mut bob).await;
-    let (to_alice, to_bob) = (alice.id.clone(), bob.id.clone());
+    let to_alice = alice.id.clone();
+    let to_bob = bob.id.clone();
     // Either of them exceeds the quota.
-    let (copied, later) = ("1".repeat(50_000), "2".repeat(50_000));
+    let copied = "1".repeat(50_000);
+    let later = "2".repeat(50_000);
     deliver(&mut alice, &mut bob, &to_bob, &copied).await;
     let mut standby = add_standby(&net, (BETA, ALPHA), "standby", ALICE)
         .await
@@ -173,10 +170,8 @@ async fn upgraded_standby_counts_the_older_events_of_a_friend() {
     net[ALPHA].extra += "[upgrade]\nhold_feature_level = 2\n";
     net[ALPHA].write_configs();
     net.run_all().await;
-    let ((_, mut alice), (_, mut bob)) = (
-        join(&net, BETA, "alice", ALICE).await,
-        join(&net, BETA, "bob", BOB).await,
-    );
+    let (_, mut alice) = join(&net, BETA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
     befriend(&mut alice, &mut bob).await;
     let mut standby = add_standby(&net, (BETA, ALPHA), "standby", ALICE)
         .await
@@ -208,12 +203,12 @@ async fn retention_waits_only_for_hosted_participants_and_for_shipping() {
             .to_owned();
     net[ALPHA].write_configs();
     net.run_all().await;
-    let ((mut owner, mut alice), (_, mut bob)) = (
-        join(&net, ALPHA, "alice", ALICE).await,
-        join(&net, BETA, "bob", BOB).await,
-    );
+    let (mut owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
     befriend(&mut alice, &mut bob).await;
-    let (to_alice, to_bob, scans) = (alice.id.clone(), bob.id.clone(), Duration::from_secs(5));
+    let to_alice = alice.id.clone();
+    let to_bob = bob.id.clone();
+    let scans = Duration::from_secs(5);
     deliver(&mut bob, &mut alice, &to_alice, "confirmed").await;
     eventually("confirmed message expires", async || {
         alice.history(&to_bob).await.is_empty()
@@ -265,12 +260,11 @@ async fn expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
         net[site].write_configs();
     }
     net.run_all().await;
-    let ((_, mut alice), (_, mut bob)) = (
-        join(&net, ALPHA, "alice", ALICE).await,
-        join(&net, BETA, "bob", BOB).await,
-    );
+    let (_, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
     befriend(&mut alice, &mut bob).await;
-    let (room, to_bob) = (alice.create_room().await, bob.id.clone());
+    let room = alice.create_room().await;
+    let to_bob = bob.id.clone();
     alice.pull(&room, &mut bob).await;
     for (chat, reply_to) in [(&to_bob, alice.id.clone()), (&room, room.clone())] {
         deliver(&mut alice, &mut bob, chat, "expired").await;
@@ -323,14 +317,13 @@ async fn expired_messages_neither_return_nor_block_a_standby_or_a_new_member() {
 #[ignore = "slow"]
 async fn restored_host_fetches_cursors_from_the_other_host() {
     let mut net = Federation::start(&[1, 1]).await;
-    let ((owner, mut alice), (_, mut bob)) = (
-        join(&net, ALPHA, "alice", ALICE).await,
-        join(&net, BETA, "bob", BOB).await,
-    );
+    let (owner, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
     befriend(&mut alice, &mut bob).await;
     let mut standby = add_standby(&net, (ALPHA, BETA), "standby", ALICE).await;
     alice.client.close().await;
-    let (backup, mut alice) = (net.backup(ALPHA), standby.open("phone").await);
+    let backup = net.backup(ALPHA);
+    let mut alice = standby.open("phone").await;
     deliver(&mut bob, &mut alice, &ALICE.address().to_string(), "confirmed").await;
     alice.client.ping().await;
     alice.client.close().await;

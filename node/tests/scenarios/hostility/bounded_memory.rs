@@ -124,7 +124,8 @@ impl Lock {
         let (release, released) = std::sync::mpsc::channel::<()>();
         let (held, is_held) = tokio::sync::oneshot::channel();
         let thread = std::thread::spawn(move || {
-            let (released, held) = (Mutex::new(released), Mutex::new(Some(held)));
+            let released = Mutex::new(released);
+            let held = Mutex::new(Some(held));
             let change = |_: &mut tim_store::Account| {
                 if let Some(held) = held.lock().unwrap().take() {
                     held.send(()).unwrap();

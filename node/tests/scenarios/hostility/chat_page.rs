@@ -26,7 +26,8 @@ fn linked(path: &str, text: &str) -> Vec<(String, bool)> {
         if name.starts_with("chat/") {
             return Some(format!("/{name}"));
         }
-        let (mut directory, mut name) = (path.rsplit_once('/')?.0, name);
+        let mut directory = path.rsplit_once('/')?.0;
+        let mut name = name;
         while let Some(rest) = name.strip_prefix("../") {
             directory = directory.rsplit_once('/')?.0;
             name = rest;
@@ -35,7 +36,8 @@ fn linked(path: &str, text: &str) -> Vec<(String, bool)> {
     };
     let pieces: Vec<&str> = text.split('"').collect();
     let links = pieces.windows(2).filter_map(|pair| {
-        let (before, name) = (pair[0], pair[1]);
+        let before = pair[0];
+        let name = pair[1];
         let is_reference = ["from", "import", "import(", "URL("]
             .iter()
             .any(|word| before.ends_with(word));

@@ -53,7 +53,8 @@ impl Report {
             ("read", cost.read_bytes, read_max),
         ] {
             if bytes > max {
-                let (used, max) = (bytes / KIB, max / KIB);
+                let used = bytes / KIB;
+                let max = max / KIB;
                 self.violations
                     .push(format!("{what}: {verb} {used} KiB; the bound is {max} KiB"));
             }
@@ -77,7 +78,8 @@ async fn measure_every_operation(scale: Scale) {
         for sessions in rounds.into_iter().take(count) {
             let meter = Meter::start(pid);
             let outcomes = Box::pin(fixture.run(&case, sessions)).await;
-            let (cost, what) = (meter.stop(), format!("{} × {}", outcomes.len(), case.name));
+            let cost = meter.stop();
+            let what = format!("{} × {}", outcomes.len(), case.name);
             let bytes: usize = outcomes.iter().map(|outcome| outcome.bytes).sum();
             report.add(&what, cost, bytes, outcomes.len() * case.reads);
             // Concurrent requests may conflict with each other or meet a limit.
@@ -118,9 +120,11 @@ async fn full_every_operation_stays_within_its_bounds_at_the_default_limits() {
 #[tim_macros::scenario]
 async fn webhook_request_holds_at_most_a_page_of_content() {
     const MESSAGES: usize = 3;
-    let (receiver, text) = (Receiver::start().await, "x".repeat(600 * KIB));
+    let receiver = Receiver::start().await;
+    let text = "x".repeat(600 * KIB);
     let mut cluster = TestCluster::prepare(1, &["d0"]);
-    let (port, secret) = (receiver.port, cluster.directory.path().join("webhook.secret"));
+    let port = receiver.port;
+    let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know").unwrap();
     cluster.extra = format!(
         "[webhooks]\nurl = \"http://127.0.0.1:{port}/hook\"\nsecret_file = {secret:?}\ninclude_content = true\n"

@@ -471,11 +471,13 @@ async fn flood_is_rate_limited_with_a_retry_time_and_spares_others() {
     const FLOOD: usize = 2_000;
     let limits = format!("[limits]\nsession_requests_per_second = {BURST}\n");
     let mut peaceful = Peaceful::begin(&limits).await;
-    let (bob, port) = (peaceful.bob_id.clone(), peaceful.port());
+    let bob = peaceful.bob_id.clone();
+    let port = peaceful.port();
     let flood = tokio::spawn(async move {
         let mut mallory = Raw::connect(port).await;
         mallory.login("mallory", "secret").await;
-        let (mut refused, mut waits) = (0, Vec::new());
+        let mut refused = 0;
+        let mut waits = Vec::new();
         for number in 1..=i64::try_from(FLOOD).unwrap() {
             mallory.say_with_id(&bob, "flood", Some(number)).await;
         }
@@ -552,7 +554,8 @@ async fn query_that_would_wait_too_long_is_refused() {
         device.send_struct(Command::Nodes, &profile).await;
     }
     // Two queries pass at once, and two more for each second that a query may wait.
-    let (mut answered, mut refused) = (0, 0);
+    let mut answered = 0;
+    let mut refused = 0;
     for device in &mut devices {
         let answer = device.frame_where(|_| true).await;
         match answer.command() {

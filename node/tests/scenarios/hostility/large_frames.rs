@@ -194,7 +194,8 @@ async fn a_page_of_history_is_bounded_and_every_message_is_reached() {
     let alice_id = talk(&cluster, &[700, 1, 700, 1, 3_000, 700, 1, 1]).await;
     let mut bob = cluster.login(0, "bob").await;
     // Pages as webtim does, from the lowest `mid` that it has.
-    let (mut oldest, mut sizes) = (0, Vec::new());
+    let mut oldest = 0;
+    let mut sizes = Vec::new();
     loop {
         let request = history(DIRECT_HISTORY, &alice_id, oldest, 100);
         let page = bob.pull(&request).await;

@@ -78,7 +78,8 @@ async fn senders_pay_for_what_is_stored_and_files_stop_at_the_ceiling() {
     }
     let mut alice = cluster.person(0, "alice").await;
     let mut bob = cluster.person(1, "bob").await;
-    let (alice_id, eve_id) = (alice.id.clone(), cluster.register(0, "eve").await);
+    let alice_id = alice.id.clone();
+    let eve_id = cluster.register(0, "eve").await;
     let room = bob.new_room(OPEN, &[alice_id.as_str()]).await;
     alice.befriend(&mut bob).await;
 

@@ -69,7 +69,8 @@ async fn node_raises_its_soft_limit_and_stays_healthy_at_the_hard_one() {
     assert!((65..100).contains(&limit), "{limit}");
     let mut sessions = log_in(&cluster, limit).await;
 
-    let (admin_port, mut idle) = (cluster.nodes[0].admin_port, Vec::new());
+    let admin_port = cluster.nodes[0].admin_port;
+    let mut idle = Vec::new();
     for _ in 0..110 {
         idle.push(Socket::plain(cluster.port(0)).await);
         idle.push(Socket::plain(admin_port).await);

@@ -114,7 +114,8 @@ async fn non_friend_uses_up_only_its_own_allowance_of_rooms() {
 #[tim_macros::scenario]
 async fn refused_or_withdrawn_friend_request_takes_no_place() {
     let mut people = people("friend_requests_max = 1").await;
-    let (alice, eve) = (people.id("alice"), people.id("eve"));
+    let alice = people.id("alice");
+    let eve = people.id("eve");
     people.done("eve", BLOCK_ROSTER, &alice, None).await;
     people.ask("alice", ADD_ROSTER, &eve, None).await;
     assert_eq!(people.at("alice").error_code(Command::Business).await, 4110);
@@ -129,7 +130,8 @@ async fn refused_or_withdrawn_friend_request_takes_no_place() {
 #[tim_macros::scenario]
 async fn open_friend_requests_are_limited_per_addressee() {
     let mut people = people("friend_requests_max = 1").await;
-    let (alice, eve) = (people.id("alice"), people.id("eve"));
+    let alice = people.id("alice");
+    let eve = people.id("eve");
     people.ask("alice", ADD_ROSTER, &eve, None).await;
     people.at("eve").notice(ADD_ROSTER).await;
     people.ask("bob", ADD_ROSTER, &eve, None).await;
@@ -161,7 +163,9 @@ async fn friend_request_to_an_unknown_id_is_not_counted() {
 #[tim_macros::scenario]
 async fn block_beyond_the_limit_takes_effect_without_reaching_its_target() {
     let mut people = people("blocks_from_non_friends_max = 1").await;
-    let (alice, bob, eve) = (people.id("alice"), people.id("bob"), people.id("eve"));
+    let alice = people.id("alice");
+    let bob = people.id("bob");
+    let eve = people.id("eve");
     // Eve has no conversation yet, and Bob has one.
     people.done("alice", BLOCK_ROSTER, &eve, None).await;
     people.at("eve").notice(BLOCK_ROSTER).await;
@@ -195,7 +199,8 @@ async fn large_presence_reaches_only_friends() {
     let mut people = people("").await;
     let to_list = Some(vec![people.id("bob")]);
     for (sender, bytes, arrives) in [("eve", 9_000, false), ("eve", 100, true), ("alice", 9_000, true)] {
-        let (to_list, status) = (to_list.clone(), Some("x".repeat(bytes)));
+        let to_list = to_list.clone();
+        let status = Some("x".repeat(bytes));
         let presence = TimPresence {
             to_list,
             status,

@@ -116,9 +116,11 @@ async fn apps_chat_as_addresses_of_two_clusters() {
 
 #[tim_macros::scenario]
 async fn timeline_shows_the_send_hooks_replacement_and_refusal() {
-    let (hook, secret) = (Receiver::start().await, tempfile::NamedTempFile::new().unwrap());
+    let hook = Receiver::start().await;
+    let secret = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&secret, "only the two of us know").unwrap();
-    let (port, secret) = (hook.port, secret.path());
+    let port = hook.port;
+    let secret = secret.path();
     let config = format!("[send_hook]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}");
     let cluster = Box::pin(TestCluster::start_with(1, &["d0"], &config)).await;
     let ports = [cluster.nodes[0].client_port];

@@ -152,10 +152,8 @@ async fn check_downloads(ports: [u16; 2], path: &str, content: &[u8]) {
 
 /// Alice removes Bob, who has one upload in progress and has reserved another.
 async fn removal_ends_uploads(people: &mut People, room: &str) {
-    let (port, reservation) = (
-        people.cluster.port(0),
-        upload_request(in_room(op::UPLOAD, room), 1),
-    );
+    let port = people.cluster.port(0);
+    let reservation = upload_request(in_room(op::UPLOAD, room), 1);
     let reserved = people
         .at("bob")
         .call(reservation.clone())
@@ -244,7 +242,8 @@ async fn failed_uploads_are_explained_and_leave_nothing_behind() {
     let limits = "file_bytes_max = 500000\nquota_bytes = 600000\nidle_timeout_millis = 2000";
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(limits);
     cluster.run_all().await;
-    let (port, id) = (cluster.port(0), cluster.register(0, "alice").await);
+    let port = cluster.port(0);
+    let id = cluster.register(0, "alice").await;
     let mut alice = cluster.login(0, "alice").await;
 
     let held = reserve(&mut alice, &id, 200_000).await;
@@ -300,7 +299,8 @@ async fn files_survive_a_repartition_and_the_sweep_follows_crashes_and_account_d
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).with_attachments("sweep_interval_seconds = 1");
     cluster.attachments += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
     let mut it = Administered::start_on(cluster, "[accounts.deletion]\nsettle_seconds = 1").await;
-    let (port, id) = (it.cluster.port(0), it.register("alice").await);
+    let port = it.cluster.port(0);
+    let id = it.register("alice").await;
     let post = async |path: &str, body: Value| it.api("POST", path, body).await;
     let uploads = format!("/accounts/{id}/attachments");
     let (code, upload) = post(
@@ -400,9 +400,12 @@ async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
     let cluster = TestCluster::prepare(1, &["d0", "d1"])
         .with_attachments("file_bytes_max = 300000\nquota_bytes = 700000");
     let it = Administered::start_on(cluster, "").await;
-    let (cluster, content) = (&it.cluster, content(300_000));
-    let (port, (alice_id, bob_id)) = (cluster.port(0), cluster.friends("alice", "bob").await);
-    let (mut alice, mut bob) = (cluster.login(0, "alice").await, cluster.login(0, "bob").await);
+    let cluster = &it.cluster;
+    let content = content(300_000);
+    let port = cluster.port(0);
+    let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    let mut bob = cluster.login(0, "bob").await;
     bob.offline().await;
     let mid = share(&mut alice, port, &bob_id, &content).await;
     assert_eq!(bob.message().await.mid, Some(mid));
@@ -412,10 +415,8 @@ async fn copy_counts_towards_the_quota_and_is_independent_of_its_original() {
         (&*first.name, &*first.media_type, first.size),
         ("photo.png", "image/png", 300_000)
     );
-    let (path, body) = (
-        format!("/accounts/{bob_id}/attachment-copies"),
-        json!({"peer": alice_id, "number": mid, "toPeer": bob_id}),
-    );
+    let path = format!("/accounts/{bob_id}/attachment-copies");
+    let body = json!({"peer": alice_id, "number": mid, "toPeer": bob_id});
     let (status, second) = it.api("POST", &path, body).await;
     assert_eq!(status, 201, "{second}");
     assert_eq!(copy(&mut bob, (&alice_id, mid), &bob_id).await.err(), Some(4111));
@@ -462,14 +463,10 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
     }
     sites.run_all().await;
     let [east, west] = [EAST, WEST].map(|site| sites[site].port(0));
-    let (alice_id, bob_id) = (
-        sites[WEST].register(0, "alice").await,
-        sites[WEST].register(0, "bob").await,
-    );
-    let (mut alice, mut bob) = (
-        sites[EAST].login(0, "alice").await,
-        sites[WEST].login(0, "bob").await,
-    );
+    let alice_id = sites[WEST].register(0, "alice").await;
+    let bob_id = sites[WEST].register(0, "bob").await;
+    let mut alice = sites[EAST].login(0, "alice").await;
+    let mut bob = sites[WEST].login(0, "bob").await;
     bob.offline().await;
     alice.offline().await;
     alice.add_friend(&bob_id).await;
@@ -515,7 +512,8 @@ async fn data_center_without_a_copy_streams_a_file_from_its_origin() {
 async fn failed_deletion_is_retried_before_the_next_scan() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
     cluster.run_all().await;
-    let (port, id) = (cluster.port(0), cluster.register(0, "alice").await);
+    let port = cluster.port(0);
+    let id = cluster.register(0, "alice").await;
     let mut alice = cluster.login(0, "alice").await;
     // The first scan would retry the deletion too.
     cluster.advance(Duration::from_secs(10)).await;
@@ -547,7 +545,8 @@ async fn store_that_fails_after_the_start_is_reported_until_it_recovers() {
     std::fs::remove_dir_all(&directory).unwrap();
     std::fs::write(&directory, "not a directory").unwrap();
 
-    let (port, id) = (cluster.port(0), cluster.register(0, "alice").await);
+    let port = cluster.port(0);
+    let id = cluster.register(0, "alice").await;
     let mut alice = cluster.login(0, "alice").await;
     let upload = reserve(&mut alice, &id, 1).await;
     let mut socket = begin_put(port, &upload.path, "Content-Length: 1").await;
@@ -581,7 +580,8 @@ async fn s3_copies_in_bounded_memory(
     end: &[u8],
 ) {
     let before = cluster.anonymous_kib(0);
-    let (mut peak, mut samples) = (before, tokio::time::interval(Duration::from_millis(20)));
+    let mut peak = before;
+    let mut samples = tokio::time::interval(Duration::from_millis(20));
     let copied = {
         let mut copying = std::pin::pin!(copy(alice, (id, mid), id));
         loop {
@@ -626,15 +626,15 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
             !is_reported(code, status)
         })
         .await;
-    let (port, id) = (cluster.port(0), cluster.register(0, "alice").await);
+    let port = cluster.port(0);
+    let id = cluster.register(0, "alice").await;
     let mut alice = cluster.login(0, "alice").await;
 
-    let (megabyte, before) = (content(1_000_000), cluster.anonymous_kib(0));
+    let megabyte = content(1_000_000);
+    let before = cluster.anonymous_kib(0);
     let upload = reserve(&mut alice, &id, 100_000_000).await;
-    let (mut socket, mut peak) = (
-        begin_put(port, &upload.path, "Content-Length: 100000000").await,
-        before,
-    );
+    let mut socket = begin_put(port, &upload.path, "Content-Length: 100000000").await;
+    let mut peak = before;
     for _ in 0..100 {
         socket.write_all(&megabyte).await.unwrap();
         peak = peak.max(cluster.anonymous_kib(0));

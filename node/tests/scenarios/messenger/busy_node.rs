@@ -108,7 +108,8 @@ impl Room {
     /// Neighbours in a batch have different positions.
     async fn each_member_gets_its_own_list_and_all_read_events(&mut self) {
         self.make_busy().await;
-        let (mut reads, mut positions) = (Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut positions = Vec::new();
         for (number, Person { id, raw }) in self.members.iter_mut().enumerate() {
             let index = number % self.mids.len();
             positions.push((id.clone(), self.mids[index]));
@@ -175,7 +176,8 @@ impl Room {
         self.founder.send_text_in(&self.id, "four").await;
         self.make_busy().await;
         let reads = async || counted(admin_port, &["tim_journal_reads"]).await;
-        let (before, mut syncs) = (reads().await, Vec::new());
+        let before = reads().await;
+        let mut syncs = Vec::new();
         for (number, (member, list)) in (0..).zip(self.members.iter_mut().zip(&mut lists)) {
             syncs.push(async move {
                 tokio::time::sleep(number * CYCLE / 10).await;
@@ -188,7 +190,8 @@ impl Room {
         let reads = reads().await - before;
         assert!(reads <= 2 * 5, "{reads} reads of two journals");
 
-        let (member, mut took) = (&mut self.members[0], Vec::new());
+        let member = &mut self.members[0];
+        let mut took = Vec::new();
         for next in [read(&self.id, self.mids[0]), in_room(op::RECEIPTS, &self.id)] {
             let began = Instant::now();
             for _ in 0..5 {
@@ -202,7 +205,8 @@ impl Room {
 
     /// The node has cached the members for the earlier events.
     async fn removed_member_gets_and_causes_no_events(&mut self, mid: i64) {
-        let (removed, typist) = (self.members[1].id.clone(), self.members[2].id.clone());
+        let removed = self.members[1].id.clone();
+        let typist = self.members[2].id.clone();
         self.founder
             .performs(business::KICK_ROOM, &self.id, Some(removed.as_str()))
             .await;

@@ -190,7 +190,8 @@ impl Scene {
     }
 
     async fn remove_alice(&mut self) {
-        let (room, alice) = (&self.room, Some(self.alice_id.as_str()));
+        let room = &self.room;
+        let alice = Some(self.alice_id.as_str());
         self.bob.session.performs(business::KICK_ROOM, room, alice).await;
     }
 
@@ -324,10 +325,8 @@ fn shows(list: &SyncedList, room: &str, mid: Option<i64>) -> bool {
 #[ignore = "starts processes"]
 async fn partial_list_skips_a_database_that_hangs() {
     let server = Server::start(Kind::Postgres).unwrap();
-    let (proxy, name) = (
-        Proxy::start(server.port()).unwrap(),
-        server.create_database().unwrap(),
-    );
+    let proxy = Proxy::start(server.port()).unwrap();
+    let name = server.create_database().unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.use_server(&server);
     let dsn = format!("postgres://postgres@127.0.0.1:{}/{name}", proxy.port());

@@ -71,7 +71,8 @@ async fn messenger_calls_work_against_a_node() {
     let mut people = People::online_at(cluster, &["alice", "bob"]).await;
     let room = people.room("alice", OPEN).await;
     people.join("bob", &room).await;
-    let (alice_id, bob_id) = (people.id("alice"), people.id("bob"));
+    let alice_id = people.id("alice");
+    let bob_id = people.id("bob");
     people.at("alice").add_friend(&bob_id).await;
     people.at("bob").notice(4).await;
     people.at("bob").add_friend(&alice_id).await;
@@ -96,7 +97,8 @@ async fn messenger_calls_work_against_a_node() {
 }
 
 async fn edits_reactions_and_replies(alice: &mut User, bob: &mut User) {
-    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
     let first = alice
         .client
         .send_text(bob.client.node(), "helo")
@@ -131,7 +133,8 @@ async fn edits_reactions_and_replies(alice: &mut User, bob: &mut User) {
 }
 
 async fn read_positions_and_preferences(alice: &mut User, bob: &mut User) {
-    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
     let account = alice.client.node().to_owned();
     alice.client.send_typing(&to_bob).await.unwrap();
     bob.receive(Update::Typing {
@@ -164,7 +167,8 @@ async fn read_positions_and_preferences(alice: &mut User, bob: &mut User) {
 }
 
 async fn attachments(alice: &User, bob: &User) {
-    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
     let content: Vec<u8> = (0..300_000_u32).map(|index| (index % 251) as u8).collect();
     let upload = |size| {
         alice
@@ -191,7 +195,8 @@ async fn attachments(alice: &User, bob: &User) {
         .unwrap()
         .mid
         .unwrap();
-    let (mut whole, mut ranges) = (Vec::new(), Vec::new());
+    let mut whole = Vec::new();
+    let mut ranges = Vec::new();
     let downloaded = bob.client.download(&to_alice, mid, .., &mut whole).await.unwrap();
     assert!(downloaded.name == "a.bin" && whole == content);
     for range in [65_530..=65_540, 299_998..=400_000, 300_000..=300_001] {
@@ -209,7 +214,8 @@ async fn attachments(alice: &User, bob: &User) {
 }
 
 async fn moderation(alice: &User, bob: &mut User, room: String) {
-    let (moderator, chat) = (&alice.client, Chat::Room(room.clone()));
+    let moderator = &alice.client;
+    let chat = Chat::Room(room.clone());
     let mid = moderator
         .send_to_room(&room, "secret")
         .await

@@ -95,8 +95,10 @@ async fn each_device_receives_every_message_until_it_is_removed() {
 }
 
 async fn token_is_bound_to_its_device(it: &Administered) {
-    let (cluster, carol) = (&it.cluster, it.register("carol").await);
-    let (port, password) = (cluster.port(0), raw::auth("carol", "secret"));
+    let cluster = &it.cluster;
+    let carol = it.register("carol").await;
+    let port = cluster.port(0);
+    let password = raw::auth("carol", "secret");
     let token = raw::post(port, Command::Token, Encoding::Thrift, &password)
         .await
         .n;
@@ -127,8 +129,10 @@ async fn token_is_bound_to_its_device(it: &Administered) {
 #[tim_macros::scenario]
 async fn devices_and_events_cross_data_centers() {
     let sites = Deployment::start(&[1, 1]).await;
-    let (east, west) = (&sites[EAST], &sites[WEST]);
-    let (alice_id, bob_id) = (east.register(0, "alice").await, east.register(0, "bob").await);
+    let east = &sites[EAST];
+    let west = &sites[WEST];
+    let alice_id = east.register(0, "alice").await;
+    let bob_id = east.register(0, "bob").await;
     let (mut alice, _) = device(east, 0, "alice", "phone").await;
     let (mut bob, _) = device(east, 0, "bob", "phone").await;
     alice.add_friend(&bob_id).await;
@@ -169,7 +173,8 @@ async fn devices_and_events_cross_data_centers() {
 }
 
 async fn cluster_with_webhook() -> (Receiver, TestCluster) {
-    let (receiver, mut cluster) = (Receiver::start().await, TestCluster::prepare(1, &["d0"]));
+    let receiver = Receiver::start().await;
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "only the two of us know").unwrap();
     cluster.extra = format!(

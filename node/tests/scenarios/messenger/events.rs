@@ -39,7 +39,8 @@ fn is_primary(cluster: &TestCluster, node: usize, account: &str) -> bool {
         zone: String::new(),
         boot_generation: Generation(1),
     });
-    let (view, account) = (View::new(nodes.collect()), AccountId::new(account).unwrap());
+    let view = View::new(nodes.collect());
+    let account = AccountId::new(account).unwrap();
     placement::shard_owners_of(&account, &view)
         .primary
         .unwrap()
@@ -75,7 +76,8 @@ pub(super) async fn typing_precedes(receiver: &mut Raw, typist: &str) -> bool {
 #[tim_macros::scenario]
 async fn user_is_reachable_once_the_login_is_acknowledged() {
     let cluster = TestCluster::start_for_many_devices(2, &["d0"]).await;
-    let (mut alice, mut name) = (join(&cluster, 0, "alice").await, "bob".to_owned());
+    let mut alice = join(&cluster, 0, "alice").await;
+    let mut name = "bob".to_owned();
     let mut bob = join(&cluster, 1, &name).await;
     while !is_primary(&cluster, 0, &bob.id) {
         name.push('b');
@@ -164,7 +166,8 @@ async fn large_room(cluster: &TestCluster, founder: &mut Raw, members: &[&str]) 
 async fn large_room_needs_no_lookup_and_no_receipts_after_a_reconnect() {
     let cluster = &TestCluster::start_for_many_devices(2, &["d0"]).await;
     let mut alice = join(cluster, 0, "alice").await;
-    let (mut bob, mut carol) = (join(cluster, 1, "bob").await, join(cluster, 1, "carol").await);
+    let mut bob = join(cluster, 1, "bob").await;
+    let mut carol = join(cluster, 1, "carol").await;
     let room = large_room(cluster, &mut alice, &[&bob.id, &carol.id]).await;
     alice.send_text_in(&room, "ready").await;
     cluster.advance(SECOND).await;
@@ -253,7 +256,8 @@ async fn full_app_message_takes_at_most_four_peer_writes() {
     const USERS: u32 = 96;
     const ROUNDS: u32 = 4;
     let cluster = TestCluster::start_for_many_devices(4, &["d0", "d1", "d2", "d3"]).await;
-    let (mut users, mut rooms) = (Vec::new(), Vec::new());
+    let mut users = Vec::new();
+    let mut rooms = Vec::new();
     for number in 0..USERS as usize {
         users.push(join(&cluster, number % 4, &format!("user{number}")).await);
     }
@@ -268,7 +272,8 @@ async fn full_app_message_takes_at_most_four_peer_writes() {
     let mut writes = [0; 2];
     // The first pass opens the lanes and makes the nodes busy.
     for sum in &mut writes {
-        let (began, mut chats) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut chats = Vec::new();
         for (index, user) in users.iter_mut().enumerate() {
             // Scatters the members of a room over the round.
             let turn = index as u32 * 37 % USERS;

@@ -76,13 +76,11 @@ impl User {
 
     /// Returns the `mid`s of all receipts, read one per page.
     async fn receipts(&mut self, first: TimRequest) -> Vec<i64> {
-        let (mut mids, mut next) = (
-            Vec::new(),
-            TimRequest {
-                limit: Some(1),
-                ..first
-            },
-        );
+        let mut mids = Vec::new();
+        let mut next = TimRequest {
+            limit: Some(1),
+            ..first
+        };
         loop {
             let page = self.session.call(next.clone()).await;
             mids.extend(page.receipts.iter().flatten().map(|receipt| receipt.mid));
@@ -169,7 +167,8 @@ async fn invisible_entries_do_not_reorder_the_list() {
     let place = |one: &TimConversation| (one.room.clone().unwrap(), one.timestamp);
     assert_eq!(before.iter().map(|one| place(one).0).collect::<Vec<_>>(), rooms);
     for limit in [1, 5, 100] {
-        let (mut after, mut more) = (Vec::new(), true);
+        let mut after = Vec::new();
+        let mut more = true;
         alice.token = None;
         while more {
             let page = alice.page(limit).await;
@@ -356,7 +355,8 @@ async fn admin_api(site: &Administered, alice: &mut User, bob: &User, room: &str
         403
     );
 
-    let (number, with_bob) = (&friend["preview"]["number"], format!("{list}/{}", bob.id));
+    let number = &friend["preview"]["number"];
+    let with_bob = format!("{list}/{}", bob.id);
     administer(
         site,
         "PATCH",
@@ -442,7 +442,8 @@ async fn admin_api_pages_forwards_searches_clears_and_hides() {
     administer(&site, "PATCH", &path(&format!("conversations/{bob}")), change).await;
     let list = administer(&site, "POST", &path("conversations"), json!({})).await;
     assert_eq!(list["conversations"], json!([]));
-    let (search, query) = (path("search"), json!({"text": "O"}));
+    let search = path("search");
+    let query = json!({"text": "O"});
     assert_eq!(
         site.call(0, &site.operate, ("POST", &search), query.clone())
             .await

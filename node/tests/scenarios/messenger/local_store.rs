@@ -74,7 +74,8 @@ async fn markers_show_every_change_without_a_notice() {
     assert_eq!(cluster.try_login(0, &store_auth(None)).await.err(), Some(4104));
     let online =
         |name: &'static str| Box::pin(Raw::online(cluster.port(0), name, Some("laptop"), Encoding::Json));
-    let (mut laptop, mut bob) = (Box::new(online("alice").await), Box::new(online("bob").await));
+    let mut laptop = Box::new(online("alice").await);
+    let mut bob = Box::new(online("bob").await);
     let mut phone = Phone {
         session: log_in(cluster).await,
         list: SyncedList::default(),

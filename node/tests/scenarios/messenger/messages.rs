@@ -174,7 +174,8 @@ async fn direct_edits_and_reactions(scene: &mut Scene) {
     assert_eq!(reactions, [(&*bob.id, "👍")]);
 
     // The admin API edits, reacts, reads and deletes.
-    let (alice_id, bob_id) = (alice.id.clone(), bob.id.clone());
+    let alice_id = alice.id.clone();
+    let bob_id = bob.id.clone();
     let history = format!("/accounts/{alice_id}/history/{bob_id}");
     let path = format!("{history}/{}", mid.unwrap());
     scene.api("PUT", &path, json!({"text": "hi"}), 204).await;

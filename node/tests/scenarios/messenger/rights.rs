@@ -52,7 +52,8 @@ fn pin(conversation: TimRequest, mid: i64, pinned: bool) -> TimRequest {
 impl Scene {
     async fn start(kind: i64) -> Self {
         let it = Administered::start(1, CONFIG).await;
-        let (founder, manager) = (it.register("founder").await, it.register("manager").await);
+        let founder = it.register("founder").await;
+        let manager = it.register("manager").await;
         let guest = it.register("guest").await;
         let room = json!({"founder": founder, "topic": "plans", "private": kind == PRIVATE});
         let made = it.api("POST", "/rooms", room).await.1;
@@ -127,7 +128,8 @@ impl Scene {
 
     /// The manager invites the guest. Returns both sessions.
     async fn invite(&self) -> (Raw, Raw) {
-        let (mut manager, mut guest) = (self.log_in("manager").await, self.log_in("guest").await);
+        let mut manager = self.log_in("manager").await;
+        let mut guest = self.log_in("guest").await;
         manager.performs(PULL_ROOM, &self.room, Some(&self.guest)).await;
         assert!(is_invited(&mut guest).await);
         (manager, guest)
@@ -137,7 +139,8 @@ impl Scene {
 #[tim_macros::scenario]
 async fn invitation_and_link_end_with_their_creators_permission_and_do_not_return() {
     let scene = Scene::start(PRIVATE).await;
-    let (room, account) = (&scene.room, format!("/accounts/{}", scene.manager));
+    let room = &scene.room;
+    let account = format!("/accounts/{}", scene.manager);
     let founders_link = scene.link(&mut scene.log_in("founder").await).await;
     let losses: [Call; 9] = [
         scene.ban(),
@@ -159,7 +162,8 @@ async fn invitation_and_link_end_with_their_creators_permission_and_do_not_retur
         ("DELETE", account.clone(), Value::Null),
     ];
     for loss in losses {
-        let (what, is_final) = (format!("{loss:?}"), loss.1 == account);
+        let what = format!("{loss:?}");
+        let is_final = loss.1 == account;
         let (mut manager, mut guest) = scene.invite().await;
         let link = scene.link(&mut manager).await;
         scene.run(loss).await;
@@ -179,7 +183,8 @@ async fn invitation_and_link_end_with_their_creators_permission_and_do_not_retur
 async fn invitation_to_an_open_room_ends_with_a_mute_a_ban_or_the_invitees_block() {
     let scene = Scene::start(OPEN).await;
     for loss in [scene.mute(&scene.manager, 3_600), scene.ban()] {
-        let (what, (_, mut guest)) = (format!("{loss:?}"), scene.invite().await);
+        let what = format!("{loss:?}");
+        let (_, mut guest) = scene.invite().await;
         scene.run(loss).await;
         eventually(&what, async || !is_invited(&mut guest).await).await;
         scene.appoint().await;
@@ -194,10 +199,12 @@ async fn invitation_to_an_open_room_ends_with_a_mute_a_ban_or_the_invitees_block
 #[tim_macros::scenario]
 async fn leaders_page_through_the_open_invitations() {
     let scene = Scene::start(PRIVATE).await;
-    let (other, (mut manager, mut guest)) = (scene.it.register("other").await, scene.invite().await);
+    let other = scene.it.register("other").await;
+    let (mut manager, mut guest) = scene.invite().await;
     let path = format!("/rooms/{}/members/{other}", scene.room);
     scene.run(("PUT", path, Value::Null)).await;
-    let (mut list, mut found) = (in_room(op::INVITATIONS, &scene.room), BTreeSet::new());
+    let mut list = in_room(op::INVITATIONS, &scene.room);
+    let mut found = BTreeSet::new();
     list.limit = Some(1);
     assert_eq!(error(&mut guest, list.clone()).await, Some(4105));
     for more in [true, false] {
@@ -220,7 +227,8 @@ async fn muted_leader_shows_no_text_but_an_administrator_can_act_as_it() {
     let room = &scene.room;
     scene.run(scene.mute(&scene.founder, 3_600)).await;
     scene.admit(&scene.guest).await;
-    let (mut founder, mut guest) = (scene.log_in("founder").await, scene.log_in("guest").await);
+    let mut founder = scene.log_in("founder").await;
+    let mut guest = scene.log_in("guest").await;
     let topic = TimRoomBean {
         topic: Some("spam".to_owned()),
         ..TimRoomBean::default()
@@ -247,7 +255,8 @@ async fn muted_leader_shows_no_text_but_an_administrator_can_act_as_it() {
 #[tim_macros::scenario]
 async fn author_removes_its_reaction_once_although_it_may_not_send() {
     let scene = Scene::start(PRIVATE).await;
-    let (mut founder, mut author) = (scene.log_in("founder").await, scene.log_in("manager").await);
+    let mut founder = scene.log_in("founder").await;
+    let mut author = scene.log_in("manager").await;
     befriend((&mut founder, &scene.founder), (&mut author, &scene.manager)).await;
     let mut removals = Vec::new();
     for text in ["muted", "closed", "banned"] {
@@ -292,12 +301,11 @@ async fn author_removes_its_reaction_once_although_it_may_not_send() {
 #[tim_macros::scenario]
 async fn account_can_free_the_pins_of_a_direct_conversation() {
     let scene = Scene::start(OPEN).await;
-    let (mut pinner, mut victim) = (scene.log_in("manager").await, scene.log_in("guest").await);
+    let mut pinner = scene.log_in("manager").await;
+    let mut victim = scene.log_in("guest").await;
     befriend((&mut pinner, &scene.manager), (&mut victim, &scene.guest)).await;
-    let (theirs, ours) = (
-        with_peer(op::PIN_MESSAGE, &scene.guest),
-        with_peer(op::PIN_MESSAGE, &scene.manager),
-    );
+    let theirs = with_peer(op::PIN_MESSAGE, &scene.guest);
+    let ours = with_peer(op::PIN_MESSAGE, &scene.manager);
     let mut mid = 0;
     for number in 0..10 {
         let echo = pinner.send_text(&scene.guest, &number.to_string()).await;
@@ -325,7 +333,8 @@ async fn account_can_free_the_pins_of_a_direct_conversation() {
 async fn room_restricts_mentioning_everyone_to_its_leaders() {
     let scene = Scene::start(OPEN).await;
     scene.admit(&scene.guest).await;
-    let (mut manager, mut guest) = (scene.log_in("manager").await, scene.log_in("guest").await);
+    let mut manager = scene.log_in("manager").await;
+    let mut guest = scene.log_in("guest").await;
     let entry = |key: &str, value: &str| Some(BTreeMap::from([(key.to_owned(), value.to_owned())]));
     let configure = |rule: &str| TimRequest {
         mention_everyone: Some(rule.to_owned()),
@@ -371,10 +380,8 @@ async fn manager_can_pin_although_hidden_pins_fill_the_limit() {
     scene
         .run(("PATCH", settings, json!({"historyHidden": true})))
         .await;
-    let (mut manager, room) = (
-        scene.log_in("manager").await,
-        in_room(op::PIN_MESSAGE, &scene.room),
-    );
+    let mut manager = scene.log_in("manager").await;
+    let room = in_room(op::PIN_MESSAGE, &scene.room);
     for number in 0..10 {
         let mid = manager.send_text_in(&scene.room, &number.to_string()).await.mid;
         manager.call(pin(room.clone(), mid.unwrap(), true)).await;

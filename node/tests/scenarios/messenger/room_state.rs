@@ -39,7 +39,8 @@ async fn fill(cluster: &TestCluster) -> State {
     for name in ["alice", "bob", "carol", "dave"] {
         ids.push(cluster.register(0, name).await);
     }
-    let (mut alice, mut bob) = (log_in(cluster, "alice").await, log_in(cluster, "bob").await);
+    let mut alice = log_in(cluster, "alice").await;
+    let mut bob = log_in(cluster, "bob").await;
     let room = alice.new_room(PRIVATE, &[]).await;
     let hidden = alice.new_room(PRIVATE, &[]).await;
     for invitee in &ids[1..3] {

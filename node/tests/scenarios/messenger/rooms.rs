@@ -38,13 +38,14 @@ async fn log_in(it: &Administered, name: &str) -> Raw {
 #[tim_macros::scenario]
 async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
     let mut it = Administered::start(1, CONFIG).await;
-    let (alice, bob) = (it.register("alice").await, it.register("bob").await);
-    let (carol, dave) = (it.register("carol").await, it.register("dave").await);
-    let (ended, room) = (private_room(&it, &alice).await, private_room(&it, &alice).await);
-    let (add, links) = (
-        format!("/rooms/{room}/members/{bob}"),
-        format!("/rooms/{room}/links"),
-    );
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
+    let carol = it.register("carol").await;
+    let dave = it.register("dave").await;
+    let ended = private_room(&it, &alice).await;
+    let room = private_room(&it, &alice).await;
+    let add = format!("/rooms/{room}/members/{bob}");
+    let links = format!("/rooms/{room}/links");
     assert_eq!(
         status(&it, "PUT", &format!("/rooms/{ended}/members/{bob}")).await,
         204
@@ -110,7 +111,8 @@ async fn pin_of_an_erased_message_frees_its_place_and_pins_survive_a_restart() {
     let mut it = Administered::start(1, "").await;
     let alice = it.register("alice").await;
     let room = private_room(&it, &alice).await;
-    let (mut client, mut mids) = (log_in(&it, "alice").await, Vec::new());
+    let mut client = log_in(&it, "alice").await;
+    let mut mids = Vec::new();
     for number in 0..11 {
         let message = to_room(&room, operation::NORMAL, &number.to_string());
         client.send_struct(Command::Message, &message).await;

@@ -112,11 +112,10 @@ impl Scene {
 
     async fn start_with(config: &str) -> Self {
         let admin = Administered::start_steady(2, config).await;
-        let (alice_id, bob_id) = (admin.register("alice").await, admin.register("bob").await);
-        let (alice, bob) = (
-            log_in(&admin, 0, "alice", "laptop").await,
-            log_in(&admin, 1, "bob", "laptop").await,
-        );
+        let alice_id = admin.register("alice").await;
+        let bob_id = admin.register("bob").await;
+        let alice = log_in(&admin, 0, "alice", "laptop").await;
+        let bob = log_in(&admin, 1, "bob", "laptop").await;
         Self {
             token: admin.admin.clone(),
             admin,
@@ -251,11 +250,10 @@ impl Scene {
     }
 
     async fn revoking_a_bot_discards(&mut self) {
-        let (account, token) = (format!("/accounts/{}", self.alice_id), self.admin.admin.clone());
-        let (bot, device) = (
-            format!("{account}/bot-credentials"),
-            format!("{account}/devices/helper"),
-        );
+        let account = format!("/accounts/{}", self.alice_id);
+        let token = self.admin.admin.clone();
+        let bot = format!("{account}/bot-credentials");
+        let device = format!("{account}/devices/helper");
         let issued = self
             .admin
             .call(0, &token, ("POST", &bot), json!({"device": "helper"}))
@@ -283,7 +281,8 @@ impl Scene {
     }
 
     async fn peer_stops(&mut self) {
-        let (alice_id, of_alice) = (self.alice_id.clone(), with_peer(op::STOP_MESSAGE, &self.alice_id));
+        let alice_id = self.alice_id.clone();
+        let of_alice = with_peer(op::STOP_MESSAGE, &self.alice_id);
         let request = |id| stop(of_alice.clone(), &alice_id, id);
         self.begin(1, "half").await;
         self.bob.call(request(1)).await;
@@ -436,10 +435,12 @@ async fn stopping_node_stores_its_open_streams() {
 
 #[tim_macros::scenario]
 async fn send_hook_withholds_pieces_and_sees_the_whole_text() {
-    let (hook, secret) = (Receiver::start().await, tempfile::NamedTempFile::new().unwrap());
+    let hook = Receiver::start().await;
+    let secret = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&secret, "only the two of us know").unwrap();
     hook.says(br#"{"results": [{"action": "replace", "content": {"dataString": "checked"}}]}"#);
-    let (port, secret) = (hook.port, secret.path());
+    let port = hook.port;
+    let secret = secret.path();
     let config = format!("[send_hook]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}");
     let mut scene = Scene::start(&config).await;
     let start = scene.start_request(1);
@@ -455,10 +456,12 @@ async fn send_hook_withholds_pieces_and_sees_the_whole_text() {
 
 #[tim_macros::scenario]
 async fn send_hook_moderates_pieces_in_batches() {
-    let (hook, secret) = (Receiver::start().await, tempfile::NamedTempFile::new().unwrap());
+    let hook = Receiver::start().await;
+    let secret = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&secret, "only the two of us know").unwrap();
     hook.says(br#"{"results": [{"action": "allow"}]}"#);
-    let (port, secret) = (hook.port, secret.path());
+    let port = hook.port;
+    let secret = secret.path();
     let config = format!(
         "moderation_interval_millis = 100\n[send_hook]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}"
     );

@@ -105,10 +105,12 @@ async fn await_offset(port: u16, path: &str, expected: usize) {
 
 /// Uploads a file through two nodes, over a broken connection and past a request that is still open.
 async fn upload_with_interruptions(cluster: &TestCluster, size: usize) {
-    let (ports, content) = ([0, 1].map(|node| cluster.port(node)), content(size));
+    let ports = [0, 1].map(|node| cluster.port(node));
+    let content = content(size);
     let mut alice = cluster.person(0, "alice").await;
     let upload = alice.reserve(size).await;
-    let (path, broken) = (upload.path.as_str(), PART + 7);
+    let path = upload.path.as_str();
+    let broken = PART + 7;
     assert_eq!(
         (upload.resumable, offset(ports[0], path).await),
         (Some(true), Ok(0))
@@ -163,7 +165,8 @@ async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
     const SIZE: usize = 100_000_000;
     const BROKEN: usize = SIZE / 2;
     cluster.run_all().await;
-    let (port, content) = (cluster.port(0), content(SIZE));
+    let port = cluster.port(0);
+    let content = content(SIZE);
     let mut alice = cluster.person(0, "alice").await;
     let before = cluster.anonymous_kib(0);
     let upload = alice.reserve(SIZE).await;
@@ -172,7 +175,8 @@ async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
         await_offset(port, &upload.path, BROKEN).await;
         status(begin_patch(port, &upload.path, &content, BROKEN..SIZE).await).await
     });
-    let (mut peak, mut samples) = (before, tokio::time::interval(Duration::from_millis(5)));
+    let mut peak = before;
+    let mut samples = tokio::time::interval(Duration::from_millis(5));
     let code = loop {
         tokio::select! {
             code = &mut uploading => break code,
@@ -188,9 +192,8 @@ async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn interrupted_upload_of_100_mb_takes_bounded_memory() {
-    let (s3, prepare) = (Seaweed::start().unwrap(), || {
-        TestCluster::prepare(1, &["d0"]).steady()
-    });
+    let s3 = Seaweed::start().unwrap();
+    let prepare = || TestCluster::prepare(1, &["d0"]).steady();
     let directory = Box::pin(memory_of_large_upload(prepare().with_attachments(""))).await;
     let bucket = Box::pin(memory_of_large_upload(prepare().with_s3(&s3))).await;
     eprintln!("the upload added {directory} KiB with a directory and {bucket} KiB with S3");
@@ -209,7 +212,8 @@ async fn parts_survive_a_crash_and_are_deleted_when_cancelled_lost_or_abandoned(
     let settings = "idle_timeout_millis = 2000\nsweep_interval_seconds = 60";
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments(settings);
     cluster.run_all().await;
-    let (port, content) = (cluster.port(0), content(1_000));
+    let port = cluster.port(0);
+    let content = content(1_000);
     let mut alice = cluster.person(0, "alice").await;
 
     let cancelled = alice.reserve(1_000).await;
@@ -243,7 +247,8 @@ async fn parts_survive_a_crash_and_are_deleted_when_cancelled_lost_or_abandoned(
     assert_eq!(patch(port, &resumed.path, 400, &content[400..]).await, 503);
     assert_eq!(patch(port, &resumed.path, 0, &content[..400]).await, 204);
 
-    let (abandoned, unused) = (alice.reserve(1_000).await, alice.reserve(1_000).await);
+    let abandoned = alice.reserve(1_000).await;
+    let unused = alice.reserve(1_000).await;
     assert_eq!(patch(port, &abandoned.path, 0, &content[..400]).await, 204);
     crash_and_restart(&mut cluster, &mut alice, 30).await;
     assert_eq!(offset(port, &unused.path).await, Err(403));
@@ -272,7 +277,8 @@ async fn connect(ports: &[u16]) -> (Client, Events, Chat) {
 
 async fn upload_and_read_back(client: &Client, chat: &Chat, content: &[u8]) -> TimAttachment {
     let upload = client.upload(chat, "file", "", content.len() as u64, content);
-    let (upload, mut read) = (Box::pin(upload).await.unwrap(), Vec::new());
+    let upload = Box::pin(upload).await.unwrap();
+    let mut read = Vec::new();
     let mid = client.send_attachment(chat, &upload, "").await.unwrap().mid;
     Box::pin(client.download(chat, mid.unwrap(), .., &mut read))
         .await

@@ -20,9 +20,11 @@ fn profile_path(checker: &Checker<'_>, user: User) -> String {
 /// their unread ones.
 pub(crate) async fn diverge(checker: &mut Checker<'_>) -> Checked {
     for user in &BTreeSet::from_iter(0..USERS) - &checker.model.deleted {
-        let (subject, path) = (checker.driver.subject, profile_path(checker, user));
+        let subject = checker.driver.subject;
+        let path = profile_path(checker, user);
         for (site, field) in PROFILE_FIELDS {
-            let (token, body) = (subject.token(Role::Admin), json!({field: field}));
+            let token = subject.token(Role::Admin);
+            let body = json!({field: field});
             let (status, response) = subject.call(site, token, ("PATCH", &path), body).await;
             check!(status == 200, "profile", "{path}: {response}");
         }
@@ -40,8 +42,10 @@ pub(crate) async fn diverge(checker: &mut Checker<'_>) -> Checked {
 
 /// Both sites show the same profile, with the changes of [`diverge`].
 async fn compare_profiles(checker: &Checker<'_>, user: User) -> Checked {
-    let (subject, path) = (checker.driver.subject, profile_path(checker, user));
-    let (east, west) = (subject.get(EAST, &path).await, subject.get(WEST, &path).await);
+    let subject = checker.driver.subject;
+    let path = profile_path(checker, user);
+    let east = subject.get(EAST, &path).await;
+    let west = subject.get(WEST, &path).await;
     check!(east == west, "convergence", "{path}: {east:?} and {west:?}");
     check!(
         PROFILE_FIELDS.iter().all(|&(_, field)| east.1[field] == field),

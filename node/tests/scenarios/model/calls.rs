@@ -61,10 +61,8 @@ impl Driver<'_> {
             Call::Post(user, chat) => post(user, chat, marker),
             Call::Repost(user, target) => post(user, model.sent[&target].0, target),
             Call::Pipe(user, chat) => {
-                let (name, extend) = (
-                    self.name(user, chat),
-                    json!(self.extend(model, (marker, marker), chat)),
-                );
+                let name = self.name(user, chat);
+                let extend = json!(self.extend(model, (marker, marker), chat));
                 let query = format!("?{}={name}&id={marker}&extend={}", key(chat), escape(&extend));
                 let path = account(user) + "/streamed-messages" + &query;
                 ("POST", path, self.content(marker).into())

@@ -167,10 +167,8 @@ impl<'a> Checker<'a> {
         // A data centre stores an allowed request even then, because it may override a concurrent one.
         let stores_nothing =
             next == self.model && !renews_mute(action) && (denial.is_some() || !self.is_replicated());
-        let (chat, unchanged) = (
-            self.model.chat_of(action),
-            self.model.chat_of(action).filter(|_| stores_nothing),
-        );
+        let chat = self.model.chat_of(action);
+        let unchanged = self.model.chat_of(action).filter(|_| stores_nothing);
         let head = self.head(unchanged).await;
         let mut expected = match denial {
             None => Expected::of(&self.model, &next, (marker, action), &self.driver.mids),
@@ -273,7 +271,8 @@ impl<'a> Checker<'a> {
 
     /// Signals reach the online devices that the model names, and no others.
     async fn check_signals(&mut self, action: Action, expected: &Expected) -> Checked {
-        let (mut due, mut allowed) = (BTreeSet::new(), BTreeSet::new());
+        let mut due = BTreeSet::new();
+        let mut allowed = BTreeSet::new();
         for (&(user, signal), &is_due) in &expected.0 {
             let receives = |device: &Device| match signal {
                 Signal::Wake => *device == Device::Modern,

@@ -19,7 +19,8 @@ pub(crate) const CUT_SEEDS: &[u64] = &[1105, 1909, 1717, 1857, 1613];
 type Case = (String, bool);
 
 fn cases(seed: u64, first_step: usize) -> BTreeSet<Case> {
-    let (mut model, mut seen) = (Model::new(Policy::of(seed)), BTreeSet::new());
+    let mut model = Model::new(Policy::of(seed));
+    let mut seen = BTreeSet::new();
     for (marker, action) in generator::history(seed) {
         let next = model.after(marker, action);
         let name = format!("{action:?}");
@@ -94,7 +95,8 @@ fn default_seeds_cover_every_action_both_ways() {
 #[test]
 fn default_seeds_have_allowed_and_refused_call_signals() {
     let rulings = |seed| {
-        let (mut model, mut seen) = (Model::new(Policy::of(seed)), BTreeSet::new());
+        let mut model = Model::new(Policy::of(seed));
+        let mut seen = BTreeSet::new();
         for (marker, action) in generator::history_with_retries(seed) {
             let next = model.after(marker, action);
             seen.extend(matches!(action, Action::As(_, _, Request::Signal(_))).then_some(next.is_ok()));

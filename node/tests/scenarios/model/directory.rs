@@ -37,9 +37,11 @@ async fn full_hundred_histories_with_lists() {
 #[test]
 fn default_seeds_cover_every_step() {
     let cases = |seed| {
-        let (mut model, mut cases) = (Model::default(), BTreeSet::new());
+        let mut model = Model::default();
+        let mut cases = BTreeSet::new();
         for step in history(seed) {
-            let (before, text) = (model.list("rooms", None), format!("{step:?}"));
+            let before = model.list("rooms", None);
+            let text = format!("{step:?}");
             model.apply(step);
             let name = text.split('(').next().unwrap();
             cases.insert(name.to_owned());

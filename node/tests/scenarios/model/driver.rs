@@ -120,7 +120,8 @@ impl<'a> Driver<'a> {
         if self.online.contains_key(&(user, device)) {
             return;
         }
-        let (port, name) = (self.subject.sites[device as usize].client_port, &self.names[user]);
+        let port = self.subject.sites[device as usize].client_port;
+        let name = &self.names[user];
         let mut client = Raw::connect(port).await;
         let epoch = match device {
             Device::Classic => client.login(name, "secret").await.t2,
@@ -386,7 +387,8 @@ impl<'a> Driver<'a> {
         given: Request,
         mut request: TimRequest,
     ) -> TimResponse {
-        let (client, mut items) = (self.online.get_mut(&(user, device)).unwrap(), Vec::new());
+        let client = self.online.get_mut(&(user, device)).unwrap();
+        let mut items = Vec::new();
         let mut response = loop {
             let mut page = client.try_call(request.clone()).await;
             items.extend(page.messages.take().into_iter().flatten());

@@ -67,7 +67,8 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
         is_closed: false,
         muted: BTreeSet::new(),
     };
-    let (mut result, heal) = (Ok(()), [(0, Action::Fault(Fault::Heal))]);
+    let mut result = Ok(());
+    let heal = [(0, Action::Fault(Fault::Heal))];
     for &(marker, action) in heal.iter().chain(history).chain(&heal) {
         match action {
             Action::Fault(Fault::Skew(site, seconds)) => subject.skew(site, seconds),
@@ -199,14 +200,12 @@ impl Run<'_> {
             );
         }
         // The marker selects the founder's cluster.
-        let (marker, calls) = (
-            100,
-            [
-                Call::Post(FOUNDER, ROOM),
-                Call::Pipe(FOUNDER, ROOM),
-                Call::IssueBot(FOUNDER),
-            ],
-        );
+        let marker = 100;
+        let calls = [
+            Call::Post(FOUNDER, ROOM),
+            Call::Pipe(FOUNDER, ROOM),
+            Call::IssueBot(FOUNDER),
+        ];
         for call in calls {
             let (_, body) = driver.call(model, marker, Role::Admin, call).await;
             check!(
@@ -385,7 +384,8 @@ impl Run<'_> {
                 found.iter().map(|(marker, _)| *marker).filter(is_common),
             ));
             found.retain(|(marker, _)| cleared.get(&(user, *marker)) != Some(&false));
-            let (found, mut expected) = (BTreeMap::from_iter(found), expected.clone());
+            let found = BTreeMap::from_iter(found);
+            let mut expected = expected.clone();
             expected.retain(|marker, _| !cleared.contains_key(&(user, *marker)));
             check!(
                 found == expected,

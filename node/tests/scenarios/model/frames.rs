@@ -263,7 +263,8 @@ impl Driver<'_> {
                 });
             }
             RoomRequest::Mute(user, on) => {
-                let (account, seconds) = (Some(account(user)), Some(mute_seconds(marker, on)));
+                let account = Some(account(user));
+                let seconds = Some(mute_seconds(marker, on));
                 return extension(TimRequest {
                     account,
                     seconds,

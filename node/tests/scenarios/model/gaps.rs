@@ -31,10 +31,8 @@ struct Content {
 
 impl Content {
     fn apply(&mut self, delivery: TimMessage) {
-        let (mid, text) = (
-            delivery.mid.unwrap_or(0),
-            delivery.data_string.unwrap_or_default(),
-        );
+        let mid = delivery.mid.unwrap_or(0);
+        let text = delivery.data_string.unwrap_or_default();
         match delivery.od_type {
             NORMAL => _ = self.messages.insert(mid, (text, None)),
             EDIT => _ = self.messages.entry(mid).and_modify(|message| message.0 = text),
@@ -110,7 +108,8 @@ impl Content {
 
 async fn run(subject: &Subject, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
-    let (port, far_port) = (subject.sites[0].client_port, subject.sites[1].client_port);
+    let port = subject.sites[0].client_port;
+    let far_port = subject.sites[1].client_port;
     let [name, writers_name] = ["reader", "writer"].map(|role| format!("{role}{seed}"));
     let id = raw::register(port, &name, "secret").await;
     let writers_id = raw::register(port, &writers_name, "secret").await;
@@ -143,10 +142,8 @@ async fn run(subject: &Subject, seed: u64) {
             model.write(&mut writer, &template, &mut random, share).await;
         }
         for (device, takes_gaps, copy) in &mut devices {
-            let (auth, has_gap) = (
-                auth_with_gaps(&name, device, *takes_gaps),
-                *takes_gaps && runs > 5,
-            );
+            let auth = auth_with_gaps(&name, device, *takes_gaps);
+            let has_gap = *takes_gaps && runs > 5;
             sleep(SETTLED).await;
             if has_gap {
                 let mut crashing = Raw::logged_in(far_port, &auth).await;

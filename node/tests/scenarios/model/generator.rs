@@ -52,7 +52,8 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
 
 /// Returns a [`history`] with call signals and retries between its steps. Retries prefer the messages that the previous step has changed.
 pub(crate) fn history_with_retries(seed: u64) -> Vec<Step> {
-    let (mut steps, mut generator) = (Vec::new(), Generator::new(seed));
+    let mut steps = Vec::new();
+    let mut generator = Generator::new(seed);
     let mut earlier = Vec::new();
     for (marker, action) in history(seed) {
         steps.push((marker, action));
@@ -84,7 +85,8 @@ fn signal_after(model: &Model, (marker, action): Step) -> Option<Step> {
 
 /// Returns a [`history`] in whose second half a data centre's clock changes three times.
 pub(crate) fn history_with_wrong_clocks(seed: u64) -> Vec<Step> {
-    let (mut steps, mut generator) = (history(seed), Generator::new(!seed));
+    let mut steps = history(seed);
+    let mut generator = Generator::new(!seed);
     for index in [STEPS - 10, STEPS - 20, STEPS / 2] {
         steps.insert(index, (index + 1, generator.skew(2)));
     }
@@ -93,7 +95,8 @@ pub(crate) fn history_with_wrong_clocks(seed: u64) -> Vec<Step> {
 
 /// Returns rounds of the requests that addresses support. Each round has a wrong clock and up to two cut links.
 pub(crate) fn federated_history(seed: u64) -> Vec<Step> {
-    let (mut steps, mut generator) = (Vec::new(), Generator::new(seed));
+    let mut steps = Vec::new();
+    let mut generator = Generator::new(seed);
     let mut sent = Vec::new();
     for marker in 1..=STEPS {
         let fault = match marker % ROUND {
@@ -146,7 +149,8 @@ impl Generator {
 
     /// `sent` are the earlier messages, with their authors. User 0 is the room's founder.
     fn federated_request(&mut self, sent: &[(Marker, User, Chat)]) -> (User, Request) {
-        let (user, member) = (self.below(USERS), 1 + self.below(USERS - 1));
+        let user = self.below(USERS);
+        let member = 1 + self.below(USERS - 1);
         let peer = (user + member) % USERS;
         let in_room = |user, request| (user, Request::In(PRIVATE, request));
         let message = sent.iter().rev().take(8).choose(&mut self.random).copied();
@@ -394,7 +398,8 @@ impl Generator {
     }
 
     fn room_request(&mut self, room: RoomNumber) -> RoomRequest {
-        let (other, (setting, on)) = (self.below(USERS), self.setting());
+        let other = self.below(USERS);
+        let (setting, on) = self.setting();
         let links = self.model.links.iter().filter(|(_, link)| link.room == room);
         let links = Vec::from_iter(links.map(|(marker, _)| *marker));
         let is_inviting = !self.model.rooms[room].invited.is_empty();
@@ -427,7 +432,8 @@ impl Generator {
 
     /// Deletions come late, because little can happen after them.
     fn call(&mut self, user: User, marker: Marker) -> Call {
-        let (room, (setting, on)) = (self.below(2), self.setting());
+        let room = self.below(2);
+        let (setting, on) = self.setting();
         match self.below(if marker > STEPS / 2 { 29 } else { 23 }) {
             0..2 => Call::Greet(user, self.below(USERS)),
             2..5 => Call::AddMember(room, user),

@@ -123,18 +123,16 @@ impl Checker<'_> {
                 .cleared
                 .get(&(user, chat))
                 .map(|message| self.driver.mids[message]);
-            let (mut found, mut expected) = (
-                (
-                    Some(self.driver.listing_of(item)),
-                    Some((item.muted, [item.read_mid, item.peer_read_mid, item.cleared_mid])),
-                ),
-                (
-                    listing,
-                    Some((
-                        self.model.muted_chats.contains(&(user, chat)),
-                        [own, peers, cleared],
-                    )),
-                ),
+            let mut found = (
+                Some(self.driver.listing_of(item)),
+                Some((item.muted, [item.read_mid, item.peer_read_mid, item.cleared_mid])),
+            );
+            let mut expected = (
+                listing,
+                Some((
+                    self.model.muted_chats.contains(&(user, chat)),
+                    [own, peers, cleared],
+                )),
             );
             // An invitation need not show what is left of an earlier membership.
             if item.invited.is_some() {

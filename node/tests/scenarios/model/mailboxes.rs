@@ -68,10 +68,8 @@ async fn full_many_histories_in_data_centers() {
 #[ignore = "slow"]
 async fn full_expiry_scans_agree_with_the_model() {
     let by_owner = |mailbox, op| Action::Call(1, mailbox, Key::Owner, Proof::Valid, op);
-    let (create, fetch) = (
-        Op::Create(Token::Own, Key::Writer, None),
-        Op::Fetch(Position::Start, None),
-    );
+    let create = Op::Create(Token::Own, Key::Writer, None);
+    let fetch = Op::Fetch(Position::Start, None);
     let history = [
         Action::Tokens(0, 0, 1),
         Action::Tokens(1, 2, 1),

@@ -53,7 +53,8 @@ pub(crate) async fn run(subject: &Subject, history: &[Step]) -> Checked {
 async fn compare_views(checker: &mut Checker<'_>, promised: &Promised) -> Checked {
     let users = &BTreeSet::from_iter(0..USERS) - &checker.model.deleted;
     for &user in &users {
-        let (Checker { driver, model, .. }, mut lists) = (&mut *checker, Vec::new());
+        let Checker { driver, model, .. } = &mut *checker;
+        let mut lists = Vec::new();
         for device in DEVICES {
             driver.connect(user, device).await;
             let found = driver
@@ -143,10 +144,8 @@ async fn compare_sides(checker: &Checker<'_>, promised: &Promised) -> Checked {
         .chain(accounts)
         .chain(pins.filter(|path| path.contains("/pins/")))
     {
-        let (east, west) = (
-            driver.subject.get(EAST, &path).await,
-            driver.subject.get(WEST, &path).await,
-        );
+        let east = driver.subject.get(EAST, &path).await;
+        let west = driver.subject.get(WEST, &path).await;
         check!(east == west, "convergence", "{path}: {east:?} and {west:?}");
     }
     for &(user, peer) in &promised.blocks {
@@ -166,10 +165,8 @@ async fn compare_sides(checker: &Checker<'_>, promised: &Promised) -> Checked {
     }
     for chat in Chat::all() {
         let path = driver.history_path(chat);
-        let (east, west) = (
-            driver.subject.get(EAST, &path).await,
-            driver.subject.get(WEST, &path).await,
-        );
+        let east = driver.subject.get(EAST, &path).await;
+        let west = driver.subject.get(WEST, &path).await;
         check!(east == west, "convergence", "{chat:?}: {east:?} and {west:?}");
         let found = markers(east.1.to_string().as_bytes());
         let mut texts = promised

@@ -65,9 +65,11 @@ impl World {
             ENABLED,
         ))
         .await;
-        let (mut people, mut model) = (Vec::<Person>::new(), Vec::new());
+        let mut people = Vec::<Person>::new();
+        let mut model = Vec::new();
         for (number, domain) in DOMAINS.into_iter().enumerate() {
-            let (name, is_private) = (number % 3, number == 5);
+            let name = number % 3;
+            let is_private = number == 5;
             let mut person = enter(it.cluster.port(0), &format!("user{number}"), domain).await;
             person.set_nickname(NAMES[name].0).await;
             let room = json!({"founder": person.id, "topic": NAMES[name].0, "private": is_private});
@@ -96,11 +98,11 @@ impl World {
 
     async fn perform(&mut self, step: Step, (actor, other): (usize, usize), name: usize) {
         let other_id = self.people[other].id.clone();
-        let (it, person, entry) = (&self.it, &mut self.people[actor], &mut self.model[actor]);
-        let (account, room) = (
-            format!("/accounts/{}", person.id),
-            format!("/rooms/{}", entry.room),
-        );
+        let it = &self.it;
+        let person = &mut self.people[actor];
+        let entry = &mut self.model[actor];
+        let account = format!("/accounts/{}", person.id);
+        let room = format!("/rooms/{}", entry.room);
         match step {
             Step::Rename => {
                 entry.name = name;
@@ -152,7 +154,8 @@ impl World {
 
     /// Returns the people and the rooms that a search finds. Without a viewer, it is an administrator's.
     fn expected(&self, domain: Option<&str>, viewer: Option<usize>, text: &str) -> [Vec<String>; 2] {
-        let (mut people, mut rooms) = (BTreeSet::new(), BTreeSet::new());
+        let mut people = BTreeSet::new();
+        let mut rooms = BTreeSet::new();
         let finds = |name: usize| NAMES[name].1.contains(&text);
         for (number, entry) in self.model.iter().enumerate() {
             if entry.is_deleted || domain.is_some_and(|domain| domain != DOMAINS[number]) {

@@ -356,9 +356,12 @@ async fn revocations_hold_after_a_cut() {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn former_members_erasure_reaches_all_clusters() {
-    let (cut, revoke) = ([Fault(Cut(0, 1)), Fault(Cut(1, 2))], As(1, Modern, Revoke(1)));
-    let (remove, ban) = (As(0, Modern, In(0, Remove(1))), As(0, Modern, In(0, Ban(1))));
-    let (edit, leave) = (As(1, Modern, Edit(1)), As(1, Modern, In(0, Leave)));
+    let cut = [Fault(Cut(0, 1)), Fault(Cut(1, 2))];
+    let revoke = As(1, Modern, Revoke(1));
+    let remove = As(0, Modern, In(0, Remove(1)));
+    let ban = As(0, Modern, In(0, Ban(1)));
+    let edit = As(1, Modern, Edit(1));
+    let leave = As(1, Modern, In(0, Leave));
     let histories: [&[Action]; 3] = [
         &[cut[0], cut[1], remove, edit, revoke],
         &[cut[0], cut[1], leave, revoke],

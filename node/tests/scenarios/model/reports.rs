@@ -69,11 +69,13 @@ impl Checker<'_> {
         let Some(user) = self.model.messages.values().map(|message| message.author).next() else {
             return Ok(());
         };
-        let (subject, before) = (self.driver.subject, self.model.messages.len());
+        let subject = self.driver.subject;
+        let before = self.model.messages.len();
         self.model
             .erase(|_, message| message.author == user && message.chat != Chat::Direct(user, user));
         let path = format!("/accounts/{}/message-erasure", self.driver.accounts[user]);
-        let (mut erased, mut after) = (0, Value::Null);
+        let mut erased = 0;
+        let mut after = Value::Null;
         loop {
             let body = json!({"seconds": 604_800, "after": after});
             let (status, step) = subject
@@ -102,14 +104,16 @@ impl Checker<'_> {
 
     /// Empties a site's queue, and returns its reports with the texts in their files.
     async fn resolve_reports(&self, site: usize) -> Result<Vec<(Value, Option<Marker>)>, Violation> {
-        let (subject, mut all) = (self.driver.subject, Vec::new());
+        let subject = self.driver.subject;
+        let mut all = Vec::new();
         let (_, count) = subject.get(site, "/reports/count").await;
         loop {
             let (_, page) = subject.get(site, "/reports").await;
             for report in page["reports"].as_array().unwrap() {
                 let file = self.reported_file(site, report).await;
                 let path = format!("/reports/{}/resolution", report["id"].as_str().unwrap());
-                let (token, body) = (subject.token(Role::Operate), json!({"outcome": "dismissed"}));
+                let token = subject.token(Role::Operate);
+                let body = json!({"outcome": "dismissed"});
                 assert_eq!(subject.call(site, token, ("PUT", &path), body).await.0, 200);
                 let left = self.reported_file(site, report).await;
                 check!(
@@ -138,10 +142,8 @@ impl Checker<'_> {
         let subject = self.driver.subject;
         let bearer = format!("Bearer {}", subject.token(Role::Operate));
         let path = format!("/api/v1/reports/{}/file", report["id"].as_str().unwrap());
-        let (port, headers) = (
-            subject.sites[site].admin_port,
-            [("Authorization", bearer.as_str())],
-        );
+        let port = subject.sites[site].admin_port;
+        let headers = [("Authorization", bearer.as_str())];
         let (_, content) = http::request_with(port, ("GET", &path), &headers, &[])
             .await
             .unwrap();

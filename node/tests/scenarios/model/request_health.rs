@@ -111,7 +111,8 @@ async fn rare_failures_on_one_database_are_named_while_the_other_works() {
 async fn mistakes_of_clients_never_change_the_status() {
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     cluster.run_all().await;
-    let (port, bob) = (cluster.port(0), cluster.register(0, "bob").await);
+    let port = cluster.port(0);
+    let bob = cluster.register(0, "bob").await;
     cluster.register(0, "alice").await;
     let mut alice = Raw::online(port, "alice", None, Encoding::Json).await;
     for _ in 0..6 {

@@ -152,7 +152,8 @@ impl Checker<'_> {
             escape(&json!(extend))
         );
         let subject = self.driver.subject;
-        let (token, text) = (subject.token(Role::Admin), message.data_string.into());
+        let token = subject.token(Role::Admin);
+        let text = message.data_string.into();
         let (status, body) = subject.call(target % 2, token, ("POST", &path), text).await;
         let expected = (is_equal && self.model.may_post(user, chat).is_ok())
             .then(|| self.driver.mids[&target].to_string());

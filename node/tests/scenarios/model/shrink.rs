@@ -11,7 +11,8 @@ pub(crate) async fn shrink<Step: Clone>(
     mut violation: Violation,
     run: impl AsyncFn(&[Step]) -> Checked,
 ) -> (Vec<Step>, Violation) {
-    let (mut length, mut end) = (history.len() / 2, history.len());
+    let mut length = history.len() / 2;
+    let mut end = history.len();
     let runs = std::env::var("TIM_TEST_MODEL_SHRINK_RUNS").map_or(RUNS_MAX, |runs| runs.parse().unwrap());
     for _ in 0..runs {
         if end == 0 {

@@ -185,7 +185,9 @@ impl Expected {
             users.retain(|user| model.stream.is_some() && (*user, Device::Modern) != writer);
             users
         };
-        let (old, new, has_pieces) = (audience(before), audience(after), after.policy == Policy::Plain);
+        let old = audience(before);
+        let new = audience(after);
+        let has_pieces = after.policy == Policy::Plain;
         if has_pieces {
             self.add(old.iter().copied(), Signal::Piece(chat, writer.0, id), false);
             self.add(&new - &old, Signal::Piece(chat, writer.0, id), true);
@@ -226,7 +228,8 @@ impl Expected {
                 }
             }
             Request::In(number, request) => {
-                let (room, changed) = (&before.rooms[number], Signal::Changed(Chat::Room(number)));
+                let room = &before.rooms[number];
+                let changed = Signal::Changed(Chat::Room(number));
                 self.add([user], changed, false);
                 let has_joined =
                     |user| !room.members.contains(&user) && after.rooms[number].members.contains(&user);

@@ -254,7 +254,8 @@ impl Model {
         user: User,
         chat: impl Into<Option<Chat>>,
     ) -> impl Iterator<Item = &Message> {
-        let (chat, messages) = (chat.into(), self.messages.values().rev());
+        let chat = chat.into();
+        let messages = self.messages.values().rev();
         messages.filter(move |message| {
             chat.is_none_or(|chat| chat == message.chat) && self.can_read(user, message)
         })

@@ -60,10 +60,8 @@ impl Subject {
         let mut clusters: Vec<_> = (0..count)
             .map(|_| TestCluster::prepare(nodes, databases).with_attachments(""))
             .collect();
-        let (tokens, webhooks) = (
-            ["read", "operate", "admin"].map(|role| make_token(role, role)),
-            Receiver::start().await,
-        );
+        let tokens = ["read", "operate", "admin"].map(|role| make_token(role, role));
+        let webhooks = Receiver::start().await;
         let push = PushReceiver::start().await.unwrap();
         let providers = push.config();
         let (web_push, _) = providers.split_once("[push.apns]").unwrap();
@@ -78,7 +76,10 @@ impl Subject {
                     .map(|(_, lines)| lines.replace("[[tokens", "[[admin.tokens")),
             );
         }
-        let (mut deployment, mut federation, mut cluster, mut sites) = (None, None, None, Vec::new());
+        let mut deployment = None;
+        let mut federation = None;
+        let mut cluster = None;
+        let mut sites = Vec::new();
         if topology == Topology::Cluster {
             let cluster = cluster.insert(clusters.remove(0));
             cluster.run_all().await;
@@ -170,8 +171,10 @@ impl Subject {
             Value::String(text) => text,
             _ => body.to_string(),
         };
-        let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1{path}"));
-        let (port, headers) = (self.sites[site].admin_port, [("Authorization", bearer.as_str())]);
+        let bearer = format!("Bearer {token}");
+        let path = format!("/api/v1{path}");
+        let port = self.sites[site].admin_port;
+        let headers = [("Authorization", bearer.as_str())];
         let (status, body) = http::request_with(port, (method, &path), &headers, body.as_bytes())
             .await
             .unwrap();

@@ -143,7 +143,8 @@ impl World {
     }
 
     async fn withdraw(&self, way: &str, user: &User) {
-        let (account, cookie) = (format!("/accounts/{}", user.account), &user.cookie);
+        let account = format!("/accounts/{}", user.account);
+        let cookie = &user.cookie;
         let delete = |path: &str| ("DELETE", path.to_owned(), Value::Null);
         let mut calls = Vec::new();
         match way {
@@ -246,7 +247,8 @@ async fn check(topology: Topology) {
         provider.entry("staff", &format!("recheck_seconds = {RECHECK_SECONDS}\n{claims}")),
     ];
     let subject = Box::pin(Subject::start(topology, Policy::Plain, &sections.concat())).await;
-    let (world, table) = (World { subject, provider }, table());
+    let world = World { subject, provider };
+    let table = table();
     assert!(table.len() > 10, "{table:?}");
     let mut users = Vec::new();
     for index in 0..table.len() {

@@ -84,10 +84,8 @@ async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
     pair.more(5).await;
     pair.check().await;
 
-    let (mut target, place) = (
-        TestCluster::prepare(1, &["a", "b", "c"]).steady().federated(),
-        Path::new(&backup.place),
-    );
+    let mut target = TestCluster::prepare(1, &["a", "b", "c"]).steady().federated();
+    let place = Path::new(&backup.place);
     // The place is taken.
     source.subcommand(&["backup", "--to"], place).unwrap_err();
     let key_file = target.directory.path().join("federation.key");
@@ -120,10 +118,8 @@ async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
             .contains("TIM-S157")
     );
 
-    let (all, restored) = (
-        history(&source, &receiver).await,
-        history(&target, &receiver).await,
-    );
+    let all = history(&source, &receiver).await;
+    let restored = history(&target, &receiver).await;
     assert!((20..all.len()).contains(&restored.len()) && all.starts_with(&restored));
     let later = Pair::begin(&target, 1, Duration::from_millis(5)).await;
     later.more(3).await;

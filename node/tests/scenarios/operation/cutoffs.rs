@@ -100,7 +100,8 @@ fn restore(route: &Proxy) {
 #[tim_macros::scenario]
 async fn homes_and_the_only_vote_leave_a_node_without_its_database() {
     let lost = index_of(placement::best(b"d0", &two_nodes()).unwrap().name.as_str());
-    let (other, mut cluster) = (1 - lost, TestCluster::prepare(2, &["d0"]));
+    let other = 1 - lost;
+    let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.run(lost).await;
     cluster
         .until_status(lost, "it leads", |status| status["control"]["leader"].is_string())
@@ -154,8 +155,10 @@ async fn homes_and_the_only_vote_leave_a_node_without_its_database() {
 
 #[tim_macros::scenario]
 async fn webhooks_and_push_leave_a_node_without_egress() {
-    let (hooks, push) = (Receiver::start().await, PushReceiver::start().await.unwrap());
-    let (lost, closed) = (owner_of(Duty::Push(&d0())), free_port().unwrap());
+    let hooks = Receiver::start().await;
+    let push = PushReceiver::start().await.unwrap();
+    let lost = owner_of(Duty::Push(&d0()));
+    let closed = free_port().unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     let providers = format!("[push]\ndelay_millis = 100\n{}", push.config());
     cluster.extra = webhooks(&cluster, hooks.port) + &providers;

@@ -172,7 +172,8 @@ async fn people(cluster: &TestCluster) -> People {
         let place = first.iter().position(|(_, id)| together(&sender.1, id) == second);
         first.remove(place.unwrap())
     };
-    let (near, far) = (of(false), of(true));
+    let near = of(false);
+    let far = of(true);
     let people = People { near, far, sender };
     for (name, id) in [&people.near, &people.far] {
         let mut one = cluster.login(0, &people.sender.0).await;

@@ -113,10 +113,8 @@ async fn node_waits_for_missing_files() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let key = cluster.directory.path().join("storage.key");
     let ring = cluster.nodes[0].directory.join("keyring.toml");
-    let (key_text, ring_text) = (
-        std::fs::read_to_string(&key).unwrap(),
-        std::fs::read_to_string(&ring).unwrap(),
-    );
+    let key_text = std::fs::read_to_string(&key).unwrap();
+    let ring_text = std::fs::read_to_string(&ring).unwrap();
     std::fs::remove_file(&key).unwrap();
     std::fs::remove_file(&ring).unwrap();
     cluster.spawn(0);

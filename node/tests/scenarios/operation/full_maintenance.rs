@@ -76,7 +76,8 @@ fn restart_through_recovery(server: &mut Server) {
 fn follow(steps: &[String], old: &Server, new: &Server) {
     for step in steps {
         for name in DATABASES {
-            let (old, new) = (old.dsn(name), new.dsn(name));
+            let old = old.dsn(name);
+            let new = new.dsn(name);
             manual::run(
                 step,
                 &[("NAME", name), ("OLD", old.as_str()), ("NEW", new.as_str())],
@@ -217,7 +218,8 @@ async fn finish_move(case: Case, mut workload: Workload, step: String, old: &Ser
 }
 
 async fn move_by_dump(case: Case) {
-    let (old, new) = (postgres(), postgres());
+    let old = postgres();
+    let new = postgres();
     let workload = Workload::start(|name| old.dsn(name)).await;
     let [dump] = manual::steps::<1>("Move with a dump");
     finish_move(case, workload, dump, &old, &new).await;
@@ -226,7 +228,8 @@ async fn move_by_dump(case: Case) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
 async fn move_by_dump_with_stopped_nodes() {
-    let (old, new) = (postgres(), postgres());
+    let old = postgres();
+    let new = postgres();
     let mut workload = Workload::start(|name| old.dsn(name)).await;
     for index in 0..NODES {
         workload.cluster.drain(index);
@@ -242,7 +245,8 @@ async fn move_by_dump_with_stopped_nodes() {
 }
 
 async fn move_by_logical_replication(case: Case) {
-    let (mut old, new) = (postgres(), postgres());
+    let mut old = postgres();
+    let new = postgres();
     old.restart_with(&["--wal_level=logical"]).unwrap();
     let mut workload = Workload::start(|name| old.dsn(name)).await;
     // The journal of a database in production is far ahead of a new sequence.
@@ -279,7 +283,8 @@ async fn run_staging(server: &Server, clone: &str) -> TestCluster {
 }
 
 async fn staging_copy(case: Case) {
-    let (server, copy) = (postgres(), postgres());
+    let server = postgres();
+    let copy = postgres();
     let mut workload = Workload::start(|name| server.dsn(name)).await;
     let [dump, clone] = manual::steps::<2>("Make a staging copy");
     follow(&[dump], &server, &copy);

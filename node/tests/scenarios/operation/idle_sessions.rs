@@ -30,7 +30,8 @@ async fn total(cluster: &TestCluster, nodes: usize, series: &str) -> u64 {
 #[tim_macros::scenario]
 async fn lost_push_is_repaired_and_a_dead_node_causes_no_search() {
     let mut cluster = TestCluster::start_with(2, &["d0"], "[sessions]\nundelivered_check_seconds = 2").await;
-    let (mut alice, mut bob) = (cluster.person(0, "alice").await, cluster.person(1, "bob").await);
+    let mut alice = cluster.person(0, "alice").await;
+    let mut bob = cluster.person(1, "bob").await;
     alice.befriend(&mut bob).await;
     let bob_id = bob.id.clone();
     alice.says(&bob_id, "pushed").await;
@@ -61,7 +62,8 @@ async fn lost_push_is_repaired_and_a_dead_node_causes_no_search() {
 async fn large_room_reaches_its_members_without_a_read_and_no_removed_one() {
     let cluster = TestCluster::start(2, &["d0"]).await;
     let mut alice = cluster.person(0, "alice").await;
-    let (mut bob, mut carol) = (cluster.person(1, "bob").await, cluster.person(1, "carol").await);
+    let mut bob = cluster.person(1, "bob").await;
+    let mut carol = cluster.person(1, "carol").await;
     let mut members = vec![bob.id.clone(), carol.id.clone()];
     for number in 0..100 {
         members.push(cluster.register(0, &format!("offline{number}")).await);

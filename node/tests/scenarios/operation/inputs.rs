@@ -66,7 +66,8 @@ async fn wrong_value_is_listed_while_the_previous_one_serves() {
     let cluster = start(&events).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
-    let (other_key, other_authority) = (authority::base64_key(8), authority::Authority::new().pem());
+    let other_key = authority::base64_key(8);
+    let other_authority = authority::Authority::new().pem();
     for (setting, file, wrong, code) in [
         ("send_hook.secret_file", "hook", "hunter2", "TIM-C120"),
         ("webhooks.secret_file", "webhook", "hunter2", "TIM-C120"),

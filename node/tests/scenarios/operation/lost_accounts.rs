@@ -102,7 +102,9 @@ async fn hit(site: &Administered) -> Value {
 async fn corrected_dsn_leaves_no_damage(site: &Administered, count: usize, copy: impl FnOnce() -> String) {
     let cluster = &site.cluster;
     let mut friend = cluster.person(0, "friend").await;
-    let (real, copy, mut people) = (real_dsn(cluster), copy(), Vec::new());
+    let real = real_dsn(cluster);
+    let copy = copy();
+    let mut people = Vec::new();
     for number in 0..count {
         let (name, mut person) = person_in_d1(cluster, &format!("user{number}x"), &friend.id).await;
         person.befriend(&mut friend).await;
@@ -171,17 +173,13 @@ async fn lost_accounts_are_hidden_and_come_back_whole() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
 async fn full_dsn_of_a_loaded_dump_leaves_no_damage_on_postgresql() {
-    let (server, cluster) = (
-        Server::start(Kind::Postgres).unwrap(),
-        TestCluster::prepare(2, &["d0", "d1"]),
-    );
+    let server = Server::start(Kind::Postgres).unwrap();
+    let cluster = TestCluster::prepare(2, &["d0", "d1"]);
     cluster.use_server(&server);
     let site = Administered::start_on(cluster.steady(), QUICK_DELETION).await;
     let load_dump = || {
-        let (real, copy) = (
-            real_dsn(&site.cluster),
-            server.dsn(&server.create_database().unwrap()),
-        );
+        let real = real_dsn(&site.cluster);
+        let copy = server.dsn(&server.create_database().unwrap());
         let script = r#"set -o pipefail; pg_dump "$0" | psql -q -v ON_ERROR_STOP=1 "$1""#;
         let output = std::process::Command::new("bash")
             .args(["-c", script, &real, &copy])
@@ -198,7 +196,8 @@ async fn diverged_copy_is_reported_and_no_owner_reads_the_messages_of_another() 
     let site = Administered::start(1, QUICK_DELETION).await;
     let cluster = &site.cluster;
     let mut friend = cluster.person(0, "friend").await;
-    let (real, copy) = (real_dsn(cluster), copy_file(cluster));
+    let real = real_dsn(cluster);
+    let copy = copy_file(cluster);
     let (twice, first) = person_in_d1(cluster, "twice", &friend.id).await;
     first.close().await;
     let outdated = point_at(cluster, &copy).await["epoch"].clone();
@@ -252,7 +251,8 @@ async fn block_that_only_the_copy_has_withdraws_no_invitation() {
     let (name, host) = person_in_d1(cluster, "host", &guest.id).await;
     let block = format!("/accounts/{}/block", host.id);
     assert_eq!(site.api("PUT", &block, json!({"seconds": 3_600})).await.0, 200);
-    let (real, copy) = (real_dsn(cluster), copy_file(cluster));
+    let real = real_dsn(cluster);
+    let copy = copy_file(cluster);
     assert_eq!(site.api("DELETE", &block, Value::Null).await.0, 200);
     let mut host = cluster.person_with_id(0, &name, &host.id).await;
     let room = room_in_d0(&mut host, &[&guest.id]).await;
@@ -268,9 +268,11 @@ async fn block_that_only_the_copy_has_withdraws_no_invitation() {
 #[tim_macros::scenario]
 async fn no_second_owner_is_created_without_a_fresh_witness() {
     let site = Administered::start(1, QUICK_DELETION).await;
-    let (cluster, root) = (&site.cluster, site.cluster.directory.path());
+    let cluster = &site.cluster;
+    let root = site.cluster.directory.path();
     let mut friend = cluster.person(0, "friend").await;
-    let (real, copy) = (real_dsn(cluster), copy_file(cluster));
+    let real = real_dsn(cluster);
+    let copy = copy_file(cluster);
     std::fs::copy(root.join("copy.db"), root.join("next.db")).unwrap();
     let (name, first) = person_in_d1(cluster, "twice", &friend.id).await;
     first.close().await;

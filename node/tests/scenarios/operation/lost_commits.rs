@@ -173,10 +173,8 @@ async fn node_that_restarts_during_a_switchover_raises_no_alarm() {
 async fn file_that_is_put_back_is_found_through_the_mark_in_the_control_group() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let (data, copy) = (
-        cluster.directory.path().join("data"),
-        tempfile::tempdir().unwrap(),
-    );
+    let data = cluster.directory.path().join("data");
+    let copy = tempfile::tempdir().unwrap();
     cluster.kill(0);
     copy_files(&data, copy.path());
     cluster.run(0).await;

@@ -139,7 +139,8 @@ fn rename(file: &Path, from: &str, to: &str) {
 async fn check(case: Case, successor: Successor, returned: &str) {
     let mut cluster = Box::pin(TestCluster::start(2, &["d0"])).await;
     let data = cluster.directory.path().join("data");
-    let (file, returned) = (data.join("d0.db"), data.join(returned));
+    let file = data.join("d0.db");
+    let returned = data.join(returned);
     await_writers(&file, 2).await;
     let before = Snapshot::take(&file).await;
     cluster.register(1, "last").await;

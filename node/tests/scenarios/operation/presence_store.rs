@@ -60,7 +60,8 @@ impl Chat {
         let webhooks = Receiver::start().await;
         let secret = cluster.directory.path().join("webhook.secret");
         std::fs::write(&secret, "only the two of us know").unwrap();
-        let (port, secret) = (webhooks.port, secret.display());
+        let port = webhooks.port;
+        let secret = secret.display();
         let section =
             format!("[webhooks]\nurl = \"http://127.0.0.1:{port}/hook\"\nsecret_file = \"{secret}\"");
         let admin = Administered::start_on(cluster, &section).await;
@@ -188,7 +189,8 @@ async fn chat_continues_while_redis_is_down_and_heartbeats_refill_it_after_the_r
 #[ignore = "starts processes"]
 async fn redis_errors_have_codes_hide_the_password_and_clear_without_a_restart() {
     let redis = Redis::start(&[]).unwrap();
-    let (port, password) = (redis.port(), Redis::PASSWORD);
+    let port = redis.port();
+    let password = Redis::PASSWORD;
     // The ACL from the remedy of TIM-N140, and one that lacks a command.
     for (user, denied) in [("tim", "-flushall"), ("limited", "-zmscore")] {
         let rule = format!(
@@ -309,7 +311,9 @@ async fn tls_verifies_the_server_and_a_changed_url_is_followed() {
     let directory = cluster.directory.path().to_owned();
     cluster.authority.write_server(&directory, "127.0.0.1", false);
     let path = |name: &str| directory.join(name).display().to_string();
-    let (port, certificate, key) = (free_port().unwrap(), path("tls.crt"), path("tls.key"));
+    let port = free_port().unwrap();
+    let certificate = path("tls.crt");
+    let key = path("tls.key");
     let options =
         format!("--tls-port {port} --tls-auth-clients no --tls-cert-file {certificate} --tls-key-file {key}");
     let redis = Redis::start(&Vec::from_iter(options.split(' '))).unwrap();

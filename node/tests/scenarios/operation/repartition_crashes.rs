@@ -89,7 +89,8 @@ impl Scenario {
         };
         (0..NODES).for_each(|index| it.spawn(index));
         it.await_nodes().await;
-        let (mut quarters, mut number) = (BTreeSet::new(), 0);
+        let mut quarters = BTreeSet::new();
+        let mut number = 0;
         while quarters.len() < 4 {
             let pair = Pair::begin(&it.cluster, number, PAUSE).await;
             if quarters.insert(slot(&pair) / QUARTER) {
@@ -147,7 +148,8 @@ impl Scenario {
     /// Waits until every node reports what is wanted, killing coordinators on the way. Returns the last node's report.
     async fn until(&mut self, id: &str, wanted: impl Fn(&Repartition) -> bool) -> Repartition {
         let mut wait = Wait::start();
-        let (mut index, mut paced_for) = (0, None);
+        let mut index = 0;
+        let mut paced_for = None;
         let mut control = operator::connect(&self.cluster, index).await;
         loop {
             if self.kill_held_coordinator().await {

@@ -26,7 +26,8 @@ async fn await_level(it: &Administered, level: u8) {
 async fn person_inherits_a_room_before_an_earlier_bot() {
     let it = Administered::start(1, "").await;
     await_level(&it, FeatureLevel::SUPPORTED.0).await;
-    let (founder, person) = (it.register("founder").await, it.register("person").await);
+    let founder = it.register("founder").await;
+    let person = it.register("person").await;
     let (_, bot) = it.api("POST", "/bots", json!({"name": "bot"})).await;
     let (_, room) = it
         .api(
@@ -168,10 +169,8 @@ async fn lost_bot_keeps_its_webhook_until_confirmation_and_a_lost_founder_has_a_
     .await;
     await_level(&it, FeatureLevel::SUPPORTED.0).await;
     let database_of = |id: &[u8]| slot(id).0 / (SLOT_COUNT / 2);
-    let (kept, data) = (
-        database_of(b"bot webhooks"),
-        it.cluster.directory.path().join("data"),
-    );
+    let kept = database_of(b"bot webhooks");
+    let data = it.cluster.directory.path().join("data");
     let named = |prefix: &str, database: u32| {
         let names = (0..100).map(|number| format!("{prefix}{number}"));
         let mut all = names.map(|name| (IdScheme::default().account_id(&name, "shop"), name));
@@ -179,7 +178,8 @@ async fn lost_bot_keeps_its_webhook_until_confirmation_and_a_lost_founder_has_a_
             .unwrap()
     };
     let before = Snapshot::take(&data.join(format!("d{}.db", 1 - kept))).await;
-    let (founder, member) = (named("founder", 1 - kept), named("member", kept));
+    let founder = named("founder", 1 - kept);
+    let member = named("member", kept);
     for (_, name) in [&founder, &member] {
         it.api(
             "POST",

@@ -100,12 +100,15 @@ impl Scaling {
         mut pending: Vec<usize>,
         expected: impl Fn(&Session, &Value) -> bool,
     ) -> (Vec<(usize, Value)>, usize) {
-        let (mut found, mut misses, mut round) = (Vec::new(), 0, 0);
+        let mut found = Vec::new();
+        let mut misses = 0;
+        let mut round = 0;
         let mut wait = Wait::start();
         loop {
             let lookups = stream::iter(std::mem::take(&mut pending)).map(|index| async move {
                 let path = format!("/accounts/{}/sessions", self.sessions[index].client.node());
-                let (admin, node) = (&self.admin, (index + round) % self.serving);
+                let admin = &self.admin;
+                let node = (index + round) % self.serving;
                 let (_, mut body) = admin.get(node, &path).await;
                 (index, body["sessions"].take())
             });

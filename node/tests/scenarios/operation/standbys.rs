@@ -152,7 +152,8 @@ async fn take_name(cluster: &TestCluster, name: &str, id: &str) -> Person {
         session.is_some()
     })
     .await;
-    let (id, raw) = (id.to_owned(), session.unwrap());
+    let id = id.to_owned();
+    let raw = session.unwrap();
     Person { id, raw }
 }
 

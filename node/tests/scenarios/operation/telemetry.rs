@@ -61,7 +61,8 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     };
     let stage = |name: &str| trace.iter().find(|span| span.name == name).unwrap();
-    let (frame, append) = (stage("tim.frame message"), stage("tim.home append"));
+    let frame = stage("tim.frame message");
+    let append = stage("tim.home append");
     assert!(frame.parent.is_empty(), "the root");
     assert_eq!(append.parent, frame.id);
     assert_eq!(stage("tim.home commit").parent, append.id);

@@ -409,7 +409,8 @@ async fn node_without_the_delivery_stream_gets_single_calls() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
     cluster.spawn(0);
     cluster.ready(0).await;
-    let (mut alice, mut bob) = (cluster.person(0, "alice").await, cluster.person(0, "bob").await);
+    let mut alice = cluster.person(0, "alice").await;
+    let mut bob = cluster.person(0, "bob").await;
     let mut rooms = Vec::new();
     for _ in 0..2 {
         rooms.push(alice.new_room(OPEN, &[&bob.id]).await);

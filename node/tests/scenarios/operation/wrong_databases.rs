@@ -103,7 +103,8 @@ pub(super) async fn roll_back(control: &mut Control) {
 async fn working_pool_is_kept_until_the_new_dsn_passes_its_checks() {
     let cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let (empty, partial) = (file(&cluster, "empty"), copy_of(&cluster, "d1"));
+    let empty = file(&cluster, "empty");
+    let partial = copy_of(&cluster, "d1");
     sqlite::query(&partial, "DROP TABLE tim_trimmed");
     let dsn = |file: &Path| format!("sqlite:{}", file.display());
     for (wrong, code, text) in [
@@ -187,7 +188,8 @@ async fn database_that_a_peer_fills_during_its_check_is_not_reported_as_empty() 
 #[tim_macros::scenario]
 async fn nodes_change_to_a_copy_and_back_only_together() {
     let mut cluster = TestCluster::prepare(2, &["d0"]);
-    let (real, own) = (file(&cluster, "d0"), cluster.nodes[1].directory.join("dsn"));
+    let real = file(&cluster, "d0");
+    let own = cluster.nodes[1].directory.join("dsn");
     let point_second = |file: &Path| replace_file(&own.join("d0"), &format!("sqlite:{}", file.display()));
     std::fs::create_dir(&own).unwrap();
     point_second(&real);
@@ -305,7 +307,8 @@ async fn rewind_is_confirmed_when_its_grace_period_ends() {
 async fn restored_backup_is_refused_until_every_dsn_leads_to_it() {
     let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
-    let (epoch, mark) = (1_000, tim_core::rewind::HighWaterMark::first(1_000).0);
+    let epoch = 1_000;
+    let mark = tim_core::rewind::HighWaterMark::first(1_000).0;
     let restore = format!(
         "UPDATE tim_timeline SET mark = {mark}, rewind_epoch = {epoch}, rewind_cause = 1, repaired_epoch = {epoch}"
     );

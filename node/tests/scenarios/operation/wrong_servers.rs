@@ -224,13 +224,15 @@ async fn full_announced_patroni_switchover_is_no_rewind() {
     cluster.run_all().await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut control = Box::pin(split_reversibly(&cluster)).await;
-    let (mut alice, mut acknowledged) = (cluster.login(0, "alice").await, Vec::new());
+    let mut alice = cluster.login(0, "alice").await;
+    let mut acknowledged = Vec::new();
     for index in [1, 0] {
         announce_switchover(&mut control, "d1").await;
         let patroni = Arc::clone(&patroni);
         let switchover = tokio::task::spawn_blocking(move || patroni.switch_over(index));
         eventually("chat on the new primary", async || {
-            let (is_over, text) = (switchover.is_finished(), acknowledged.len().to_string());
+            let is_over = switchover.is_finished();
+            let text = acknowledged.len().to_string();
             let sent = outcome(&mut alice, &bob, &text).await;
             match &sent {
                 Ok(()) => acknowledged.push(text),

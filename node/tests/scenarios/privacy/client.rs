@@ -53,11 +53,13 @@ async fn devices_exchange_content_that_the_server_never_sees() {
     let admin = Administered::start_on(cluster, &config).await;
     let cluster = &admin.cluster;
     cluster.friends("alice", "bob").await;
-    let (frames, mut ports) = (Arc::default(), Vec::new());
+    let frames = Arc::default();
+    let mut ports = Vec::new();
     for node in &cluster.nodes {
         ports.push(record(node.client_port, Arc::clone(&frames)));
     }
-    let (alice_key, bob_key) = (RecoveryKey::generate(), RecoveryKey::generate());
+    let alice_key = RecoveryKey::generate();
+    let bob_key = RecoveryKey::generate();
     let mut alice = Device::set_up(cluster, &ports[..1], "alice-laptop", &alice_key).await;
     let mut bob = Device::set_up(cluster, &ports[1..], "bob-json", &bob_key).await;
     alice
@@ -96,7 +98,8 @@ async fn devices_exchange_content_that_the_server_never_sees() {
 
 /// Returns the bodies of a conversation's entries, opened with the storage key.
 async fn entries(cluster: &TestCluster, one: &str, other: &str) -> String {
-    let (one, other) = (AccountId::new(one).unwrap(), AccountId::new(other).unwrap());
+    let one = AccountId::new(one).unwrap();
+    let other = AccountId::new(other).unwrap();
     let conversation = placement::direct_conversation(&one, &other);
     let (database, epoch) = Databases::of(cluster).await.at(&conversation.0);
     let query = EntriesAfter {
@@ -114,7 +117,8 @@ async fn entries(cluster: &TestCluster, one: &str, other: &str) -> String {
 }
 
 async fn edits_reactions_and_files(alice: &mut Device, bob: &mut Device) {
-    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
     let content = MARKER.repeat(20_000).into_bytes();
     let upload = |size| {
         Box::pin(
@@ -165,7 +169,8 @@ async fn devices(
     bob: &mut Device,
     key: &RecoveryKey,
 ) {
-    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
     let mut mids = Vec::new();
     for number in 0..10 {
         mids.push(alice.send(&to_bob, &format!("{MARKER} {number}")).await);
@@ -284,14 +289,16 @@ async fn device_in_another_data_center_is_woken_and_reads_a_session_from_a_cut()
         deployment.adopt(cluster);
     }
     deployment.run_all().await;
-    let (east, west) = (&deployment[EAST], &deployment[WEST]);
+    let east = &deployment[EAST];
+    let west = &deployment[WEST];
     let [east_port, west_port] = [east, west].map(|cluster| [cluster.port(0)]);
     east.friends("alice", "bob").await;
     deployment.in_sync().await;
     let bob_key = RecoveryKey::generate();
     let mut alice = Device::set_up(east, &east_port, "alice-laptop", &RecoveryKey::generate()).await;
     let mut bob = Device::set_up(west, &west_port, "bob-phone", &bob_key).await;
-    let (client, to_bob) = (bob.encryption.client(), bob.chat());
+    let client = bob.encryption.client();
+    let to_bob = bob.chat();
     assert!(client.push_providers().await.unwrap().vapid_key.is_some());
     let endpoint = receiver.endpoint("phone");
     client.register_push("web", &endpoint).await.unwrap();
@@ -325,7 +332,8 @@ async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
     deployment.run_all().await;
     deployment[EAST].friends("alice", "bob").await;
     deployment.in_sync().await;
-    let (key, mut devices) = (RecoveryKey::generate(), Vec::new());
+    let key = RecoveryKey::generate();
+    let mut devices = Vec::new();
     for (site, name) in [
         (EAST, "bob-east"),
         (WEST, "bob-west"),

@@ -35,7 +35,8 @@ struct Scene {
 
 impl Scene {
     async fn start(accounts: &str) -> Self {
-        let (hook, cluster) = (Receiver::start().await, TestCluster::prepare(1, &["d0"]));
+        let hook = Receiver::start().await;
+        let cluster = TestCluster::prepare(1, &["d0"]);
         hook.answers(503);
         let secret = cluster.directory.path().join("webhook.secret");
         std::fs::write(&secret, "only the two of us know").unwrap();
@@ -290,7 +291,8 @@ async fn new_owner_of_a_deleted_id_reads_nothing_of_the_old_one() {
     let (mut otto, _) = scene.login("otto").await;
     let mut sent = Vec::new();
     for owner in 0..2 {
-        let (old, new) = (format!("old {owner}"), format!("new {owner}"));
+        let old = format!("old {owner}");
+        let new = format!("new {owner}");
         let message = direct("anna", NORMAL, None, &old);
         let mid = scene
             .share(&mut otto, with_peer(op::UPLOAD, "anna"), message)

@@ -33,11 +33,14 @@ async fn error_code(fetcher: &Fetcher, op: &str) -> Option<i32> {
 async fn fetch_keeps_the_session_and_the_cursor_of_its_device() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
-    let (ports, server): (_, Server) = ([cluster.port(0)], cluster.client_url(0).parse().unwrap());
-    let (alice_key, bob_key) = (RecoveryKey::generate(), RecoveryKey::generate());
+    let ports = [cluster.port(0)];
+    let server: Server = cluster.client_url(0).parse().unwrap();
+    let alice_key = RecoveryKey::generate();
+    let bob_key = RecoveryKey::generate();
     let alice = Box::pin(Device::set_up(&cluster, &ports, "alice-laptop", &alice_key)).await;
     let mut bob = Box::pin(Device::set_up(&cluster, &ports, "bob-phone", &bob_key)).await;
-    let (app, chat) = (bob.encryption.client().clone(), bob.chat());
+    let app = bob.encryption.client().clone();
+    let chat = bob.chat();
     let device = app.devices().await.unwrap().remove(0).id;
     let credential = app.create_device_credential().await.unwrap().token;
     let state = std::fs::read(cluster.directory.path().join("bob-phone")).unwrap();

@@ -118,7 +118,8 @@ impl User {
     }
 
     async fn grants(&mut self, sender: &str, session: &str) -> TimResponse {
-        let (sender, session) = (sender.to_owned(), session.to_owned());
+        let sender = sender.to_owned();
+        let session = session.to_owned();
         let sessions = Some(vec![TimSessionName { sender, session }]);
         self.call(TimRequest {
             sessions,
@@ -151,7 +152,8 @@ impl User {
     async fn submit(&mut self, message: &TimMessage) -> Result<i64, TimError> {
         self.client.send_struct(Command::Message, message).await;
         loop {
-            let (frame, encoding) = (self.client.next().await.unwrap(), self.client.encoding);
+            let frame = self.client.next().await.unwrap();
+            let encoding = self.client.encoding;
             if let Some(sync_id) = frame.sync_id {
                 self.client.confirm(sync_id).await;
             }
@@ -272,7 +274,8 @@ async fn keys_are_swapped_atomically(alice: &mut User, bob: &mut User) {
         "TIM-P119",
     );
 
-    let (record, vault) = ("r".repeat(16 << 10), "v".repeat(1 << 20));
+    let record = "r".repeat(16 << 10);
+    let vault = "v".repeat(1 << 20);
     for (record, vault, field) in [
         (record.clone() + "r", vault.clone(), "record"),
         (record.clone(), vault.clone() + "v", "vault"),
@@ -476,7 +479,8 @@ async fn epoch_changes_lose_nothing(engines: &[Kind]) {
 
 /// Commits a new generation as a node does that dies before it changes any epoch.
 async fn interrupted_rekey_is_finished(cluster: &TestCluster, user: &mut User) {
-    let (epoch, id) = (user.epoch().await, AccountId::new(&user.id).unwrap());
+    let epoch = user.epoch().await;
+    let id = AccountId::new(&user.id).unwrap();
     let update = KeysUpdate {
         token: user.call(request(op::KEYS)).await.token,
         record: "interrupted".into(),

@@ -130,7 +130,8 @@ async fn talk_directly(
     (alice, events): (&Encryption, &mut Events),
     bob: &mut Python,
 ) -> Value {
-    let (with_bob, with_alice) = (Chat::Peer(people.id("bob")), json!({"peer": people.id("alice")}));
+    let with_bob = Chat::Peer(people.id("bob"));
+    let with_alice = json!({"peer": people.id("alice")});
     bob.call(json!(["encrypt", with_alice])).await;
     let first = bob
         .call(json!(["send", with_alice, {"text": "from libolm ☂"}]))
@@ -172,7 +173,8 @@ async fn talk_directly(
 async fn talk_in_rooms(people: &mut People, alice: &Encryption, bob: &mut Python) {
     for (founder, member) in [("alice", "bob"), ("bob", "alice")] {
         let room = people.room(founder, PRIVATE).await;
-        let (chat, in_room) = (Chat::Room(room.clone()), json!({"room": room}));
+        let chat = Chat::Room(room.clone());
+        let in_room = json!({"room": room});
         if founder == "alice" {
             alice.enable(&chat).await.unwrap();
             alice

@@ -290,16 +290,15 @@ async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
     )
     .await;
     let mut alice = account(&cluster).await;
-    let (mut reader, mut writer) = (
-        Visitor::connect(&cluster, 0).await,
-        Visitor::connect(&cluster, 0).await,
-    );
+    let mut reader = Visitor::connect(&cluster, 0).await;
+    let mut writer = Visitor::connect(&cluster, 0).await;
     let mut third = Raw::connect(cluster.port(0)).await;
     assert_eq!(code(&third.try_call(request(op::MAILBOX_INFO)).await), 5104);
     assert_eq!(third.closed().await, Some(1013));
     reader.create(&mut alice, 1, None).await;
     reader.create(&mut alice, 2, Some(60)).await;
-    let (unspent, begun) = (token(&mut alice, 3).await.unwrap(), Instant::now());
+    let unspent = token(&mut alice, 3).await.unwrap();
+    let begun = Instant::now();
     writer
         .put_all(1, &Vec::from_iter((0..30).map(|number| vec![number])))
         .await;
@@ -372,10 +371,8 @@ async fn new_data_center_gets_mailboxes_and_a_cut_skips_no_entry() {
     sites.in_sync().await;
     sites[EAST].advance(Duration::from_secs(3)).await;
 
-    let (mut east, mut west) = (
-        Visitor::connect(&sites[EAST], 0).await,
-        Visitor::connect(&sites[WEST], 0).await,
-    );
+    let mut east = Visitor::connect(&sites[EAST], 0).await;
+    let mut west = Visitor::connect(&sites[WEST], 0).await;
     assert_eq!(west.subscribe(1, 70).await, old);
     assert_eq!(west.run(op::CREATE_MAILBOX, (2, 2), from_east).await, 0);
     assert_eq!(east.put(1, b"live").await, 0);

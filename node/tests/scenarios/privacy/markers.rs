@@ -223,7 +223,8 @@ async fn muted(scene: &mut Scene) -> String {
     };
     scene.bob.call(mute).await;
     scene.settle().await;
-    let (chat, private) = (to_room(&room), to_member("bob", &room));
+    let chat = to_room(&room);
+    let private = to_member("bob", &room);
     #[rustfmt::skip]
     let cases = [
         ("message", (MESSAGE, Refused), message(&chat, NORMAL, None)),
@@ -263,7 +264,8 @@ async fn to_a_blocker(scene: &mut Scene) {
     scene.carol.performs(BLOCK_ROSTER, "alice", None).await;
     scene.settle().await;
 
-    let (carol, private) = (Some("carol"), to_member("carol", &first));
+    let carol = Some("carol");
+    let private = to_member("carol", &first);
     let directed = presence(Command::Presence, json!({"node": "carol"}));
     let silent_removal = notice(KICK_ROOM, &second, carol).with(json!({"reqStr": null}));
     let revocation = message(&in_marked_room("carol"), REVOKE, mid);
@@ -295,7 +297,8 @@ async fn to_a_blocker(scene: &mut Scene) {
 /// Ends the friendship with Bob.
 async fn notices(scene: &mut Scene) {
     use business::{ADD_ROOM, ADD_ROSTER, BLOCK_ROOM_MEMBER, KICK_ROOM, PULL_ROOM, REMOVE_ROSTER};
-    let (own, bob) = (scene.alice.new_room(OPEN, &[]).await, Some("bob"));
+    let own = scene.alice.new_room(OPEN, &[]).await;
+    let bob = Some("bob");
     let private = scene.bob.new_room(PRIVATE, &[]).await;
     scene.settle().await;
     #[rustfmt::skip]

@@ -128,7 +128,8 @@ impl Device {
     }
 
     async fn send(&self, text: &str) -> Message {
-        let (contact, text) = (self.contact().await.id, format!("{MARKER} {text}"));
+        let contact = self.contact().await.id;
+        let text = format!("{MARKER} {text}");
         self.contacts.send(&contact, &text, None).await.unwrap()
     }
 
@@ -141,15 +142,14 @@ impl Device {
 
 /// Returns Alice's laptop and phone, and Bob's device. Adds to `records` before a restart replaces a node's log.
 async fn chat(net: &mut Federation, alice: &User, bob: &User, records: &mut Vec<Record>) -> [Device; 3] {
-    let (mut laptop, mut bobs) = (
-        Box::pin(alice.device("laptop")).await,
-        Box::pin(bob.device("only")).await,
-    );
+    let mut laptop = Box::pin(alice.device("laptop")).await;
+    let mut bobs = Box::pin(bob.device("only")).await;
     let invitation = laptop.contacts.invite(bob.name).await.unwrap();
     bobs.contacts.accept(&invitation.text, alice.name).await.unwrap();
     bobs.send("hello").await;
     assert!(!laptop.receive("hello").await.own);
-    let (typo, mistake) = (laptop.send("typo").await, laptop.send("mistake").await);
+    let typo = laptop.send("typo").await;
+    let mistake = laptop.send("mistake").await;
     bobs.receive("mistake").await;
     assert_eq!(laptop.contact().await.account, Some(bob.key.address()));
 
@@ -157,7 +157,8 @@ async fn chat(net: &mut Federation, alice: &User, bob: &User, records: &mut Vec<
     drop(bobs);
     let mut phone = Box::pin(alice.device("phone")).await;
     assert!(phone.receive("mistake").await.own);
-    let (contact, corrected) = (&invitation.contact, format!("{MARKER} corrected"));
+    let contact = &invitation.contact;
+    let corrected = format!("{MARKER} corrected");
     phone.contacts.edit(contact, &typo.id, &corrected).await.unwrap();
     phone.contacts.revoke(contact, &mistake.id).await.unwrap();
     phone.send("from the phone").await;
@@ -239,7 +240,8 @@ async fn nothing_that_clusters_keep_links_private_contacts() {
     records.extend(stored(&net, &[ALPHA, BETA]));
     records.extend(tracing.finish());
 
-    let (users, [one, other]) = ([&alice, &bob], [alice.subject(), bob.subject()]);
+    let users = [&alice, &bob];
+    let [one, other] = [alice.subject(), bob.subject()];
     let is_mailbox =
         |record: &Record| MAILBOX_TABLES.contains(&record.source.as_str()) || record.mentions(&mailboxes);
     for (user, contact) in [(&one, &other), (&other, &one)] {

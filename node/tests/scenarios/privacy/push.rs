@@ -191,7 +191,8 @@ async fn mention_passes_a_mute_unless_it_is_cleared_or_its_sender_is_blocked() {
         register(&people.cluster, &receiver, name, name).await;
     }
     let mentioned = ["named", "clears", "blocks"].map(|name| people.id(name));
-    let (mentioned, mut mid) = (mentioned.join(","), None);
+    let mentioned = mentioned.join(",");
+    let mut mid = None;
     // The mention is neither the first nor the last message of its notice.
     for (text, mentions) in [("one", None), ("two", Some(mentioned)), ("three", None)] {
         let message = TimMessage {

@@ -27,11 +27,14 @@ async fn open_clients_chat_again_after_losing_a_session_and_a_removal() {
     SESSIONS.clone_into(&mut cluster.extra);
     cluster.run_all().await;
     cluster.friends("alice", "bob").await;
-    let (ports, database) = ([cluster.port(0)], cluster.directory.path().join("data/d0.db"));
-    let (alice_key, bob_key) = (RecoveryKey::generate(), RecoveryKey::generate());
+    let ports = [cluster.port(0)];
+    let database = cluster.directory.path().join("data/d0.db");
+    let alice_key = RecoveryKey::generate();
+    let bob_key = RecoveryKey::generate();
     let mut alice = Device::set_up(&cluster, &ports, "alice-laptop", &alice_key).await;
     let mut bob = Device::set_up(&cluster, &ports, "bob-laptop", &bob_key).await;
-    let (to_alice, to_bob) = (alice.chat(), bob.chat());
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
     alice.encryption.enable(&to_bob).await.unwrap();
 
     // The grants of Alice's session are lost, and she sends before she is told.

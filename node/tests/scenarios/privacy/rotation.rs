@@ -77,7 +77,8 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
 
     let leader = cluster.status(0).await["control"]["leader"].take();
     let leader = cluster.nodes.iter().position(|node| leader == node.name).unwrap();
-    let (paused, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    let paused = (leader + 1) % 3;
+    let third = (leader + 2) % 3;
     python(&cluster, PAUSE, Some(cluster.pid(paused)));
     write_ring(&cluster, &[7, 8]);
     cluster

@@ -34,7 +34,8 @@ async fn backlog_statements(missed: usize) -> [u64; 2] {
         room = Some(RoomId::new(device.new_room(OPEN, &[]).await).unwrap());
         device.close().await;
     }
-    let (room, bob) = (room.unwrap(), user(&service, "bob").await);
+    let room = room.unwrap();
+    let bob = user(&service, "bob").await;
     service
         .send_path
         .submit(&bob, membership(&room, RoomOperation::Join, None))
@@ -96,7 +97,8 @@ async fn first_sync_reads_each_conversation_once_and_later_ones_send_a_handle() 
     cluster.register(0, "alice").await;
     let mut alice = Raw::online(cluster.port(0), "alice", None, Encoding::Thrift).await;
     let reads = || counted(cluster.nodes[0].admin_port, &["tim_conversation_reads", "sync"]);
-    let (mut rooms, mut list) = (Vec::new(), SyncedList::default());
+    let mut rooms = Vec::new();
+    let mut list = SyncedList::default();
     for count in [6, 60] {
         while rooms.len() < count {
             rooms.push(alice.new_room(OPEN, &[]).await);

@@ -25,17 +25,17 @@ async fn statements(service: &Service, work: impl Future) -> u64 {
 #[tim_macros::scenario]
 async fn idle_node_with_bots_sends_at_most_two_statements_a_second() {
     const SECONDS: u64 = 60;
-    let ((service, _node), endpoint) = (start().await, Receiver::start().await);
-    let (alice, mut bots) = (user(&service, "alice").await, Vec::new());
+    let (service, _node) = start().await;
+    let endpoint = Receiver::start().await;
+    let alice = user(&service, "alice").await;
+    let mut bots = Vec::new();
     for number in 0..3 {
         let created = service
             .accounts
             .create_bot(format!("bot{number}"), None, &TimUserBean::default())
             .await;
-        let (bot, url) = (
-            created.unwrap().0,
-            format!("http://127.0.0.1:{}/hook", endpoint.port),
-        );
+        let bot = created.unwrap().0;
+        let url = format!("http://127.0.0.1:{}/hook", endpoint.port);
         service.set_bot_webhook(&bot, url).await.unwrap();
         bots.push(Principal::administered(bot, None));
     }
@@ -68,7 +68,8 @@ async fn idle_node_with_bots_sends_at_most_two_statements_a_second() {
 async fn concurrent_relationship_changes_share_their_statements() {
     const PAIRS: u64 = 16;
     let (service, _node) = start().await;
-    let (service, mut pairs) = (&*service, Vec::new());
+    let service = &*service;
+    let mut pairs = Vec::new();
     for number in 0..PAIRS + 3 {
         pairs.push([
             user(service, &format!("one{number}")).await,
@@ -110,7 +111,8 @@ async fn concurrent_relationship_changes_share_their_statements() {
 #[tim_macros::scenario]
 async fn deleted_sender_enters_no_list_in_a_shared_transaction() {
     let (service, _node) = start().await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     deletion::begin(&service.accounts, &alice.account, SentMessages::Kept)
         .await
         .unwrap();

@@ -127,7 +127,8 @@ async fn search_continues_after_each_budget_and_is_rate_limited() {
         }
         let first = call(&service, &alice, search("饭 oLd", None)).await.unwrap();
         assert_eq!(first.more, Some(true));
-        let (mut found, mut token) = (texts(&first), first.token.clone());
+        let mut found = texts(&first);
+        let mut token = first.token.clone();
         while token.is_some() {
             let page = call(&service, &alice, search("饭 oLd", token)).await.unwrap();
             found.extend(texts(&page));
@@ -152,7 +153,8 @@ async fn search_continues_after_each_budget_and_is_rate_limited() {
 #[tim_macros::scenario]
 async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news() {
     let (service, _node) = start_with(|_| {}).await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     let [to_alice, to_bob] = [&alice, &bob].map(|to| Chat::Peer(to.account.clone()));
     roster(&service, &alice, &bob, Operation::AddFriend).await;
     roster(&service, &bob, &alice, Operation::AddFriend).await;
@@ -172,9 +174,8 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
     assert!(list(&service, &alice).await.is_empty());
 
     let id = create_room(&service, &bob).await;
-    let (room, change) = (Chat::Room(id.clone()), |operation| {
-        membership(&id, operation, None)
-    });
+    let room = Chat::Room(id.clone());
+    let change = |operation| membership(&id, operation, None);
     service
         .send_path
         .submit(&alice, change(RoomOperation::Join))
@@ -217,7 +218,8 @@ async fn blocked_conversation_is_cleared_and_hidden_and_a_room_returns_with_news
 #[tim_macros::scenario]
 async fn unchanged_list_and_permissions_read_only_the_journal() {
     let (service, _node) = start_with(|_| {}).await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     roster(&service, &alice, &bob, Operation::AddFriend).await;
     roster(&service, &bob, &alice, Operation::AddFriend).await;
     let chats = [

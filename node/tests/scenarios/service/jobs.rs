@@ -71,7 +71,8 @@ async fn next_owner_inherits_the_position_the_age_and_the_skipped_items() {
         failing: Mutex::new(failing),
         visited: Mutex::default(),
     };
-    let (first, second) = (job(25, Some(3)), job(99, None));
+    let first = job(25, Some(3));
+    let second = job(99, None);
     let run = |job| Run::new(runtime, job, runtime.databases.migrated().remove(0), &[]);
     let overdue = run(&first);
     overdue.set_due(clock::wall_ms() - 2 * 86_400_000);
@@ -97,7 +98,8 @@ async fn deletion_and_retention_run_on_a_full_disk() {
         config.storage.retention.interval_seconds = 1;
     })
     .await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     let carol = user(&service, "carol").await;
     for friend in [&bob, &carol] {
         roster(&service, &alice, friend, Operation::AddFriend).await;

@@ -82,7 +82,8 @@ async fn pages(
 #[tim_macros::scenario]
 async fn everything_new_needs_the_feature_level() {
     let (service, _node) = start_with(|config| config.upgrade.hold_feature_level = 1).await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     let room = create_room(&service, &alice).await;
     let in_room = Chat::Room(room.clone());
     let [own, peer] = [&alice, &bob].map(|to| Chat::Peer(to.account.clone()));
@@ -238,7 +239,8 @@ async fn own_conversation_pages_by_count_and_size_with_edits() {
 #[tim_macros::scenario]
 async fn mute_and_close_stop_transient_and_private_messages() {
     let (service, _node) = start().await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     let room = create_room(&service, &alice).await;
     let join = membership(&room, RoomOperation::Join, None);
     service.send_path.submit(&bob, join).await.unwrap();
@@ -276,7 +278,8 @@ async fn mute_and_close_stop_transient_and_private_messages() {
 #[tim_macros::scenario]
 async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
     let (service, _node) = start().await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     roster(&service, &alice, &bob, Operation::AddFriend).await;
     roster(&service, &bob, &alice, Operation::AddFriend).await;
     let to_bob = (&alice, &Chat::Peer(bob.account.clone()));
@@ -291,10 +294,8 @@ async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
     service.history.confirm(&bob, &ids).await.unwrap();
     assert!(service.history.undelivered(&bob).await.unwrap().is_empty());
 
-    let (of, asked) = (
-        HistoryScope::Peer(alice.account.clone()),
-        PageRange::new(0, None, 10),
-    );
+    let of = HistoryScope::Peer(alice.account.clone());
+    let asked = PageRange::new(0, None, 10);
     let history = service
         .history
         .page(&bob.account, &of, asked, false)

@@ -152,7 +152,8 @@ fn membership(room: &RoomId, operation: RoomOperation, target: Option<&Principal
 #[tim_macros::scenario]
 async fn users_need_friendship_and_their_messages_need_no_lookup() {
     let (service, _node) = start().await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     roster(&service, &alice, &bob, Operation::AddFriend).await;
     assert_eq!(
         send(&service, &alice, &bob, None).await,
@@ -171,7 +172,8 @@ async fn users_need_friendship_and_their_messages_need_no_lookup() {
 async fn administrators_and_policies_replace_friendship_but_not_a_block() {
     for has_policy in [false, true] {
         let (service, _node) = start_with(|config| config.accounts.strangers_may_write = has_policy).await;
-        let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+        let alice = user(&service, "alice").await;
+        let bob = user(&service, "bob").await;
         let sender = if has_policy {
             alice.clone()
         } else {
@@ -198,7 +200,8 @@ async fn administrators_and_policies_replace_friendship_but_not_a_block() {
 #[tim_macros::scenario]
 async fn a_shared_room_authorises_a_message_and_its_burn_after_leaving() {
     let (service, _node) = start().await;
-    let (alice, bob) = (user(&service, "alice").await, user(&service, "bob").await);
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
     let room = create_room(&service, &alice).await;
     assert_eq!(
         send(&service, &alice, &bob, Some(&room)).await,

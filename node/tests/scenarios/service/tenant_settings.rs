@@ -100,7 +100,8 @@ async fn issuers_registration_and_session_quotas_apply_to_their_tenant_only() {
     );
     std::fs::remove_file(cluster.directory.path().join("of-broken")).unwrap();
     cluster.run_all().await;
-    let (central, of_shop) = (("central", "central"), ("of-shop", "of-shop"));
+    let central = ("central", "central");
+    let of_shop = ("of-shop", "of-shop");
     let (_, ack) = jwt_login(&cluster, ("of-broken", "of-broken"), "ann", "broken").await;
     assert_refused(ack, "keys are unavailable");
 
@@ -202,18 +203,18 @@ async fn club_is_moderated_and_limited(cluster: &TestCluster, club: &mut Person,
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn endpoints_push_and_quotas_apply_to_their_tenant_only() {
-    let (all, of_shop) = (Receiver::start().await, Receiver::start().await);
-    let (of_bank, hook) = (Receiver::start().await, Receiver::start().await);
+    let all = Receiver::start().await;
+    let of_shop = Receiver::start().await;
+    let of_bank = Receiver::start().await;
+    let hook = Receiver::start().await;
     let push = PushReceiver::start().await.unwrap();
     of_bank.answers(503);
     hook.says(br#"{"results":[{"action":"refuse","reason":"closed"}]}"#);
     let cluster = start_with_endpoints([&all, &of_shop, &of_bank, &hook], &push).await;
     let mut bank = person(&cluster, "ann", "bank").await;
     let mut club = person(&cluster, "ann", "club").await;
-    let (mut shop, mut away) = (
-        person(&cluster, "ann", "shop").await,
-        person(&cluster, "bob", "shop").await,
-    );
+    let mut shop = person(&cluster, "ann", "shop").await;
+    let mut away = person(&cluster, "bob", "shop").await;
 
     all.until("all logins", |it| it.events().len() == 4).await;
     let device = TimRequest {
@@ -282,7 +283,8 @@ async fn flood(mut sender: Raw, to: String, stored: Arc<AtomicU64>) {
 
 /// Sends about 25 messages a second. Returns the p50 and p99 of their delivery latency, in milliseconds.
 async fn latency(sender: &mut Person, receiver: &mut Person, seconds: u64) -> [f64; 2] {
-    let (end, mut latencies) = (Instant::now() + Duration::from_secs(seconds), Vec::new());
+    let end = Instant::now() + Duration::from_secs(seconds);
+    let mut latencies = Vec::new();
     while Instant::now() < end {
         let sent = Instant::now();
         sender.say(&receiver.id, "quiet").await;
@@ -313,7 +315,8 @@ async fn measure(has_tenants: bool, (alone_seconds, beside_seconds): (u64, u64))
     }
     latency(&mut sender, &mut receiver, 1).await;
     let alone = latency(&mut sender, &mut receiver, alone_seconds).await;
-    let (stored, mut floods) = (Arc::new(AtomicU64::new(0)), JoinSet::new());
+    let stored = Arc::new(AtomicU64::new(0));
+    let mut floods = JoinSet::new();
     for (from, to) in flooders {
         floods.spawn(flood(from, to, Arc::clone(&stored)));
     }
@@ -331,7 +334,8 @@ async fn measure(has_tenants: bool, (alone_seconds, beside_seconds): (u64, u64))
         ("first second of the flood", onset),
         ("beside the flood", beside),
     ] {
-        let (p50_factor, p99_factor) = (p50 / alone[0], p99 / alone[1]);
+        let p50_factor = p50 / alone[0];
+        let p99_factor = p99 / alone[1];
         println!("  {phase}: p50 {p50:.1} ms ({p50_factor:.2}x), p99 {p99:.1} ms ({p99_factor:.2}x)");
     }
     floods.shutdown().await;

@@ -46,7 +46,8 @@ impl Draft {
         message.data_string = Some(data_string.to_owned());
         message.data_binary = Some(data_binary);
         message.extend = Some([(KEY_EPOCH.to_owned(), "1".to_owned())].into());
-        let (from, to) = (Tid::of(self.header.sender.to_string()), message.to_tid.take());
+        let from = Tid::of(self.header.sender.to_string());
+        let to = message.to_tid.take();
         self.body = Envelope::seal(message, &from, to, None).0;
         self.header.body_hash = Header::hash_body(&self.body);
         match self.header.scope {
@@ -76,7 +77,8 @@ impl Draft {
     }
 
     pub fn creation(mut self, name: RoomName) -> Self {
-        let (id, founder) = (name.id(), name.founder.account());
+        let id = name.id();
+        let founder = name.founder.account();
         self.header.writes = vec![
             Write::Creation(Creation {
                 id,

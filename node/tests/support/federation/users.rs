@@ -112,7 +112,8 @@ impl Owner {
 
     /// Logs in as the address. The offline messages go to [`User::inbox`].
     pub async fn open(&mut self, device: &str) -> User {
-        let (token, invitation) = (self.token().await, self.network().await.invitation);
+        let token = self.token().await;
+        let invitation = self.network().await.invitation;
         let (mut client, ack) = token_login(self.port, &token, device).await;
         assert!(ack.ok, "{ack:?}");
         User {

@@ -221,7 +221,8 @@ impl BenchAccounts {
             return Ok(None);
         }
         let credentials = self.credentials(number);
-        let (mut tries, begun) = (0, Instant::now());
+        let mut tries = 0;
+        let begun = Instant::now();
         loop {
             tries += 1;
             let error = match register(server, &credentials, Encoding::Thrift).await {

@@ -46,7 +46,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let options = AppOptions::of(bench.arguments);
     let (accounts, directory) = setup::prepare(bench, options.topology).await?;
     let shared = Arc::new(Shared::new(bench, Schedule::random(&options), directory));
-    let (mut stops, mut tasks) = (Vec::new(), Vec::new());
+    let mut stops = Vec::new();
+    let mut tasks = Vec::new();
     let changes_per_second = match options.clients {
         BenchClients::App => options.changes_per_second(),
         BenchClients::Predicting | BenchClients::Batching | BenchClients::Bare => 0.0,
@@ -118,7 +119,9 @@ async fn measure(
     sleep_until(Some(start)).await;
     let before = server.look();
     bench.terminal.message("measurement started");
-    let (mut end, mut n_phases, mut n_slow) = (start, 0, 0);
+    let mut end = start;
+    let mut n_phases = 0;
+    let mut n_slow = 0;
     for (phase, samples) in phases.iter().zip(&shared.phases) {
         end += phase.duration;
         sleep_until(Some(end)).await;

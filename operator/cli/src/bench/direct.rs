@@ -76,7 +76,8 @@ pub(super) async fn collect(
         // If this fails, the record is ignored once this process has exited.
         LoadRecord::remove(folder).ok();
     }
-    let (mut found, mut delivery) = (Findings::default(), Times::new());
+    let mut found = Findings::default();
+    let mut delivery = Times::new();
     for both in &shared {
         found.add(both.lane.lock().found());
         delivery.add(&both.delivery.lock());
@@ -96,7 +97,8 @@ type Sending = Vec<JoinHandle<Echoes>>;
 
 fn begin(bench: &Bench<'_>, pairs: Vec<Pair>, period: Period) -> (Sending, Vec<Arc<Shared>>) {
     let senders = pairs.len();
-    let (mut sending, mut shared) = (Vec::new(), Vec::new());
+    let mut sending = Vec::new();
+    let mut shared = Vec::new();
     for (number, pair) in pairs.into_iter().enumerate() {
         let both = Arc::new(Shared::new(&bench.live, period.start));
         let live = || Arc::clone(&bench.live);

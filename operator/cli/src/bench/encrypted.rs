@@ -52,9 +52,11 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let chat = Chat::Peer(ids[1].clone());
     sender.client().add_friend(&ids[1], "").await.map_err(failed)?;
     sender.enable(&chat).await.map_err(failed)?;
-    let (started, before) = (Instant::now(), server.look());
+    let started = Instant::now();
+    let before = server.look();
     let (mids, echo, (ciphertext_bytes, frame_bytes)) = send(bench, &sender, &chat).await?;
-    let (seconds, server) = (started.elapsed().as_secs_f64(), server.since(&before));
+    let seconds = started.elapsed().as_secs_f64();
+    let server = server.since(&before);
 
     let scratch = Scratch(std::env::temp_dir().join(format!("tim-bench-{:x}", rand::random::<u128>())));
     let file = scratch.0.join("device.json");
@@ -111,7 +113,9 @@ async fn send(
     sender: &Encryption,
     chat: &Chat,
 ) -> Outcome<(Vec<i64>, Times, (usize, usize))> {
-    let (mut mids, mut times, mut sizes) = (Vec::new(), Times::new(), (0, 0));
+    let mut mids = Vec::new();
+    let mut times = Times::new();
+    let mut sizes = (0, 0);
     for sequence in 0..u64::from(bench.arguments.messages) {
         let text = payload::write(sequence, Duration::ZERO, bench.payload_bytes());
         let started = Instant::now();
@@ -132,7 +136,9 @@ async fn read_pages(
     chat: &Chat,
     mids: &[i64],
 ) -> Outcome<(Times, u64, u64)> {
-    let (mut times, mut requests, mut lost) = (Times::new(), 0, 0);
+    let mut times = Times::new();
+    let mut requests = 0;
+    let mut lost = 0;
     for sample in 1..=PAGE_SAMPLES {
         let end = (mids.len() * sample).div_ceil(PAGE_SAMPLES);
         let before = mids[..end].last().map(|mid| mid + 1);
@@ -180,7 +186,8 @@ async fn first_room_messages(
             room_setup::answer(login, business::PULL_ROOM, "adding a member").await?;
         }
     }
-    let (mut times, mut lost) = (Times::new(), 0);
+    let mut times = Times::new();
+    let mut lost = 0;
     for sample in 0..ROOM_SAMPLES as u64 {
         founder.device().await.invalidate(&(&chat).into());
         let text = payload::write(sample, Duration::ZERO, 0);

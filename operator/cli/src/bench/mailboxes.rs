@@ -43,7 +43,8 @@ pub(super) fn failed(error: impl Display) -> Failure {
 
 /// Registers new accounts in each run, because the tokens of earlier ones may be used up.
 pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figures> {
-    let (n_pairs, first) = (bench.arguments.pairs as usize, bench.accounts.n_known());
+    let n_pairs = bench.arguments.pairs as usize;
+    let first = bench.accounts.n_known();
     let numbers = first..first + n_pairs.div_ceil(PAIRS_PER_ACCOUNT);
     let registered = || Live::raise(&bench.live.accounts);
     let servers = |number| bench.server(number);
@@ -58,8 +59,10 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     });
     let users: Vec<User> = setups.buffered(SETUPS_AT_ONCE).try_collect().await?;
 
-    let (period, before) = (Period::of(bench), server.look());
-    let (mut sending, mut lanes) = (Vec::new(), Vec::new());
+    let period = Period::of(bench);
+    let before = server.look();
+    let mut sending = Vec::new();
+    let mut lanes = Vec::new();
     for (number, [writer, reader]) in users.as_chunks().0.iter().enumerate() {
         let lane = Arc::new(Shared::new(&bench.live, period.start));
         reader.progress.lane.get_or_init(|| Arc::clone(&lane));
@@ -122,8 +125,12 @@ impl User {
         let id = id.as_ref().to_vec();
         let (token, period) = token(account, &id).await?;
 
-        let (progress, (checkpoint, checkpoints)) = (Arc::<Progress>::default(), mpsc::channel(1));
-        let (pushed, mut entries, mut bytes, mut last) = (Arc::clone(&progress), 0, 0, None);
+        let progress = Arc::<Progress>::default();
+        let (checkpoint, checkpoints) = mpsc::channel(1);
+        let pushed = Arc::clone(&progress);
+        let mut entries = 0;
+        let mut bytes = 0;
+        let mut last = None;
         let on_page = move |page: TimMailbox| {
             for entry in page.entries {
                 if let Some(lane) = pushed.lane.get() {

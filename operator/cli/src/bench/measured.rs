@@ -173,7 +173,8 @@ impl Numbers {
             parts.push(format!("{} unauthenticated connections", count(self.strangers)));
         }
         if (self.settled, self.to_settle) != (before.settled, before.to_settle) {
-            let (settled, all) = (count(self.settled), count(self.to_settle));
+            let settled = count(self.settled);
+            let all = count(self.to_settle);
             parts.push(format!("fetching offline messages: {settled} of {all} members"));
         }
         if self.sent != before.sent || self.answered != before.answered || self.delivered != before.delivered

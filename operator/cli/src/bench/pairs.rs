@@ -87,7 +87,8 @@ pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
 /// Sends mutual friend requests if `befriending`, and retries until a probe message is accepted.
 async fn introduce(pair: &Pair, befriending: bool) -> Outcome<()> {
     let deadline = Instant::now() + FRIENDS_MAX;
-    let (sender, receiver) = (&pair.sender, &pair.receiver);
+    let sender = &pair.sender;
+    let receiver = &pair.receiver;
     // Otherwise the session may treat the probe as backlog, which delays the conversation for the first 3 s.
     receiver.client.request_offline().await.ok();
     loop {

@@ -23,8 +23,10 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let contact = sender.accept(&invitation.text, "").await.map_err(failed)?;
     receiver.poll(&invitation.contact).await.map_err(failed)?;
 
-    let (start, before) = (Instant::now(), server.look());
-    let (shared, mut echo) = (Shared::new(&bench.live, start), Times::new());
+    let start = Instant::now();
+    let before = server.look();
+    let shared = Shared::new(&bench.live, start);
+    let mut echo = Times::new();
     for sequence in (0..).take_while(|_| start.elapsed() < bench.arguments.duration) {
         let begun = Instant::now();
         let text = payload::write(sequence, begun - start, bench.payload_bytes());
@@ -52,8 +54,10 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
             break;
         }
     }
-    let (seconds, server) = (start.elapsed().as_secs_f64(), server.since(&before));
-    let (found, delivery) = (shared.lane.lock().found(), shared.delivery.lock().percentiles());
+    let seconds = start.elapsed().as_secs_f64();
+    let server = server.since(&before);
+    let found = shared.lane.lock().found();
+    let delivery = shared.delivery.lock().percentiles();
     // The mailboxes expire if this fails.
     receiver.block(&invitation.contact).await.ok();
     sender.block(&contact).await.ok();

@@ -87,7 +87,8 @@ async fn end_a_node(bench: &Bench<'_>, tally: &Tally, expected: usize) -> Outcom
     let first = bench.addresses.first();
     let node = bench.nodes.iter().find(|node| Some(&node.address) == first);
     if let Some(node) = node {
-        let (name, sessions) = (&node.name, count(expected as u64));
+        let name = &node.name;
+        let sessions = count(expected as u64);
         bench
             .terminal
             .message(format!("  killing {name} with its {sessions} sessions"));

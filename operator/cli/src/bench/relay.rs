@@ -34,7 +34,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let period = Period::of(bench);
     let before = server.look();
     let senders = pairs.len();
-    let (mut sending, mut shared) = (Vec::new(), Vec::new());
+    let mut sending = Vec::new();
+    let mut shared = Vec::new();
     for (number, pair) in pairs.into_iter().enumerate() {
         let both = Arc::new(RelayPair {
             shared: Shared::new(&bench.live, period.start),
@@ -58,7 +59,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let elapsed = period.start.elapsed();
     let taken = server.since(&before);
     await_relayed(&shared).await;
-    let (mut found, mut delivery) = (Findings::default(), Times::new());
+    let mut found = Findings::default();
+    let mut delivery = Times::new();
     for both in &shared {
         found.add(both.shared.lane.lock().found());
         delivery.add(&both.shared.delivery.lock());

@@ -37,7 +37,8 @@ pub(super) async fn rooms(bench: &Bench<'_>) -> Outcome<Vec<String>> {
             ids.push(id);
             continue;
         }
-        let (members, absent) = (bench.arguments.members, bench.arguments.absent);
+        let members = bench.arguments.members;
+        let absent = bench.arguments.absent;
         let made_for = format!("{members} online, {absent} not, number {number}");
         let remembered = match bench.accounts.room(&made_for) {
             Some(id) => is_there(bench, number, &id).await?.then_some(id),

@@ -31,7 +31,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let period = Period::of(bench);
     let before = server.look();
     bench.terminal.message("measurement started");
-    let (mut sending, mut silent) = (Vec::new(), Vec::new());
+    let mut sending = Vec::new();
+    let mut silent = Vec::new();
     let mut rooms = Vec::new();
     for (number, (id, mut members)) in ids.iter().zip(members).enumerate() {
         // These stay connected but are never polled, so each stops reading once its event queue is full.
@@ -73,7 +74,9 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     )
     .await;
     drop(silent);
-    let (mut found, mut delivery, mut last) = (Findings::default(), Times::new(), Times::new());
+    let mut found = Findings::default();
+    let mut delivery = Times::new();
+    let mut last = Times::new();
     for room in &rooms {
         room.add_to(&mut found, &mut delivery, &mut last);
     }

@@ -47,7 +47,9 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
 async fn newcomers(bench: &Bench<'_>, begin: Instant, end: Instant) -> (Storm, usize) {
     sleep_until(Some(begin)).await;
     let first = bench.accounts.n_known();
-    let (mut times, mut refused, mut count) = (Times::new(), 0, 0);
+    let mut times = Times::new();
+    let mut refused = 0;
+    let mut count = 0;
     let mut last_refusal = None;
     let mut under_way = FuturesUnordered::new();
     let deadline = end + FINISH_MAX;

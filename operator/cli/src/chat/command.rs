@@ -267,12 +267,14 @@ mod tests {
         assert_eq!(read("/history"), Line::History(10));
         assert_eq!(read("/history 5000"), Line::History(100));
         assert_eq!(read("/status at lunch"), Line::Status("at lunch".into()));
-        let (account, name) = (Some("bob".into()), "Bob B".into());
+        let account = Some("bob".into());
+        let name = "Bob B".into();
         assert_eq!(
             read("/name bob  Bob B"),
             Line::Name(NameLine::Set { account, name })
         );
-        let (account, name) = (None, String::new());
+        let account = None;
+        let name = String::new();
         assert_eq!(read("/name -"), Line::Name(NameLine::Set { account, name }));
         assert_eq!(read("/quit"), Line::Quit);
         assert_eq!(

@@ -152,8 +152,10 @@ async fn await_transfer(
     owner: &mut Owner,
     wanted: Option<Hosting>,
 ) -> Outcome<()> {
-    let (started, limit) = (Instant::now(), global.timeout.unwrap_or(TRANSFER_MAX));
-    let (mut shown_at, mut shown) = (started, String::new());
+    let started = Instant::now();
+    let limit = global.timeout.unwrap_or(TRANSFER_MAX);
+    let mut shown_at = started;
+    let mut shown = String::new();
     while owner.network.state != wanted {
         let Some(progress) = describe_transfer(&owner.network) else {
             return Err(failed("another device has changed the address's hosts meanwhile"));

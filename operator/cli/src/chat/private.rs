@@ -27,7 +27,8 @@ fn failure(cause: impl Display) -> Failure {
 }
 
 pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
-    let (login, peer) = (&arguments.login, arguments.peer.as_deref());
+    let login = &arguments.login;
+    let peer = arguments.peer.as_deref();
     if arguments.reset_identity {
         return Err(
             Failure::usage("--reset-identity does not apply to a private chat")

@@ -134,7 +134,8 @@ impl Names {
 
 /// Runs until the input ends or the connection closes permanently.
 pub(super) async fn run(terminal: &Terminal, place: Place, arguments: &ChatArguments) -> Outcome {
-    let (account, peer) = (arguments.login.account.as_str(), arguments.peer.as_deref());
+    let account = arguments.login.account.as_str();
+    let peer = arguments.peer.as_deref();
     let key_files = KeyFiles::of(&place, &arguments.login);
     let must_set_up = arguments.encrypt || key_files.are_named;
     let purpose = if must_set_up || key_files.device.exists() {
@@ -293,7 +294,8 @@ impl Session<'_> {
 
     /// Stores the read positions. Failures are ignored, because other tim servers have none.
     fn mark_read(&mut self) -> impl Future<Output = ()> + use<> {
-        let (client, shown) = (self.client.clone(), self.transcript.take_read_positions());
+        let client = self.client.clone();
+        let shown = self.transcript.take_read_positions();
         async move {
             let requests = async {
                 for (chat, mid) in shown {
@@ -362,7 +364,8 @@ impl Session<'_> {
         if std::mem::replace(&mut self.missing_said, true) {
             return;
         }
-        let (peer, own) = (&self.peer, self.accounts.of(self.client.node()));
+        let peer = &self.peer;
+        let own = self.accounts.of(self.client.node());
         if self.address.is_some() {
             self.note(&format!("the hosts of {peer} do not know that address"));
         } else if self.people.names_tell_nothing() {

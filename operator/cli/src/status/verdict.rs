@@ -400,10 +400,8 @@ fn silent_nodes(observed: &Observation) -> Option<Assessment> {
         (true, false) if observed.controller == Controller::Absent => (gone, "not running"),
         _ => return None,
     };
-    let (total, count) = (
-        observed.nodes.iter().filter(|node| node.wanted).count(),
-        names.len(),
-    );
+    let total = observed.nodes.iter().filter(|node| node.wanted).count();
+    let count = names.len();
     let are = if count == 1 { "is" } else { "are" };
     let reason = format!("{count} of {total} nodes {are} {verb}: {}", names.join(", "));
     let meaning = if room::to_lose_a_node(observed) {

@@ -115,7 +115,8 @@ impl Route {
 
     async fn upgrade(&self) -> Result<Tunnel, Error> {
         let pod = self.pod().await?;
-        let (namespace, port) = (&self.namespace, self.port);
+        let namespace = &self.namespace;
+        let port = self.port;
         let request = Request::get(format!(
             "/api/v1/namespaces/{namespace}/pods/{pod}/portforward?ports={port}"
         ))

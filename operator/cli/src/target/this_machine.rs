@@ -57,7 +57,8 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
             ),
         )),
         Verb::Database(database) => {
-            let (cluster, name) = (&database.cluster, &database.database);
+            let cluster = &database.cluster;
+            let name = &database.database;
             let edit = format!("{kubectl} edit timcluster {cluster}");
             Some((
                 "tim database",

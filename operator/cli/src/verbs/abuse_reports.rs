@@ -106,7 +106,8 @@ fn text(value: &Value) -> String {
 
 /// Users' text follows a label on a line of its own, so it cannot pass for another field.
 fn lines(report: &Value) -> Vec<String> {
-    let (message, resolution) = (&report["message"], &report["resolution"]);
+    let message = &report["message"];
+    let resolution = &report["resolution"];
     let seconds = report["createdAtUnixMillis"].as_i64().unwrap_or_default() / 1_000;
     let created = Timestamp::from_second(seconds).unwrap_or_default();
     let mut lines = vec![format!(

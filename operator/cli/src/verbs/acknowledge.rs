@@ -37,7 +37,9 @@ pub async fn run(
         terminal.result(format!("{cluster}: no rewind needs an acknowledgement"));
         return Ok(Exit::Done);
     };
-    let (epoch, events, outcome) = (latest.epoch, rewind::events(latest), rewind::outcome(latest));
+    let epoch = latest.epoch;
+    let events = rewind::events(latest);
+    let outcome = rewind::outcome(latest);
     let summary = sanitize(&format!("{cluster}: rewind {epoch}: {events}; {outcome}"));
     if arguments.dry_run {
         terminal.result(format!("{summary} (dry run: nothing was changed)"));

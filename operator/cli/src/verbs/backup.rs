@@ -127,7 +127,8 @@ fn show(terminal: &Terminal, global: &Global, headline: &str, manifest: &Value) 
     let number = |field: &str| manifest[field].as_u64().unwrap_or(0);
     let text = |value: &Value| value.as_str().unwrap_or_default().escape_debug().to_string();
     let point = jiff::Timestamp::from_millisecond(number("pointUnixMs").cast_signed()).unwrap_or_default();
-    let (rows, attachments) = (count(number("rows")), count(number("attachments")));
+    let rows = count(number("rows"));
+    let attachments = count(number("attachments"));
     terminal.result(headline);
     for (label, value) in [
         ("Cluster", text(&manifest["cluster"])),

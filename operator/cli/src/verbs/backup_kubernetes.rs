@@ -29,11 +29,13 @@ pub async fn run(terminal: &Terminal, global: &Global, cluster: Option<&str>) ->
     terminal.message(format!(
         "Created TimBackup {name}. It continues if this command is interrupted."
     ));
-    let (started, mut shown) = (Instant::now(), BTreeSet::new());
+    let started = Instant::now();
+    let mut shown = BTreeSet::new();
     loop {
         let status = target.backup(&name).await?.status;
         let limit = status.as_ref().map_or(Duration::ZERO, |_| timeout) + OPERATOR_WAIT_MAX;
-        let (is_seen, status) = (status.is_some(), status.unwrap_or_default());
+        let is_seen = status.is_some();
+        let status = status.unwrap_or_default();
         if let Some(result) = result(&name, &status) {
             terminal.result(result?);
             return super::backup::check_whole(&format!("TimBackup {name}"), status.loss);

@@ -136,7 +136,8 @@ async fn fetch<T: DeserializeOwned>(
     } else {
         options.limit
     };
-    let (mut items, mut next) = (Vec::new(), options.after.clone());
+    let mut items = Vec::new();
+    let mut next = options.after.clone();
     loop {
         let limit = (wanted - items.len()).min(PAGE_MAX).to_string();
         let query = [

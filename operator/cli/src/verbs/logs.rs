@@ -76,7 +76,8 @@ pub async fn run_on_kubernetes(
         tail_lines: i64::try_from(arguments.lines).ok(),
         ..LogParams::default()
     };
-    let (mut streams, mut failures) = (Vec::new(), Vec::new());
+    let mut streams = Vec::new();
+    let mut failures = Vec::new();
     for node in known.iter().filter(wanted) {
         let shown = move |line: String| format!("{node} | {}", plain(&line));
         match target.log(node, options.clone()).await {

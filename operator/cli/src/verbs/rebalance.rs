@@ -66,7 +66,8 @@ impl RebalanceDocument {
         });
         let nodes: Vec<_> = nodes.collect();
         let counts: Vec<_> = nodes.iter().map(|one| one.sessions).collect();
-        let (band, progress) = (Band::around_mean(&counts, STOP_PERCENT), progress(observed));
+        let band = Band::around_mean(&counts, STOP_PERCENT);
+        let progress = progress(observed);
         Self {
             schema_version: SCHEMA_VERSION,
             state: progress.map(|progress| progress.state.clone()),
@@ -125,7 +126,8 @@ pub async fn run(
 
 async fn follow(terminal: &Terminal, global: &Global, target: &dyn Target, cluster: &str) -> Outcome {
     let deadline = Instant::now() + global.timeout.unwrap_or(WAIT_MAX);
-    let (mut needs_request, mut shown) = (true, String::new());
+    let mut needs_request = true;
+    let mut shown = String::new();
     loop {
         if needs_request
             && let Some(cause) = target

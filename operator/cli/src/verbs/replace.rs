@@ -63,7 +63,8 @@ pub async fn run(
     };
     target.request_replacement(&cluster, Some(&request)).await?;
 
-    let (deadline, mut shown) = (Instant::now() + timeout.unwrap_or(WAIT_MAX), None);
+    let deadline = Instant::now() + timeout.unwrap_or(WAIT_MAX);
+    let mut shown = None;
     while Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
         let is_new = target

@@ -55,7 +55,8 @@ pub(crate) async fn collect(target: &KubernetesTarget, cluster: &str, lines: u32
         &mut errors,
     ));
     objects.extend(items(target.objects::<Service>(cluster).await, &mut errors));
-    let (mut events, mut logs) = (Vec::new(), json!({}));
+    let mut events = Vec::new();
+    let mut logs = json!({});
     for object in &mut objects {
         redact::object(object);
         if let Some(uid) = object["metadata"]["uid"].as_str() {

@@ -28,7 +28,8 @@ pub async fn run(
     let target = choose(global, plugin).await?;
     let cluster = find_cluster(target.as_ref(), Some(arguments.cluster.as_str())).await?;
     terminal.message(target.describe(&cluster));
-    let (database, limit) = (&arguments.database, global.timeout.unwrap_or(REQUEST_MAX));
+    let database = &arguments.database;
+    let limit = global.timeout.unwrap_or(REQUEST_MAX);
     let seconds = if arguments.cancel {
         0
     } else {

@@ -103,7 +103,8 @@ pub async fn run(terminal: &Terminal, global: &Global, action: &TenantsAction) -
 
 /// Returns the items of all pages. `path` ends with the separator of a further parameter.
 async fn all<T: DeserializeOwned>(endpoint: &Endpoint, method: Method, path: &str) -> Outcome<Vec<T>> {
-    let (mut items, mut page_path) = (Vec::new(), path.trim_end_matches(['?', '&']).to_owned());
+    let mut items = Vec::new();
+    let mut page_path = path.trim_end_matches(['?', '&']).to_owned();
     loop {
         let call = Call {
             method: method.clone(),

@@ -28,7 +28,8 @@ struct Listener {
 impl Listener {
     /// Serves until the test ends, and returns its address.
     fn start(&self) -> String {
-        let (listener, taking) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), self.clone());
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let taking = self.clone();
         let url = format!("http://{}", listener.local_addr().unwrap());
         listener.set_nonblocking(true).unwrap();
         let take = move |headers: HeaderMap, body: Bytes| async move { taking.answer(&headers, &body) };
@@ -78,7 +79,8 @@ fn import(input: &str, more: &[&str]) -> Output {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let (mut stdin, input) = (command.stdin.take().unwrap(), input.to_owned());
+    let mut stdin = command.stdin.take().unwrap();
+    let input = input.to_owned();
     // The process may exit before it has read all input.
     let writer = std::thread::spawn(move || drop(stdin.write_all(input.as_bytes())));
     let output = command.wait_with_output().unwrap();

@@ -46,7 +46,9 @@ async fn register(body: Bytes) -> Bytes {
 
 async fn serve(mut socket: WebSocket, sessions: Sessions) {
     let (out, mut outgoing) = mpsc::unbounded_channel();
-    let (mut name, mut numbers, mut held) = (String::new(), 0_i64, None);
+    let mut name = String::new();
+    let mut numbers = 0_i64;
+    let mut held = None;
     loop {
         tokio::select! {
             Some(frame) = outgoing.recv() => socket.send(Message::Binary(frame)).await.unwrap(),

@@ -105,7 +105,8 @@ fn damage_a_file_and_restore_the_rest(source: &Place, key: &str) {
 #[ignore = "starts processes"]
 fn running_cluster_is_backed_up_and_restored_under_another_name_and_layout() {
     ensure_node_program();
-    let (source, target) = (Place::with_example(), Place::empty());
+    let source = Place::with_example();
+    let target = Place::empty();
     succeeds(&source, "up chat.yaml --replicas 1 --detach");
     succeeds(&source, "bench direct --pairs 1 --rate 20 --duration 1s");
     let taken = manifest(&source, "backup chat --to monday");
@@ -120,10 +121,8 @@ fn running_cluster_is_backed_up_and_restored_under_another_name_and_layout() {
     );
     fails(&source, "backup chat --to x --s3-region r", 2, "s3://");
     let root = source.folder.path().display();
-    let (backup, key) = (
-        format!("{root}/monday"),
-        format!("--storage-key-file {root}/.tim/chat/keys/storage.key"),
-    );
+    let backup = format!("{root}/monday");
+    let key = format!("--storage-key-file {root}/.tim/chat/keys/storage.key");
     fails(&source, &format!("restore {backup} {key}"), 5, "running");
     lose_a_file_and_back_up(&source);
     succeeds(&source, "down");

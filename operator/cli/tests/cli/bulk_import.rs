@@ -35,10 +35,8 @@ fn start(has_budget: bool) -> Place {
 /// Writes accounts, twice as many friendships, a room of 20 for every four accounts, and messages in random conversations. A
 /// third of the messages are in rooms.
 fn generate(path: &Path, accounts: u64, messages: u64) {
-    let (mut file, mut random) = (
-        BufWriter::new(File::create(path).unwrap()),
-        StdRng::seed_from_u64(54),
-    );
+    let mut file = BufWriter::new(File::create(path).unwrap());
+    let mut random = StdRng::seed_from_u64(54);
     let user = |number: u64| format!(r#"{{"name":"user{}"}}"#, number % accounts);
     let room = |number: u64| format!(r#"{{"name":"room{number}"}}"#);
     let mut write = |line: String| writeln!(file, "{line}").unwrap();
@@ -53,7 +51,8 @@ fn generate(path: &Path, accounts: u64, messages: u64) {
         ));
     }
     for number in 0..accounts / 4 {
-        let (room, first) = (room(number), 4 * number);
+        let room = room(number);
+        let first = 4 * number;
         write(format!(
             r#"{{"type":"room","room":{room},"founder":{}}}"#,
             user(first)
@@ -74,7 +73,8 @@ fn generate(path: &Path, accounts: u64, messages: u64) {
             ),
             distance => (one, format!(r#""to":{}"#, user(one + distance))),
         };
-        let (from, sent_at) = (user(from), 1_600_000_000_000 + id);
+        let from = user(from);
+        let sent_at = 1_600_000_000_000 + id;
         write(format!(
             r#"{{"type":"message","id":{id},"from":{from},{target},"sentAt":{sent_at},"text":"Message {id} is about as long as people write them."}}"#
         ));
@@ -162,10 +162,8 @@ fn reversed_export_waits_for_a_missing_file_and_its_sender_is_over_budget() {
     let place = start(true);
     let at = |name: &str| place.folder.path().join(name);
     let message = |id: i64| {
-        let (probe, file) = (
-            json!({"name": "probe"}),
-            (id == 1).then(|| json!({"path": "late.txt"})),
-        );
+        let probe = json!({"name": "probe"});
+        let file = (id == 1).then(|| json!({"path": "late.txt"}));
         let record = json!({"type": "message", "id": id, "from": probe, "to": probe, "sentAt": 1_600_000_000_000 + 9 * id, "file": file});
         format!("{record}\n")
     };
@@ -206,8 +204,10 @@ fn full_import_time_and_memory() {
         let node = place.status()["nodes"][0]["pid"].as_u64().unwrap();
         let mut command = place.tim(&["bulk-import", "history.jsonl"]);
         let command = command.stdout(Stdio::null()).stderr(File::create(at("progress")).unwrap());
-        let (began, mut child) = (Instant::now(), command.spawn().unwrap());
-        let (mut cli_mib, mut imported) = (0, None);
+        let began = Instant::now();
+        let mut child = command.spawn().unwrap();
+        let mut cli_mib = 0;
+        let mut imported = None;
         let progress = || std::fs::read_to_string(at("progress")).unwrap();
         // The command ends by itself, because its requests and retries are bounded.
         while child.try_wait().unwrap().is_none() {
@@ -215,7 +215,8 @@ fn full_import_time_and_memory() {
             imported = imported.or_else(|| progress().contains("Comparing").then(|| began.elapsed()));
             std::thread::sleep(Duration::from_millis(100));
         }
-        let (total, node_mib) = (began.elapsed(), peak_mib(node).unwrap());
+        let total = began.elapsed();
+        let node_mib = peak_mib(node).unwrap();
         assert!(child.wait().unwrap().success(), "{}", progress());
         println!(
             "{messages} messages in 4,500 conversations: imported in {:.1?}, compared by {total:.1?}; peak RSS {cli_mib} MiB (tim), {node_mib} MiB (node)",

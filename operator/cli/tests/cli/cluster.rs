@@ -203,10 +203,8 @@ fn up_creates_manifest_and_restart_starts_each_node_once() {
     crate::common::ensure_node_program();
     let place = Place::empty();
     let up = place.run(&["up", "--detach", "--replicas", "2"]);
-    let (block, progress) = (
-        String::from_utf8_lossy(&up.stdout).into_owned(),
-        String::from_utf8_lossy(&up.stderr).into_owned(),
-    );
+    let block = String::from_utf8_lossy(&up.stdout).into_owned();
+    let progress = String::from_utf8_lossy(&up.stderr).into_owned();
     assert_eq!(up.status.code(), Some(0), "{progress}\n{}", place.logs());
     assert!(
         progress.starts_with("chat.yaml written") && place.file().exists(),

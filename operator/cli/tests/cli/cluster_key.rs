@@ -17,10 +17,8 @@ fn run(place: &Place, arguments: &str, code: i32) -> String {
 #[test]
 fn key_file_is_rotated_only_with_its_root_key() {
     let place = Place::empty();
-    let (file, original) = (
-        place.folder.path().join("cluster.key"),
-        format!("{}=\n", "A".repeat(43)),
-    );
+    let file = place.folder.path().join("cluster.key");
+    let original = format!("{}=\n", "A".repeat(43));
     std::fs::write(&file, &original).unwrap();
     let rotate = |more: &str, code| {
         let said = run(

@@ -13,7 +13,8 @@ const OWN_CRDS: (&str, &str) = (
 
 /// Runs `tim` with stand-ins for kubectl and Helm, which respond from `state` and print each change.
 fn run(arguments: &[&str], state: &[(&str, &str)]) -> String {
-    let (place, package) = (Place::empty(), Path::new(env!("CARGO_MANIFEST_DIR")));
+    let place = Place::empty();
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let tools = place.folder.path();
     for name in ["kubectl", "helm"] {
         // The checkout may lack executable bits. A copy written by this process could be held open by another test's fork.

@@ -500,7 +500,8 @@ fn as_a_plugin_of_kubectl_it_acts_on_kubernetes() {
 #[test]
 fn context_option_never_selects_local_cluster() {
     let place = stopped_cluster();
-    let (instead, selected) = ("kubectl --context prod ", "cannot load the kubeconfig");
+    let instead = "kubectl --context prod ";
+    let selected = "cannot load the kubeconfig";
     for (call, expected) in [
         (&["down", "chat"][..], instead),
         (&["up", "chat.yaml"], instead),

@@ -82,10 +82,8 @@ fn api_server(received: Received) -> Router {
     let pods = [("chat-0", "False"), ("chat-1", "True")].map(|(name, ready)| {
         json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]}})
     });
-    let (core, group) = (
-        "/api/v1/namespaces/default",
-        "/apis/timcluster.io/v1alpha1/namespaces/default",
-    );
+    let core = "/api/v1/namespaces/default";
+    let group = "/apis/timcluster.io/v1alpha1/namespaces/default";
     let fixed = |value: Value| get(move || std::future::ready(Json(value.clone())));
     let forward = |State(received): State<Received>, RawQuery(query): RawQuery, upgrade: WebSocketUpgrade| async move {
         upgrade
@@ -115,7 +113,8 @@ fn api_server(received: Received) -> Router {
 
 /// Runs a command with its own API server, until it ends or a client has reached the pod.
 async fn check(line: &str, expected: &[&str]) {
-    let (received, folder) = (Received::default(), tempfile::tempdir().unwrap());
+    let received = Received::default();
+    let folder = tempfile::tempdir().unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = json!({
         "current-context": "test",

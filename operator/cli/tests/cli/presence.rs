@@ -9,7 +9,8 @@ use tim_test_support::database::{RedisCluster, RedisSentinels};
 #[ignore = "starts processes"]
 fn full_manifest_leads_to_sentinels_and_then_to_a_redis_cluster() {
     ensure_node_program();
-    let (watched, sharded) = (RedisSentinels::start().unwrap(), RedisCluster::start().unwrap());
+    let watched = RedisSentinels::start().unwrap();
+    let sharded = RedisCluster::start().unwrap();
     let place = Place::empty();
     std::fs::write(place.file(), include_str!("../../../../examples/redis.yaml")).unwrap();
     place.edit("redis://:PASSWORD@redis.example:6379", &watched.url());

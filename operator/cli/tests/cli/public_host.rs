@@ -72,7 +72,8 @@ struct Host {
 
 impl Host {
     fn new(domain: &'static str) -> Self {
-        let (state, release) = (Place::empty(), Place::empty());
+        let state = Place::empty();
+        let release = Place::empty();
         let folder = release.folder.path();
         for name in ["bin", "certificate"] {
             std::fs::create_dir(folder.join(name)).unwrap();
@@ -95,7 +96,8 @@ impl Host {
     }
 
     fn start(&self, script: &str) -> Running {
-        let (mut command, folder) = (Command::new("nsenter"), self.release.folder.path());
+        let mut command = Command::new("nsenter");
+        let folder = self.release.folder.path();
         let script = format!("{STAND_INS}\ncd\n{script}");
         command.args([
             "--mount",
@@ -224,7 +226,8 @@ fn exchange(alice: &mut Running, bob: &mut Running, text: &str) {
 }
 
 fn run_two_hosts() {
-    let (a, b) = (Host::new("a.example"), Host::new("b.example"));
+    let a = Host::new("a.example");
+    let b = Host::new("b.example");
     let new_authority = || Authority::new("public", jiff::Timestamp::now()).unwrap();
     connect([&a, &b]);
     let authority = new_authority();
@@ -265,10 +268,8 @@ fn run_two_hosts() {
     assert_eq!(a.await_peers(1), bootstrap);
     exchange(&mut alice, &mut bob, "after the restore");
 
-    let (authority, find) = (
-        new_authority(),
-        "tim network find --as alice --url wss://a.example:443/tim",
-    );
+    let authority = new_authority();
+    let find = "tim network find --as alice --url wss://a.example:443/tim";
     a.issue(&authority);
     b.issue(&authority);
     assert!(b.try_run(find).unwrap_err().contains("certificate"));

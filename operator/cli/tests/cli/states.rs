@@ -217,7 +217,8 @@ impl World {
         (state.enter)(self);
         let changed = Instant::now();
         let mut status = self.place.status();
-        let (mut seen, mut wait) = (Vec::new(), Wait::new());
+        let mut seen = Vec::new();
+        let mut wait = Wait::new();
         while !state.is_told(&status) {
             let fields = ["verdict", "code", "reason", "meaning"];
             seen.push(fields.map(|field| status[field].to_string()).join(" "));

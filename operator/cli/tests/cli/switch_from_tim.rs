@@ -82,7 +82,8 @@ async fn check(url: &str) {
     let (alice, mut events) = log_in(url, "alice", "").await;
     assert_eq!(offline(&alice, &mut events).await, [""; 0]);
     // The IDs that tim gave the two rooms.
-    let (team, lobby) = ("3XMJsv9mswy", "RJ137VDCFK9");
+    let team = "3XMJsv9mswy";
+    let lobby = "RJ137VDCFK9";
     alice.request_rooms().await.unwrap();
     assert_eq!(nodes(&mut events).await.nodelist.unwrap(), [team]);
     let (bob, mut events) = log_in(url, "bob", "").await;
@@ -161,7 +162,8 @@ fn users_of_a_real_tim_keep_their_passwords_friends_rooms_and_history() {
     succeeds(&compare);
 
     let url = succeeds(&["url", "--output", "name"]);
-    let (url, runtime) = (url.trim(), Runtime::new().unwrap());
+    let url = url.trim();
+    let runtime = Runtime::new().unwrap();
     let (ivan, _ivan_events) = wait(&runtime, log_in(url, "ivan", ""));
     let (grace, mut events) = wait(&runtime, log_in(url, "grace", "bank"));
     wait(&runtime, async {

@@ -31,10 +31,8 @@ fn document(place: &Place, name: &str, arguments: &[&str]) -> Value {
 #[ignore = "starts processes"]
 fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
     ensure_node_program();
-    let (old, examples) = (
-        start(),
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/import"),
-    );
+    let old = start();
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/import");
     let imported = document(
         &old,
         "bulk-import",
@@ -121,7 +119,8 @@ fn format_3_imports_whole(place: &Place) {
         lines(&place.folder.path().join(version).join("records.jsonl"))
     };
     assert_eq!(export("3"), lines(&fixture));
-    let (released, newest) = (export("2").concat(), lines(&fixture).concat());
+    let released = export("2").concat();
+    let newest = lines(&fixture).concat();
     for field in [
         "mutedUntil",
         "muteLocked",

@@ -45,7 +45,8 @@ fn read_alive<T>(id: ProcessId, value: impl FnOnce(&Process) -> T) -> Option<T> 
 }
 
 fn read<T>(pid: u32, value: impl FnOnce(&Process) -> T) -> Option<T> {
-    let (pid, own) = (Pid::from_u32(pid), Pid::from_u32(std::process::id()));
+    let pid = Pid::from_u32(pid);
+    let own = Pid::from_u32(std::process::id());
     let mut pids = vec![pid, own];
     pids.dedup();
     let list = || {

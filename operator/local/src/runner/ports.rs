@@ -44,7 +44,8 @@ impl Runner {
 
     /// Assigns a node's ports, and claims those that were chosen.
     pub(super) fn assign_ports(&mut self, cluster: &TimCluster, ordinal: u32) -> Result<Assignment, Report> {
-        let (node, placement) = (self.nodes.get(&ordinal), self.launcher.placement());
+        let node = self.nodes.get(&ordinal);
+        let placement = self.launcher.placement();
         let request = Request {
             cluster,
             client_port: self.launcher.client_port(),

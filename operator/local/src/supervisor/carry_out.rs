@@ -75,7 +75,8 @@ impl Supervisor {
                 leave_control_group,
             } => self.drain(node, uid, *deadline, *leave_control_group).await,
             Action::Undrain { node, uid } => {
-                let (controls, address) = (self.asking()?, self.address_of(node, uid)?);
+                let controls = self.asking()?;
+                let address = self.address_of(node, uid)?;
                 Ok(controls.undrain(node, address).await?)
             }
             Action::DeleteNode { node, uid, reason } => {
@@ -170,7 +171,8 @@ impl Supervisor {
             deadline_ms: deadline.map_or(0, Timestamp::as_millisecond),
             leave_control_group,
         };
-        let (controls, address) = (self.asking()?, self.address_of(node, uid)?);
+        let controls = self.asking()?;
+        let address = self.address_of(node, uid)?;
         Ok(controls.drain(node, address, request).await?)
     }
 

@@ -49,7 +49,8 @@ impl Grants {
             let file = read(path);
             file.content.as_ref().map_or(file.origin, hash)
         };
-        let (admin, accounts) = (&config.admin, &config.accounts);
+        let admin = &config.admin;
+        let accounts = &config.accounts;
         let mut grants = Self::default();
         for token in &admin.tokens {
             grants.add(
@@ -94,7 +95,9 @@ impl Grants {
             }
         }
         for provider in &accounts.providers {
-            let (issuer, client, claims) = (&provider.issuer, &provider.client_id, &provider.required_claims);
+            let issuer = &provider.issuer;
+            let client = &provider.client_id;
+            let claims = &provider.required_claims;
             let grant = Grant::Provider(&provider.tenant, &provider.id);
             grants.add(
                 grant,

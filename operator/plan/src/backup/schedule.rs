@@ -264,7 +264,8 @@ fn overdue(
 /// Returns the positions of the backups that lack the least data, among those that lack less than all newer ones. The first
 /// is the newest whole backup, if there is one. `completed` has the newest first.
 fn fullest(completed: &[&TimBackup]) -> Vec<usize> {
-    let (mut positions, mut least) = (Vec::new(), i64::MAX);
+    let mut positions = Vec::new();
+    let mut least = i64::MAX;
     for (position, backup) in completed.iter().enumerate() {
         let loss = backup.status.as_ref().map_or(0, TimBackupStatus::possible_loss);
         if loss < least && !backup.is_damaged() {

@@ -156,7 +156,8 @@ impl<'a> Assignment<'a> {
         let owner = |piece: usize| self.owners.get(piece).copied();
         let candidates = self.runs(donor).into_iter().filter_map(|run| {
             let (pieces, load) = self.top_of(run, receiver, amount)?;
-            let (below, above) = (pieces.start.checked_sub(1).and_then(owner), owner(pieces.end));
+            let below = pieces.start.checked_sub(1).and_then(owner);
+            let above = owner(pieces.end);
             let new_ranges = i32::from(below == Some(donor))
                 - i32::from(below == Some(receiver))
                 - i32::from(above == Some(receiver));
@@ -218,7 +219,8 @@ impl<'a> Assignment<'a> {
         let mut floors = vec![0.0; self.targets.len()];
         let shares = self.targets.clone();
         for piece in pieces {
-            let (load, owner) = (self.loads[piece], self.owners[piece]);
+            let load = self.loads[piece];
+            let owner = self.owners[piece];
             if active
                 .iter()
                 .all(|database| load <= SETTLED * self.targets[*database])

@@ -88,7 +88,8 @@ impl World {
     fn apply(&mut self, step: &Movement) -> f64 {
         self.map.retain(|range| range.from != step.from);
         if step.kind != Kind::Merge {
-            let (from, database) = (step.from, step.target.clone());
+            let from = step.from;
+            let database = step.target.clone();
             self.map.push(Range { from, database });
             self.map.sort_by_key(|range| range.from);
         }

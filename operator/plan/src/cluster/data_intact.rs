@@ -53,7 +53,8 @@ pub(super) fn condition(observed: &Observed) -> Option<Condition> {
         let update = ConditionUpdate::yes(TYPE, "NoRecentRewind", message);
         return merge(before, vec![update], generation, observed.now).pop();
     };
-    let (time, mut events) = (rewind::time(latest), rewind::events(latest));
+    let time = rewind::time(latest);
+    let mut events = rewind::events(latest);
     if events.chars().count() > EVENTS_CHARACTERS_MAX {
         events = events.chars().take(EVENTS_CHARACTERS_MAX).chain(['…']).collect();
     }

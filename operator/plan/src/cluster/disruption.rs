@@ -120,7 +120,8 @@ fn delete_broken(observed: &Observed, intent: &Intent, blocked: bool, actions: &
     for node in &observed.nodes {
         let stale = facts::is_wanted(intent, node) && node.revision != intent.revision;
         if stale && facts::is_broken(observed, node) && !returns::backs_off(observed, node) {
-            let (node, uid) = (node.name.clone(), node.uid.clone());
+            let uid = node.uid.clone();
+            let node = node.name.clone();
             actions.push(Action::DeleteNode {
                 node,
                 uid,

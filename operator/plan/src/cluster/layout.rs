@@ -239,12 +239,11 @@ fn obstacle(
         if !step.is_history() {
             return Some(waiting_for(&step.name()));
         }
-        let (is_completed, interrupted) = (
-            step.phase() == RepartitionPhase::Completed,
-            was_interrupted(step.object),
-        );
+        let is_completed = step.phase() == RepartitionPhase::Completed;
+        let interrupted = was_interrupted(step.object);
         if !is_completed && !interrupted && step.number >= first_step {
-            let (name, phase) = (step.name(), step.phase().as_str());
+            let name = step.name();
+            let phase = step.phase().as_str();
             let is_balanced = observed.cluster.spec.partitioning.mode.is_balanced();
             let input = if is_balanced {
                 "the weights"
@@ -287,7 +286,8 @@ fn new_step(cluster: &TimCluster, number: i64, movement: &Movement) -> TimRepart
         .defaults
         .filter(|_| movement.moves_data());
     let defaults = defaults.unwrap_or_default();
-    let (rows_per_second, window_seconds) = (defaults.rows_per_second, defaults.rollback_window_seconds);
+    let rows_per_second = defaults.rows_per_second;
+    let window_seconds = defaults.rollback_window_seconds;
     let spec = TimRepartitionSpec {
         cluster_ref: ClusterRef {
             name: cluster.metadata.name.clone().unwrap_or_default(),

@@ -98,7 +98,8 @@ pub(super) fn status(observed: &Observed, before: Option<StorageKeyStatus>) -> O
     let known = |field: fn(StorageKeyStatus) -> u32| before.clone().map(field);
     let active = lowest(|report| report.active).or(known(|before| before.active_generation));
     let completed = lowest(|report| report.completed).or(known(|before| before.completed_generation));
-    let (active, completed) = (active.unwrap_or(0), completed.unwrap_or(0));
+    let active = active.unwrap_or(0);
+    let completed = completed.unwrap_or(0);
     let mut activities = reports(observed).map(|report| report.activity.clone());
     let activity = activities.find(|activity| !activity.is_empty());
     let (phase, message) = match request(observed) {

@@ -53,7 +53,8 @@ impl Wait {
 
 /// Returns `status.waits`, and a report for each wait that is overdue.
 pub(super) fn track(observed: &Observed, intent: &Intent, work: &Work) -> (Vec<WaitStatus>, Vec<Report>) {
-    let (mut statuses, mut overdue) = (Vec::new(), Vec::new());
+    let mut statuses = Vec::new();
+    let mut overdue = Vec::new();
     if intent.deleting || intent.paused {
         return (statuses, overdue);
     }

@@ -94,7 +94,8 @@ fn common_changes_take_the_expected_steps() {
             .map(|(cell, database)| (*cell, (*database).to_owned()))
             .collect()
     };
-    let (one, two) = (map(&[(0, "d0")]), map(&[(0, "d0"), (8, "d1")]));
+    let one = map(&[(0, "d0")]);
+    let two = map(&[(0, "d0"), (8, "d1")]);
     let cases: [(&Map, Map, &[&str]); 5] = [
         (
             &one,

@@ -42,10 +42,8 @@ mod tests {
             let mut items = list.as_array().unwrap().iter();
             items.find(|item| item["name"] == VOLUME).cloned().unwrap()
         };
-        let (volume, mount) = (
-            named(&pod["volumes"]),
-            named(&pod["containers"][0]["volumeMounts"]),
-        );
+        let volume = named(&pod["volumes"]);
+        let mount = named(&pod["containers"][0]["volumeMounts"]);
         assert_eq!(volume["secret"]["secretName"], "keys");
         let file = |key: &str| {
             let mut items = volume["secret"]["items"].as_array().unwrap().iter();

@@ -40,10 +40,8 @@ mod tests {
             let mut items = list.as_array().unwrap().iter();
             items.find(|item| item["name"] == VOLUME).cloned().unwrap()
         };
-        let (volume, mount) = (
-            named(&pod["volumes"]),
-            named(&pod["containers"][0]["volumeMounts"]),
-        );
+        let volume = named(&pod["volumes"]);
+        let mount = named(&pod["containers"][0]["volumeMounts"]);
         let item = &volume["secret"]["items"][0];
         assert_eq!(volume["secret"]["secretName"], "coturn");
         assert_eq!(item["key"], "secret");

@@ -30,7 +30,8 @@ pub(super) fn secret(usage: &Usage<'_>, secrets: &DatabaseSecrets) -> (Value, BT
     let cluster = usage.cluster;
     let previous = secrets.current.get(LIST_FILE).map(|file| parse_list(file));
     let list = usage.list(&previous.unwrap_or_default());
-    let (mut data, mut states) = (SecretData::new(), BTreeMap::new());
+    let mut data = SecretData::new();
+    let mut states = BTreeMap::new();
     for name in &list {
         let (state, files) = files(cluster, name, secrets);
         // Each pod would write to a SQLite file of its own.

@@ -59,10 +59,8 @@ pub(super) mod tests {
             let mut items = list.as_array().unwrap().iter();
             items.find(|item| item["name"] == VOLUME).cloned().unwrap()
         };
-        let (secret, mount) = (
-            &named(&pod["volumes"])["secret"],
-            named(&pod["containers"][0]["volumeMounts"]),
-        );
+        let secret = &named(&pod["volumes"])["secret"];
+        let mount = named(&pod["containers"][0]["volumeMounts"]);
         assert_eq!(
             (&secret["secretName"], &secret["items"][0]["key"]),
             (&json!("cache"), &json!("url"))

@@ -95,7 +95,9 @@ impl Movement {
 
 impl fmt::Display for Movement {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (kind, from, last) = (self.kind.as_str(), self.from, self.until.saturating_sub(1));
+        let kind = self.kind.as_str();
+        let from = self.from;
+        let last = self.until.saturating_sub(1);
         write!(formatter, "{kind}: slots {from} … {last} ")?;
         if self.moves_data() {
             write!(formatter, "move from {} to {}", self.source, self.target)

@@ -613,7 +613,8 @@ fn start_waits_for_the_repair_after_a_rewind() {
         rewind: Some(api::RewindStatus::default()),
         ..NodeReport::default()
     };
-    let (mut reported, mut refused) = (observed(), observed());
+    let mut reported = observed();
+    let mut refused = observed();
     reported.nodes = vec![("chat-0".into(), pending)];
     refused.refusal = Some(("TIM-S170".into(), "the cluster is being repaired".into()));
     for (mut observed, asks) in [(reported, false), (refused, true)] {

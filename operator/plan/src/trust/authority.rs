@@ -198,8 +198,10 @@ impl Authority {
     }
 
     fn judge(&self, cluster_id: &str, holder: &Holder, certificate: &str) -> Result<bool, TrustError> {
-        let (own, leaf) = (first_block(&self.bundle)?, first_block(certificate)?);
-        let (own, leaf) = (parse(&own)?, parse(&leaf)?);
+        let own = first_block(&self.bundle)?;
+        let leaf = first_block(certificate)?;
+        let own = parse(&own)?;
+        let leaf = parse(&leaf)?;
         let own_key = own
             .extensions()
             .iter()

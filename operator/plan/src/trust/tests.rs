@@ -89,7 +89,8 @@ fn certificates_renew_after_two_thirds_of_lifetime() -> anyhow::Result<()> {
 #[test]
 fn keys_are_32_random_bytes_and_never_displayed() -> anyhow::Result<()> {
     use base64::{Engine, engine::general_purpose::STANDARD};
-    let (first, second) = (new_storage_key()?, new_storage_key()?);
+    let first = new_storage_key()?;
+    let second = new_storage_key()?;
     assert_ne!(first, second);
     assert_eq!(STANDARD.decode(first.trim())?.len(), 32);
     let ring: toml::Table = toml::from_str(&new_key_ring()?)?;

@@ -152,7 +152,8 @@ fn shared_secret_is_validated_like_a_node_would() -> anyhow::Result<()> {
         let checked = check_secret(&cluster, Some(&secret), Some(keys.storage.as_bytes()));
         checked.err().map(|report| report.cause().code)
     };
-    let (storage, link) = (keys.storage.as_str(), keys.link.as_str());
+    let storage = keys.storage.as_str();
+    let link = keys.link.as_str();
     assert_eq!(
         problem("storage.key", Some(format!(" {}\r\n", storage.trim()))),
         None
@@ -186,10 +187,8 @@ fn a_different_storage_key_stops_the_rollout_before_any_pod_is_touched() -> anyh
     gain_data_center(&mut observed)?;
     assert!(touches_pods(&observed));
 
-    let (own, other) = (
-        SharedKeys::generate(None)?,
-        SharedKeys::generate(None)?.secret("dc"),
-    );
+    let own = SharedKeys::generate(None)?;
+    let other = SharedKeys::generate(None)?.secret("dc");
     observed.secrets.data_center_problem =
         check_secret(&observed.cluster, Some(&other), Some(own.storage.as_bytes())).err();
     assert!(!touches_pods(&observed));

@@ -8,7 +8,8 @@ use crate::model::{Model, planned_condition};
 
 /// Returns the phases and the reasons of the Events of 40 seconds. Warnings end with `!`.
 fn follow(model: &mut Model) -> [String; 2] {
-    let (mut phases, mut reasons) = (Vec::new(), Vec::new());
+    let mut phases = Vec::new();
+    let mut reasons = Vec::new();
     for _ in 0..40 {
         let before = model.cluster.status.clone().unwrap();
         let after = model.tick(usize::MAX).status;

@@ -299,10 +299,8 @@ fn directory_service_follows_the_node_that_runs_the_directory() {
     let mut observed = running(json!({"network": "example"}));
     assert!(observed.nodes.len() >= 3);
     let last = observed.nodes.len() - 1;
-    let (first, id) = (
-        desired(&observed.cluster, "tim:1", &BTreeMap::new()),
-        ObjectId::new("Service", "chat-directory"),
-    );
+    let first = desired(&observed.cluster, "tim:1", &BTreeMap::new());
+    let id = ObjectId::new("Service", "chat-directory");
     for (is_first_ready, serving, expected) in [
         (true, vec![0], 0),
         (true, vec![], 0),

@@ -162,7 +162,8 @@ fn survive(mut world: World, before: &World, objector: &str, named: &str) {
     world.objector = objector.into();
     world.rest();
     delete_pod(&mut world, 0);
-    let (status, log) = (world.status(), world.model.log.join("\n"));
+    let status = world.status();
+    let log = world.model.log.join("\n");
     let serving = world.model.nodes.iter().filter(|node| serves(node)).count();
     // The key ring admits peers, so it has no copy.
     let waits = named == "Secret chat-cluster";
@@ -210,10 +211,8 @@ fn survive(mut world: World, before: &World, objector: &str, named: &str) {
 fn every_wrong_field_is_named_and_stops_nothing() {
     let table = Table::read();
     let schema = tim_crds::yaml::open_api("TimCluster").unwrap().unwrap();
-    let (fields, rows) = (
-        leaves(&schema["properties"]["spec"], ""),
-        BTreeSet::from_iter(table.fields.keys().cloned()),
-    );
+    let fields = leaves(&schema["properties"]["spec"], "");
+    let rows = BTreeSet::from_iter(table.fields.keys().cloned());
     let unmatched: Vec<_> = fields.symmetric_difference(&rows).collect();
     assert!(
         unmatched.is_empty(),
@@ -229,10 +228,8 @@ fn every_wrong_field_is_named_and_stops_nothing() {
     let worlds = [table.world(false), table.world(true)];
     for (path, row) in &table.fields {
         println!("{path}");
-        let (objector, named) = (
-            row[1].as_str().unwrap(),
-            row.get(2).and_then(Value::as_str).unwrap_or(path),
-        );
+        let objector = row[1].as_str().unwrap();
+        let named = row.get(2).and_then(Value::as_str).unwrap_or(path);
         if objector == "schema" {
             assert!(refusals.contains(named), "{refusals}");
             continue;
@@ -268,7 +265,8 @@ fn every_wrong_or_deleted_secret_is_named_and_stops_nothing() {
     for (name, (_, wrong, objector)) in &table.secrets {
         println!("{name}");
         let before = &worlds[usize::from(name == "vault" || name == "link")];
-        let (mut edited, mut deleted) = (before.clone(), before.clone());
+        let mut edited = before.clone();
+        let mut deleted = before.clone();
         overwrite(&mut edited, name, wrong);
         survive(edited, before, objector, &format!("Secret {name}"));
         // The operator generates that one again.

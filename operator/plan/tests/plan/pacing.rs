@@ -77,10 +77,8 @@ fn a_failed_canary_stops_the_update_until_it_is_reverted_or_promoted() {
         model.edit(|spec| spec.replicas = 4);
         model.run(200);
         assert_eq!((updated(&model), model.nodes.len()), (1, 3), "{cause}");
-        let (stalled, revision) = (
-            condition(&model, "Stalled"),
-            Intent::of(&model.observed()).revision,
-        );
+        let stalled = condition(&model, "Stalled");
+        let revision = Intent::of(&model.observed()).revision;
         assert!(
             stalled.starts_with("True TIM-K122 canary chat-2") && stalled.contains(cause),
             "{stalled}"
@@ -172,7 +170,8 @@ fn min_messages_extends_the_soak_time_until_there_is_traffic() {
 #[test]
 fn each_drain_follows_the_previous_node_by_the_pause() {
     let mut model = updating(json!({"pauseSeconds": 30}));
-    let (mut idle, mut pauses) = (0, Vec::new());
+    let mut idle = 0;
+    let mut pauses = Vec::new();
     for _ in 0..120 {
         let all_serve = model.observed().nodes.iter().all(|node| node.ready);
         let drains = model

@@ -122,7 +122,9 @@ impl Sender<'_> {
         }
         let databases = &self.runtime.databases;
         let records = databases.account_records(self.database, &rows).await?;
-        let (mut done, mut pending, mut outcome) = (Vec::new(), Vec::new(), Ok(()));
+        let mut done = Vec::new();
+        let mut pending = Vec::new();
+        let mut outcome = Ok(());
         for (owed, record) in owed.into_iter().zip(records) {
             match record {
                 Ok(Some(record)) => pending.push((

@@ -81,8 +81,10 @@ pub(crate) async fn serve(
     let until = Slot(request.until_slot);
     let position = Position::decode(&request.position).filter(|position| position.slot < until);
     let mut position = position.ok_or_else(|| Status::invalid_argument("invalid position"))?;
-    let (stage, started) = (position.stage, Instant::now());
-    let (mut pages, mut bytes) = (Vec::new(), 0);
+    let stage = position.stage;
+    let started = Instant::now();
+    let mut pages = Vec::new();
+    let mut bytes = 0;
     loop {
         let read_at = Instant::now();
         let page = runtime.databases.read_snapshot(&position, until).await;

@@ -72,7 +72,8 @@ mod tests {
     #[test]
     fn only_the_lowest_number_founds_and_only_an_empty_cluster_joins() {
         let down = |cause| Link::Down(Report::new(cause, ""));
-        let (id, join) = (Some([7; 16]), Ok(Activation::Join([7; 16])));
+        let id = Some([7; 16]);
+        let join = Ok(Activation::Join([7; 16]));
         let members = config(&[("east", 1, false), ("west", 2, false)]).members;
         for (own, link, holds_data, expected) in [
             (1, up(None, false), false, Ok(Activation::Found)),

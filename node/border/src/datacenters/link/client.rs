@@ -122,7 +122,8 @@ impl BorderLink {
             caller: Some(own.clone()),
         };
         let mut client = LinkClient::new(channel.clone());
-        let (sent, sent_ms) = (Instant::now(), clock::wall_ms());
+        let sent = Instant::now();
+        let sent_ms = clock::wall_ms();
         let reply = timeout(HEARTBEAT_TIMEOUT, client.heartbeat(request)).await;
         let reply = reply.map_err(|_| explain(peer, &io::ErrorKind::TimedOut.into()))?;
         let reply = reply.map_err(|status| report(&peer.name, &status))?.into_inner();
@@ -131,7 +132,8 @@ impl BorderLink {
 
         let server = reply.server.unwrap_or_default();
         if server.number != u32::from(peer.number.0) {
-            let (address, name) = (&peer.address, &peer.name);
+            let address = &peer.address;
+            let name = &peer.name;
             return Err(mismatch(format!(
                 "{address} is data centre number {}, not {name}",
                 server.number
@@ -182,7 +184,8 @@ async fn connect(address: &str, tls: Arc<ClientConfig>) -> io::Result<(Channel, 
 }
 
 fn explain(peer: &Member, error: &io::Error) -> Report {
-    let (name, address) = (&peer.name, &peer.address);
+    let name = &peer.name;
+    let address = &peer.address;
     match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(_)) => {
             let observed =

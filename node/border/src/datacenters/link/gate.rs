@@ -123,7 +123,8 @@ mod tests {
         let config = config(&[("east", 1, false), ("west", 2, false), ("north", 3, true)]);
         let mut topology = record(&config).topology(&config).unwrap();
         let caller = |number, deployment| {
-            let (number, phase) = (DataCenterNumber(number), Phase::Joining);
+            let number = DataCenterNumber(number);
+            let phase = Phase::Joining;
             Some(Verified {
                 number,
                 deployment,

@@ -38,7 +38,8 @@ pub(super) fn verify(
     own: &api::Introduction,
     other: &api::Introduction,
 ) -> Result<Verified, Report> {
-    let (own_name, name) = (&own.name, other.name.escape_debug().take(63).collect::<String>());
+    let own_name = &own.name;
+    let name = other.name.escape_debug().take(63).collect::<String>();
     let differs = |cause: &'static Cause, what| Report::new(cause, format!("{name} and {own_name} {what}"));
     // The account rule is hashed under the storage key, so the key comes first.
     if other.storage_key_check != own.storage_key_check {

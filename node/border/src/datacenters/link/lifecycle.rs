@@ -143,7 +143,8 @@ impl BorderLink {
         &self,
         change: impl FnOnce(&mut Option<Record>) + Send + '_,
     ) -> Result<(), SyncError> {
-        let (runtime, config) = (&self.border.runtime, self.config.load_full());
+        let runtime = &self.border.runtime;
+        let config = self.config.load_full();
         let mut known = self.record.lock().await;
         let copies = Copies::read(&runtime.databases)
             .await

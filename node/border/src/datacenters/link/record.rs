@@ -102,7 +102,8 @@ impl Record {
             Some(own) => format!("is configured as {} (number {})", own.name, own.number),
             None => "has no data_center section".to_owned(),
         };
-        let (name, number) = (&self.name, self.number);
+        let name = &self.name;
+        let number = self.number;
         let observed = format!(
             "the databases belong to data centre {name} (number {number}), but this node {configured}"
         );
@@ -117,7 +118,8 @@ impl Record {
         listed.sort_by_key(|member| member.number);
         let mut conflicts = Vec::new();
         for member in listed {
-            let (name, number) = (&member.name, member.number);
+            let name = &member.name;
+            let number = member.number;
             let namesake = self
                 .members
                 .iter()
@@ -133,7 +135,8 @@ impl Record {
                     conflicts.push(format!("the new member {name} needs a number above {highest}"));
                 }
                 (None, None) => {
-                    let (name, retired) = (name.clone(), member.retired);
+                    let name = name.clone();
+                    let retired = member.retired;
                     self.members.insert(
                         number,
                         Recorded {
@@ -297,7 +300,8 @@ pub(super) mod tests {
             (("south", 2, false), Some("needs a number above 4")),
             (("west", 3, false), None),
         ] {
-            let (mut record, config) = (original.clone(), config(&[("east", 1, false), member]));
+            let mut record = original.clone();
+            let config = config(&[("east", 1, false), member]);
             let reported = record.adopt(&config);
             assert_eq!(reported.is_some(), conflict.is_some(), "{member:?}");
             assert!(
@@ -355,7 +359,8 @@ pub(super) mod tests {
     #[test]
     fn raised_resync_holds_until_a_later_sweep() {
         let mut config = config(&[("east", 1, false)]);
-        let (stale, mut raised) = (record(&config), record(&config));
+        let stale = record(&config);
+        let mut raised = record(&config);
         config.resync = 2;
         raised.adopt(&config);
         assert_eq!(

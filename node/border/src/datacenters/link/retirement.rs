@@ -16,7 +16,8 @@ pub(super) fn adopt(border: &Border, record: &mut Record, config: &DataCenter) -
     if !features.enables(Feature::ReplicatedAttachments) || record.phase() != Phase::Active {
         return record.adopt(config);
     }
-    let (data_centers, mut effective) = (&border.data_centers, config.clone());
+    let data_centers = &border.data_centers;
+    let mut effective = config.clone();
     for member in effective
         .members
         .iter_mut()

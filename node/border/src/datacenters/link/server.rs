@@ -29,10 +29,8 @@ impl BorderLink {
     pub async fn serve(self: Arc<Self>, listener: TcpListener) {
         let budget = self.border.runtime.descriptors.border;
         // Each node of each peer opens one connection, to any node of this data centre.
-        let (link, permits) = (
-            Arc::clone(&self),
-            Arc::new(Semaphore::new(budget.inbound as usize)),
-        );
+        let link = Arc::clone(&self);
+        let permits = Arc::new(Semaphore::new(budget.inbound as usize));
         let incoming = TcpListenerStream::new(listener)
             .map(move |stream| Arc::clone(&link).accept(stream, Arc::clone(&permits)))
             .buffer_unordered(budget.handshakes as usize)

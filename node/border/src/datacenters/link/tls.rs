@@ -70,7 +70,8 @@ impl Tls {
         if !(1..=KEYS_MAX).contains(&keys.len()) {
             return Err(format!("{} keys; expected 1 to {KEYS_MAX}", keys.len()).into());
         }
-        let (mut authorities, mut tickets) = (Vec::new(), SharedTickets::default());
+        let mut authorities = Vec::new();
+        let mut tickets = SharedTickets::default();
         for key in keys {
             let secret = decode(key)?;
             authorities.push(authority(&secret)?);
@@ -80,7 +81,8 @@ impl Tls {
         for authority in &authorities {
             roots.add(authority.der().clone())?;
         }
-        let (roots, key) = (Arc::new(roots), KeyPair::generate_for(&rcgen::PKCS_ED25519)?);
+        let roots = Arc::new(roots);
+        let key = KeyPair::generate_for(&rcgen::PKCS_ED25519)?;
         let certificate =
             CertificateParams::new([SERVER_NAME.to_owned()])?.signed_by(&key, &authorities[0])?;
         let chain = vec![certificate.der().clone()];

@@ -105,7 +105,9 @@ fn accounts_of(submission: &Submission) -> impl Iterator<Item = AccountId> {
 
 /// Returns whether the conversation's ID follows from the event's accounts or room, as far as it still names them.
 fn fits_conversation(submission: &Submission) -> bool {
-    let (conversation, sender, peer) = (submission.conversation, &submission.sender, &submission.peer);
+    let conversation = submission.conversation;
+    let sender = &submission.sender;
+    let peer = &submission.peer;
     let mut writes = submission
         .replicated
         .iter()

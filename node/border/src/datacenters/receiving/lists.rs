@@ -107,7 +107,9 @@ impl Lists {
     }
 
     fn direct(&self, submission: &Submission, entries: &mut Entries) {
-        let (conversation, sender, peer) = (submission.conversation, &submission.sender, &submission.peer);
+        let conversation = submission.conversation;
+        let sender = &submission.sender;
+        let peer = &submission.peer;
         // These ignore the cache, so that a resend refills a database that has lost commits.
         let changes_relation = matches!(
             submission.operation,

@@ -62,7 +62,8 @@ pub(super) async fn run(border: &Border) {
 
 impl Driver<'_> {
     fn tick(&mut self) {
-        let (runtime, topology) = (&self.border.runtime, self.border.data_centers.topology());
+        let runtime = &self.border.runtime;
+        let topology = self.border.data_centers.topology();
         let best = Duty::BorderSessions.owner(&runtime.view.load()).cloned();
         // The view is empty while all nodes drain, and their logouts must still be published.
         let best = best.or(self.gateway.take());
@@ -121,7 +122,8 @@ impl Driver<'_> {
     }
 
     fn import(&mut self, list: &ListId, opened: Vec<Session>, closed: &[SessionId]) {
-        let (name, engine) = (&self.border.runtime.name, &self.border.runtime.engine);
+        let name = &self.border.runtime.name;
+        let engine = &self.border.runtime.engine;
         let generation = engine.next_generation();
         let opened = opened
             .into_iter()
@@ -142,7 +144,8 @@ impl Driver<'_> {
 }
 
 async fn send_all(border: Border, to: Peer, messages: mpsc::Receiver<SessionGossip>) {
-    let (border, to) = (&border, &to);
+    let border = &border;
+    let to = &to;
     let call = |messages: ReceiverStream<SessionGossip>| async move {
         let response = match to {
             Peer::DataCenter(number) => client(border, *number).await?.gossip(messages).await,

@@ -48,7 +48,8 @@ impl Server {
 
 /// Delivers to sessions of this data centre only, so a frame cannot loop. One without recipients is for all its nodes.
 fn deliver(border: &Border, frame: ForwardedFrame) -> Option<()> {
-    let (runtime, content) = (&border.runtime, Arc::new(relayed(frame.content?)?));
+    let runtime = &border.runtime;
+    let content = Arc::new(relayed(frame.content?)?);
     if frame.recipients.is_empty() {
         runtime.broadcast_locally(&content);
     }
@@ -72,7 +73,8 @@ impl Sessions for Server {
     }
 
     async fn forward(&self, request: Request<Streaming<ForwardedFrame>>) -> Result<Response<Closed>, Status> {
-        let (caller, border) = (crate::caller(&request)?, self.0.clone());
+        let caller = crate::caller(&request)?;
+        let border = self.0.clone();
         let mut frames = request.into_inner();
         Ok(respond(async move {
             while let Some(frame) = frames.message().await? {

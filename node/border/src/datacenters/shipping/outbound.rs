@@ -59,7 +59,8 @@ impl Outbound {
             .data_centers
             .channel(self.gateway.peer.number)?;
         let (requests, queue) = mpsc::unbounded_channel();
-        let (events, data_center) = (self.events.0.clone(), self.gateway.peer.name.clone());
+        let events = self.events.0.clone();
+        let data_center = self.gateway.peer.name.clone();
         let reader = tokio::spawn(async move {
             if let Err(status) = read(channel, queue, &events).await {
                 tracing::debug!(data_center, %status, "the replication stream broke");

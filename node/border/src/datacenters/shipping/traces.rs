@@ -30,7 +30,8 @@ pub(super) async fn forward(border: &Border) {
 #[crate::boxed]
 async fn to_gateways(border: &Border, (conversation, key, context): SampledMessage) {
     let runtime = &border.runtime;
-    let (map, view) = (runtime.databases.map(), runtime.view.load_full());
+    let map = runtime.databases.map();
+    let view = runtime.view.load_full();
     let database = &map.range_of_id(&conversation.0).database;
     let mut gateways: BTreeSet<NodeName> = BTreeSet::new();
     for peer in border.data_centers.peers() {

@@ -20,7 +20,9 @@ pub(crate) async fn send(pass: &Pass<'_>, rows: Vec<Owed>) -> Result<Vec<Owed>, 
     };
     let (ids, rows): (Vec<CursorId>, Vec<Owed>) = rows.into_iter().filter_map(with_id).unzip();
     let positions = pass.border.runtime.databases.cursor_positions(&ids).await?;
-    let (mut done, mut sent, mut cursors) = (Vec::new(), Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut sent = Vec::new();
+    let mut cursors = Vec::new();
     for ((id, row), position) in ids.iter().zip(rows).zip(positions) {
         match position {
             Some(position) => {

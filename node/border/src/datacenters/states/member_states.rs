@@ -25,7 +25,9 @@ pub(crate) async fn send(pass: &Pass<'_>, rows: Vec<Owed>) -> Result<Vec<Owed>, 
     };
     let (ids, rows): (Vec<MemberStateId>, Vec<Owed>) = rows.into_iter().filter_map(with_id).unzip();
     let stored = pass.border.runtime.databases.member_states(&ids).await?;
-    let (mut done, mut sent, mut states) = (Vec::new(), Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut sent = Vec::new();
+    let mut states = Vec::new();
     for ((id, row), state) in ids.iter().zip(rows).zip(stored) {
         match state {
             Some(state) => {

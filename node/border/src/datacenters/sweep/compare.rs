@@ -136,7 +136,8 @@ pub(super) async fn mark_unmatched(
 /// Events restore the lists of their accounts, but no event is resent if a list's database lost commits and the
 /// conversation's did not.
 async fn copy_lists(runtime: &Runtime, peer: &Member, from: Slot, until: Slot) -> Result<u64, Report> {
-    let (mut position, mut added) = (Position::at(Stage::Lists, from), 0);
+    let mut position = Position::at(Stage::Lists, from);
+    let mut added = 0;
     while position.is_before(Stage::Lists, until) {
         let pages = transfer::fetch(runtime, peer, &position, until).await?;
         let last = pages.last().ok_or_else(|| unsupported(peer, "no page"))?;

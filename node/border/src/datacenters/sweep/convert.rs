@@ -33,7 +33,8 @@ pub(super) fn range(range: SweepRange) -> Option<Range> {
         SweepKind::Registers => Kind::Registers,
         SweepKind::Cursors => Kind::Cursors,
     };
-    let (from, until) = (Slot(range.from_slot), Slot(range.until_slot));
+    let from = Slot(range.from_slot);
+    let until = Slot(range.until_slot);
     (from < until && until.0 <= SLOT_COUNT).then_some(Range { kind, from, until })
 }
 

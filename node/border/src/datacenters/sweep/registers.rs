@@ -27,7 +27,8 @@ pub(super) async fn repair(
     let mut differing = unmatched(&page.digests, theirs);
     differing.retain(|digest| known.contains(&digest.key));
     differing.shuffle(&mut rand::rng());
-    let (mut n_conversations, mut n_parts) = (0, 0);
+    let mut n_conversations = 0;
+    let mut n_parts = 0;
     for subject in page.subjects(&differing).into_iter().take(CONVERSATIONS_MAX) {
         if let Subject::Conversation(conversation) = subject {
             let sent = send(runtime, peer, conversation).await;
@@ -41,7 +42,8 @@ pub(super) async fn repair(
 /// Returns the number of parts sent. It stops at a failure, or once the peer lacks an event.
 #[crate::boxed]
 async fn send(runtime: &Runtime, peer: &Member, conversation: ConversationId) -> usize {
-    let (mut after, mut sent) = (None, 0);
+    let mut after = None;
+    let mut sent = 0;
     // `Databases` reports the error.
     while let Some(data_centers) = &runtime.data_centers
         && let Ok(page) = runtime.databases.registers(&conversation, after).await

@@ -15,7 +15,8 @@ impl Attempt<'_> {
     /// new host does not.
     #[crate::boxed]
     pub(super) async fn spread_change(&self, former: &[ClusterId]) -> Followers {
-        let (service, network) = (&self.federation.service, &self.federation.network);
+        let service = &self.federation.service;
+        let network = &self.federation.network;
         let databases = &self.federation.runtime.databases;
         let Some(host) = databases
             .host(&self.address)

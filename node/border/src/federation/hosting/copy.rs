@@ -74,7 +74,8 @@ impl Attempt<'_> {
 
     #[crate::boxed]
     pub(super) async fn copy(&self, scope: Scope, members: &[Address]) -> Followers {
-        let (federation, service) = (self.federation, &self.federation.service);
+        let federation = self.federation;
+        let service = &self.federation.service;
         let Some(host) = self.host_in(&[Copying, Active, Leaving]).await? else {
             return Ok(Vec::new());
         };
@@ -137,7 +138,8 @@ impl Attempt<'_> {
     /// This task lasts as long as the room is being copied.
     #[crate::boxed]
     pub(super) async fn accept(&self, room: RoomName) -> Followers {
-        let (scope, members) = (Scope::Room(room), Vec::new());
+        let scope = Scope::Room(room);
+        let members = Vec::new();
         let copy = [Work::Copy { scope, members }.of(self.address)];
         if self
             .federation
@@ -181,7 +183,8 @@ impl Attempt<'_> {
             Scope::Direct(peer) => peer,
             Scope::Room(name) => name.founder,
         };
-        let (mut asked, mut sources) = (Vec::new(), Vec::new());
+        let mut asked = Vec::new();
+        let mut sources = Vec::new();
         let first = [contact];
         for addresses in std::iter::once(&first[..]).chain(named.chunks(SOURCES_MAX)) {
             self.admit_sources(scope, addresses).await?;
@@ -244,7 +247,8 @@ impl Attempt<'_> {
 
     #[crate::boxed]
     async fn try_fetch(&self, cluster: ClusterId, scope: Scope) -> Result<Source, Retry> {
-        let (federation, conversation) = (self.federation, self.conversation(scope));
+        let federation = self.federation;
+        let conversation = self.conversation(scope);
         if cluster == federation.network.id() {
             let log = federation
                 .runtime

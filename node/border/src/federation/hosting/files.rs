@@ -160,7 +160,8 @@ impl Attempt<'_> {
     /// Offers one page, and returns the task's next state.
     #[crate::boxed]
     pub(super) async fn offer_files(&self, pass: &FilesPass) -> Followers {
-        let (service, sender) = (&self.federation.service, self.address.account());
+        let service = &self.federation.service;
+        let sender = self.address.account();
         let host = self.host_in(&[Copying, Active, Leaving]).await?;
         let Some(host) = host.filter(|host| service.addresses.other_host(host) == Some(pass.other)) else {
             return Ok(Vec::new());
@@ -221,7 +222,8 @@ pub(super) async fn answer(
     peer: ClusterId,
     request: OfferFilesRequest,
 ) -> Result<OfferFilesResponse, Status> {
-    let (service, network) = (&federation.service, &federation.network);
+    let service = &federation.service;
+    let network = &federation.network;
     if !is_enabled(federation) {
         return Err(Status::unimplemented(
             "copies of attachments need feature level 3",
@@ -243,7 +245,8 @@ pub(super) async fn answer(
         .charge(peer, request.files.len() / FILES_PER_EVENT, 0)
         .await;
     let awaits_messages = !request.is_final && service.addresses.hosting_state(&host) == Some(Copying);
-    let (sender, mut states) = (address.account(), Vec::new());
+    let sender = address.account();
+    let mut states = Vec::new();
     for file in request.files {
         let conversation = ConversationId(file.conversation[..].try_into().map_err(|_| malformed())?);
         let mid = Some(Mid(file.mid))

@@ -31,7 +31,8 @@ impl Attempt<'_> {
     /// that host and then stores it here.
     #[crate::boxed]
     pub(super) async fn leave(&self, record: &Bytes, is_planned: bool) -> Followers {
-        let (service, network) = (&self.federation.service, &self.federation.network);
+        let service = &self.federation.service;
+        let network = &self.federation.network;
         let Some(host) = self.host_in(&[Leaving]).await? else {
             return Ok(Vec::new());
         };
@@ -54,7 +55,8 @@ impl Attempt<'_> {
         }
         if !is_planned {
             self.restart_offers(other, false).await?;
-            let (record, is_planned) = (record.clone(), true);
+            let record = record.clone();
+            let is_planned = true;
             let handovers = service
                 .addresses
                 .scopes_of(&self.address)
@@ -94,7 +96,8 @@ impl Attempt<'_> {
     /// Finishes when the other host has the conversation's events, and the address's cursors and member state in it.
     #[crate::boxed]
     pub(super) async fn hand_over(&self, scope: Scope) -> Followers {
-        let (federation, conversation) = (self.federation, self.conversation(scope));
+        let federation = self.federation;
+        let conversation = self.conversation(scope);
         let databases = &federation.runtime.databases;
         let host = self.host_in(&[Leaving]).await?;
         let other = host

@@ -44,7 +44,8 @@ impl Attempt<'_> {
         other: ClusterId,
         wants_conversations: bool,
     ) -> Result<Synced, Retry> {
-        let (service, network) = (&self.federation.service, &self.federation.network);
+        let service = &self.federation.service;
+        let network = &self.federation.network;
         let account = service.addresses.shared_account(&self.address).await?;
         let request = SyncAccountRequest {
             record: host.record.bytes().clone(),

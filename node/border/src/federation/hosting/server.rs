@@ -34,10 +34,13 @@ impl Hosting for Handler {
         &self,
         request: Request<SyncAccountRequest>,
     ) -> Result<Response<SyncAccountResponse>, Status> {
-        let (service, network) = (&self.0.service, &self.0.network);
-        let (peer, request) = (caller(&request)?, request.into_inner());
+        let service = &self.0.service;
+        let network = &self.0.network;
+        let peer = caller(&request)?;
+        let request = request.into_inner();
         let record = network.verify(&request.record).map_err(invalid)?;
-        let (address, mut response) = (record.address, SyncAccountResponse::default());
+        let address = record.address;
+        let mut response = SyncAccountResponse::default();
         let stored = |result: Result<Option<Host>, Report>| result.map_err(Error::Storage);
         if stored(service.addresses.current_host(&address).await)?.is_some() {
             network.learn(&record).await?;
@@ -63,7 +66,8 @@ impl Hosting for Handler {
         &self,
         request: Request<OfferFilesRequest>,
     ) -> Result<Response<OfferFilesResponse>, Status> {
-        let (peer, request) = (caller(&request)?, request.into_inner());
+        let peer = caller(&request)?;
+        let request = request.into_inner();
         files::answer(&self.0, peer, request).await.map(Response::new)
     }
 
@@ -71,7 +75,8 @@ impl Hosting for Handler {
         &self,
         request: Request<RequestStatesRequest>,
     ) -> Result<Response<RequestStatesResponse>, Status> {
-        let (peer, request) = (caller(&request)?, request.into_inner());
+        let peer = caller(&request)?;
+        let request = request.into_inner();
         let named = decode_address(&request.address).zip(decode_name(request.conversation.as_ref()));
         let (address, conversation) =
             named.ok_or_else(|| invalid("expected an address and a conversation"))?;
@@ -96,7 +101,8 @@ impl Handler {
         wants_conversations: bool,
         response: &mut SyncAccountResponse,
     ) -> Result<(), Report> {
-        let (service, address) = (&self.0.service, host.record.address);
+        let service = &self.0.service;
+        let address = host.record.address;
         let state = match service.addresses.hosting_state(host) {
             Some(HostingState::Active) => State::Active,
             Some(HostingState::Copying) if service.addresses.has_task(address, &[Kind::Join]).await? => {

@@ -31,7 +31,8 @@ pub(super) async fn all(
     let mut compared = futures::stream::iter(comparisons)
         .map(compare)
         .buffered(CONCURRENCY);
-    let (mut results, mut records_left) = (Vec::new(), RECORDS_MAX);
+    let mut results = Vec::new();
+    let mut records_left = RECORDS_MAX;
     while let Some(result) = compared.next().await {
         let mut result = result.unwrap_or_else(|answer| {
             tracing::debug!(%peer, ?answer, "a conversation is not compared");
@@ -62,7 +63,8 @@ async fn one(
         ..Evidence::default()
     };
     let access = Access::check(federation, peer, claim.conversation, evidence).await?;
-    let (databases, id) = (&federation.runtime.databases, claim.conversation.id());
+    let databases = &federation.runtime.databases;
+    let id = claim.conversation.id();
     let log = databases
         .signed_logs(&[id])
         .await

@@ -67,7 +67,8 @@ async fn verify(
     conversation: Conversation,
     transfers: &[Bytes],
 ) -> (Vec<Event>, Answer) {
-    let (mut events, id) = (Vec::with_capacity(transfers.len()), conversation.id());
+    let mut events = Vec::with_capacity(transfers.len());
+    let id = conversation.id();
     for transfer in transfers {
         let verified = Rules::new(federation.network.scheme(), is_ciphertext).verify(transfer);
         match verified {
@@ -90,7 +91,8 @@ async fn admit(
     events: &[Event],
     reservations: &mut Vec<Reservation>,
 ) -> Result<(Vec<Submission>, Answer), Answer> {
-    let (federation, conversation) = (&shared.federation, claim.conversation);
+    let federation = &shared.federation;
+    let conversation = claim.conversation;
     let admitted = match conversation {
         Conversation::Direct(..) => Vec::new(),
         Conversation::Room(name) => admitted_by(events, name),
@@ -110,7 +112,8 @@ async fn admit(
     {
         return Err(unavailable("the host of a former member has reached its limit"));
     }
-    let (is_new, mut open_requests) = (access.state.head == Seq(0), Vec::new());
+    let is_new = access.state.head == Seq(0);
+    let mut open_requests = Vec::new();
     if is_new {
         let Some(first) = events.first() else {
             return Ok((Vec::new(), Answer::Present));
@@ -228,7 +231,8 @@ async fn count_requests(
     access: &Access,
     [one, other]: [Address; 2],
 ) -> Result<Vec<(Address, usize)>, Answer> {
-    let (federation, mut counts) = (&shared.federation, Vec::new());
+    let federation = &shared.federation;
+    let mut counts = Vec::new();
     for (recipient, requester) in [(one, other), (other, one)] {
         let host = access
             .host(&recipient)
@@ -332,10 +336,8 @@ async fn is_repeated(federation: &Federation, peer: ClusterId, claim: &Claim) ->
     if claim.heads.is_empty() || matches!(claim.conversation, Conversation::Direct(..)) {
         return false;
     }
-    let (databases, wanted) = (
-        &federation.runtime.databases,
-        [(claim.conversation.id(), claim.heads.clone())],
-    );
+    let databases = &federation.runtime.databases;
+    let wanted = [(claim.conversation.id(), claim.heads.clone())];
     if !databases
         .has_events(&wanted)
         .await

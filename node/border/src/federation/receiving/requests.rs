@@ -52,7 +52,8 @@ impl OpenRequests {
         if self.full.contains_key(&recipient) {
             return Ok(MAX_OPEN_REQUESTS);
         }
-        let (mut waiting, mut answered) = (BTreeSet::new(), BTreeSet::new());
+        let mut waiting = BTreeSet::new();
+        let mut answered = BTreeSet::new();
         for known in databases.acquaintances(&recipient.account()).await? {
             if known.awaits_answer() {
                 waiting.insert(known.account);

@@ -49,7 +49,8 @@ pub(super) async fn accept<'a>(
     access: &Access,
     events: &'a [Event],
 ) -> Result<Accepted<'a>, Answer> {
-    let (databases, mut events) = (&federation.runtime.databases, Vec::from_iter(events));
+    let databases = &federation.runtime.databases;
+    let mut events = Vec::from_iter(events);
     let (mut reservations, mut obstacle) = reserve(federation, peer, access, &events).await?;
     if obstacle.is_some() {
         reservations.into_iter().for_each(Reservation::cancel);
@@ -79,7 +80,8 @@ pub(super) async fn accept<'a>(
 ///
 /// If senders here have a budget, nothing is exempt: the other host may have none.
 pub(super) fn is_exempt(federation: &Federation, access: &Access, event: &Event) -> bool {
-    let (origin, host) = (event.header().origin, access.host(&event.header().sender));
+    let origin = event.header().origin;
+    let host = access.host(&event.header().sender);
     federation.runtime.databases.counts_remote_storage()
         && federation.runtime.config.limits.stored_bytes_per_account_max == 0
         && is_hosted_here(federation, host)
@@ -95,7 +97,8 @@ async fn reserve(
     let databases = &federation.runtime.databases;
     let mut reservations = Vec::with_capacity(events.len());
     for event in events {
-        let (payer, transfer) = (Payer::of_event(peer, event.header()), event.transfer());
+        let payer = Payer::of_event(peer, event.header());
+        let transfer = event.transfer();
         // Any holder could withhold a message in this way, so it must be one that only a copy needs, or too old to be
         // owed.
         let is_old = || event.id().mid.timestamp_ns() < clock::wall_ns() - OWED_FOR_NS;

@@ -171,7 +171,8 @@ impl Connection {
                 drop(self.events.send(Event::Failed(id)));
                 continue;
             };
-            let (mut encoded, mut sent) = (Vec::new(), Vec::new());
+            let mut encoded = Vec::new();
+            let mut sent = Vec::new();
             for shipment in shipments {
                 let holders = routes.get(&shipment.conversation).map(|route| &route.holders);
                 // The peer's user may have moved away since the row was routed.

@@ -64,7 +64,8 @@ pub(super) async fn route_states(gateway: &Gateway) {
 /// Routes all rows of one kind, oldest first.
 #[crate::boxed]
 async fn pass(gateway: &Gateway, kind: OwedKind) -> Result<(), Report> {
-    let (queue, mut after) = (gateway.queue(OwedPeer::Router), None);
+    let queue = gateway.queue(OwedPeer::Router);
+    let mut after = None;
     loop {
         let rows = queue.list(kind, OwedOrder::Oldest(after), PAGE_ROWS).await?;
         if rows.is_empty() {
@@ -118,7 +119,8 @@ async fn route(gateway: &Gateway, rows: &[Owed]) -> Result<Vec<Routed>, Report> 
     }
     let conversations = rows.iter().filter_map(|row| conversation_of(&row.subject));
     let routes = gateway.routes.current(conversations.collect()).await?;
-    let (local, mut routed) = (gateway.federation.network.id(), Vec::new());
+    let local = gateway.federation.network.id();
+    let mut routed = Vec::new();
     for row in rows {
         let mut to = match conversation_of(&row.subject).and_then(|id| routes.get(&id)) {
             Some(route) => targets(gateway, row, route).await?,
@@ -140,7 +142,8 @@ fn conversation_of(subject: &Subject) -> Option<ConversationId> {
 }
 
 async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets, Report> {
-    let (network, holders) = (&gateway.federation.network, &route.holders);
+    let network = &gateway.federation.network;
+    let holders = &route.holders;
     let local = network.id();
     let neighbours = || holders.neighbours(local, |cluster| gateway.is_reachable(*cluster));
     let own_hosts = |account| {

@@ -66,10 +66,13 @@ impl Routes {
 
     /// Returns routes with the present members. Only the host records of a room's members may come from the cache.
     pub(super) async fn current(&self, conversations: BTreeSet<ConversationId>) -> Result<Found, Report> {
-        let (databases, ids) = (&self.federation.runtime.databases, Vec::from_iter(conversations));
-        let (mut found, mut outdated) = (Found::new(), Vec::new());
+        let databases = &self.federation.runtime.databases;
+        let ids = Vec::from_iter(conversations);
+        let mut found = Found::new();
+        let mut outdated = Vec::new();
         for (id, state) in ids.iter().zip(databases.conversation_states(&ids).await?) {
-            let (cached, state) = (self.cache.get(id), Arc::new(state));
+            let cached = self.cache.get(id);
+            let state = Arc::new(state);
             let name = cached.as_ref().map(|route| route.holders.conversation);
             let since = members_since(&state);
             match cached.filter(|route| since.is_some() && members_since(&route.state) == since) {

@@ -102,7 +102,8 @@ impl Worker {
 
     #[crate::boxed]
     async fn ship(self: &Arc<Self>, gateway: &Arc<Gateway>) -> Result<(), Report> {
-        let (network, cluster) = (&gateway.federation.network, self.cluster);
+        let network = &gateway.federation.network;
+        let cluster = self.cluster;
         let suspicions = &gateway.federation.runtime.suspicions;
         if let Err(error) = suspicions
             .watch(&dependency(cluster), network.channel(cluster), Result::is_err)
@@ -131,7 +132,8 @@ impl Worker {
             ..Config::default()
         };
         // Numbers are not unique. If a third cluster has the peer's, its events are sent only after the peer misses them.
-        let (own, peer) = (network.id().number(), cluster.number());
+        let own = network.id().number();
+        let peer = cluster.number();
         let shipper = Shipper::new(config, own, peer, Mutations::default(), clock::now());
         let queue = gateway.queue(OwedPeer::Cluster(cluster));
         Box::pin(driver::run(shipper, queue, ClusterLink::new(gateway, self))).await;
@@ -167,7 +169,8 @@ impl Worker {
     /// Returns since when the newest row is owed.
     #[crate::boxed]
     async fn newest_row_ns(&self, gateway: &Gateway) -> Result<Option<i64>, Report> {
-        let (queue, mut newest) = (gateway.queue(OwedPeer::Cluster(self.cluster)), None);
+        let queue = gateway.queue(OwedPeer::Cluster(self.cluster));
+        let mut newest = None;
         for kind in self.job.kinds() {
             let rows = queue.list(*kind, OwedOrder::Newest, 1).await?;
             newest = newest.max(rows.first().map(|row| row.since_ns));

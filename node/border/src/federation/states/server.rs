@@ -39,7 +39,8 @@ impl States for Server {
         &self,
         request: Request<DeviceCursors>,
     ) -> Result<Response<MergeCursorsResponse>, Status> {
-        let (peer, items) = (caller(&request)?, request.into_inner().cursors);
+        let peer = caller(&request)?;
+        let items = request.into_inner().cursors;
         self.charge(peer, items.len()).await?;
         let items = items.into_iter().map(|item| {
             let cursor = item.cursor.filter(|cursor| cursor.heads.len() <= MAX_HEADS)?;
@@ -56,7 +57,8 @@ impl States for Server {
         &self,
         request: Request<MergeMemberStatesRequest>,
     ) -> Result<Response<MergeMemberStatesResponse>, Status> {
-        let (peer, items) = (caller(&request)?, request.into_inner().states);
+        let peer = caller(&request)?;
+        let items = request.into_inner().states;
         self.charge(peer, items.len()).await?;
         let items: Option<Vec<_>> = items.iter().map(member_states::decode).collect();
         let items = items.ok_or_else(|| Status::invalid_argument("a member state is malformed"))?;
@@ -94,7 +96,8 @@ impl Server {
             .map(|one| !matches!(one, Verdict::Retry))
             .collect();
         let devices = databases.device_lists(&accounts).await?;
-        let (mut indexes, mut accepted) = (Vec::new(), Vec::new());
+        let mut indexes = Vec::new();
+        let mut accepted = Vec::new();
         for (index, (mut cursor, device)) in items.into_iter().enumerate() {
             if let Verdict::Merge(Role::OtherHost, _) = verdicts[index]
                 && let Some(class) = local_class(&devices[index], cursor.id.class, &device)
@@ -124,7 +127,8 @@ impl Server {
             .iter()
             .map(|one| !matches!(one, Verdict::Retry))
             .collect();
-        let (mut chats, mut accepted) = (Vec::new(), Vec::new());
+        let mut chats = Vec::new();
+        let mut accepted = Vec::new();
         for (index, ((id, state), verdict)) in items.into_iter().zip(verdicts).enumerate() {
             if let Verdict::Merge(role, chat) = verdict
                 && let Some(state) = role.share(state)
@@ -180,10 +184,8 @@ impl Server {
         let Some(addresses) = accounts.iter().map(Address::of).collect::<Option<Vec<_>>>() else {
             return Ok(accounts.iter().map(|_| Verdict::Discard).collect());
         };
-        let (hosts, logs) = (
-            databases.hosts(&addresses).await?,
-            databases.signed_logs(conversations).await?,
-        );
+        let hosts = databases.hosts(&addresses).await?;
+        let logs = databases.signed_logs(conversations).await?;
         let mut verdicts = Vec::new();
         for (index, (host, log)) in hosts.into_iter().zip(logs).enumerate() {
             let address = addresses[index];

@@ -24,7 +24,8 @@ impl Cipher {
         let peer = UnparsedPublicKey::new(&ECDH_P256, BASE64_STANDARD.decode(peer_key).ok()?);
         let extract = |shared: &[u8]| Ok(Salt::new(HKDF_SHA256, &[]).extract(shared));
         let secret = agree(private, peer, (), extract).ok()?;
-        let (info, mut key) = (format!("timcluster.call {id}"), [0; 32]);
+        let info = format!("timcluster.call {id}");
+        let mut key = [0; 32];
         secret
             .expand(&[info.as_bytes()], HKDF_SHA256)
             .ok()?
@@ -42,7 +43,8 @@ impl Cipher {
     }
 
     pub(super) fn decrypt(&self, from_caller: bool, number: u32, data: &str) -> Option<Vec<u8>> {
-        let (mut bytes, nonce) = (BASE64_STANDARD.decode(data).ok()?, nonce(from_caller, number));
+        let mut bytes = BASE64_STANDARD.decode(data).ok()?;
+        let nonce = nonce(from_caller, number);
         let plain = self.0.open_in_place(nonce, Aad::empty(), &mut bytes).ok()?;
         Some(plain.to_vec())
     }

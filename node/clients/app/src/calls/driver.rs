@@ -95,10 +95,12 @@ impl Driver {
             ));
         }
         progress.sent += 1;
-        let (to, number) = (call.peer_key.clone().unwrap_or_default(), progress.sent);
+        let to = call.peer_key.clone().unwrap_or_default();
+        let number = progress.sent;
         let data = cipher.encrypt(call.outgoing, number, text);
         let data = data.ok_or_else(|| Error::unavailable("cannot encrypt the signals"))?;
-        let (id, body) = (call.id.clone(), Body::Media { to, number, data });
+        let id = call.id.clone();
+        let body = Body::Media { to, number, data };
         let queued = self.queue.try_send((call.peer.clone(), Signal { id, body }));
         queued.map_err(|_| Error::unavailable("too many signals are waiting"))
     }
@@ -205,7 +207,8 @@ impl Driver {
     pub(super) async fn send_queued(&self, mut queue: mpsc::Receiver<Queued>) {
         let mut invitation = None;
         while let Some((peer, signal)) = queue.recv().await {
-            let (id, give_up) = (tim_client::new_message_id(), Instant::now() + SEND_TIMEOUT);
+            let id = tim_client::new_message_id();
+            let give_up = Instant::now() + SEND_TIMEOUT;
             let outcome = loop {
                 let outcome = match self.core.link() {
                     Ok(link) => link.send_signal((&peer, &signal, id), &mut invitation).await,

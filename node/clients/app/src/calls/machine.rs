@@ -82,7 +82,8 @@ struct Step {
 
 impl Step {
     fn send(&mut self, peer: &str, id: &str, body: Body) {
-        let (peer, id) = (peer.to_owned(), id.to_owned());
+        let peer = peer.to_owned();
+        let id = id.to_owned();
         let signal = Signal { id, body };
         self.effects.push(Effect::Send { peer, signal });
     }
@@ -104,7 +105,8 @@ impl Machine {
     /// An input that does not fit the phase has no effect.
     pub(super) fn apply(&mut self, input: Input, now: i64) -> Vec<Effect> {
         let effects = Vec::new();
-        let (mut step, is_idle) = (Step { now, effects }, self.active().is_none());
+        let mut step = Step { now, effects };
+        let is_idle = self.active().is_none();
         match input {
             Input::Signal {
                 peer,
@@ -155,7 +157,8 @@ impl Machine {
         self.seen.truncate(SEEN_MAX);
         if let Some(current) = self.active() {
             if current.peer != call.peer || current.phase == Phase::Connected {
-                let (reason, key) = (CallEnd::Busy, None);
+                let reason = CallEnd::Busy;
+                let key = None;
                 step.send(&call.peer, &call.id, Body::End { reason, key });
                 return;
             }

@@ -128,11 +128,9 @@ impl Signal {
         } else {
             "Voice call"
         };
-        let (hours, minutes, seconds) = (
-            record.seconds / 3600,
-            record.seconds / 60 % 60,
-            record.seconds % 60,
-        );
+        let hours = record.seconds / 3600;
+        let minutes = record.seconds / 60 % 60;
+        let seconds = record.seconds % 60;
         Some(match record.outcome {
             None => name.to_owned(),
             Some(CallOutcome::Completed) if hours > 0 => {

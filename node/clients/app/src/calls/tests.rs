@@ -21,7 +21,8 @@ fn vectors(name: &str) -> Value {
 #[test]
 fn calls_follow_the_shared_vectors() {
     for case in vectors("cases").as_array().unwrap() {
-        let (mut machine, mut now) = (Machine::default(), 0);
+        let mut machine = Machine::default();
+        let mut now = 0;
         for step in case["steps"].as_array().unwrap() {
             now = step["at"].as_i64().unwrap_or(now);
             let effects = machine.apply(from_value(step["input"].clone()).unwrap(), now);

@@ -94,7 +94,8 @@ impl Link {
         (peer, signal, id): (&str, &Signal, i64),
         invitation: &mut Option<Invitation>,
     ) -> Result<()> {
-        let (chat, od_type) = (Chat::Peer(peer.to_owned()), signal.od_type());
+        let chat = Chat::Peer(peer.to_owned());
+        let od_type = signal.od_type();
         let rewind_epoch = self.client().rewind_epoch();
         let (kind, target) = match (od_type, invitation.as_ref()) {
             (NORMAL, _) => (Kind::Message, None),
@@ -142,7 +143,8 @@ impl Link {
             protection,
             ..Item::default()
         };
-        let (conversation, is_hidden) = (ConversationId::from(chat), false);
+        let conversation = ConversationId::from(chat);
+        let is_hidden = false;
         let store = move |state: &mut State| match target {
             Some(_) => state.apply(&conversation, Input::Edit(mid, item)),
             None => state.deliver(&conversation, Message { mid, item, is_hidden }),

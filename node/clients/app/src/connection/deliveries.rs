@@ -44,14 +44,17 @@ impl Link {
         self.client().request_offline().await?;
         let mut growing = GrowingMessages::default();
         loop {
-            let (mut batch, mut changes, mut ended) = (Vec::new(), Vec::new(), None);
+            let mut batch = Vec::new();
+            let mut changes = Vec::new();
+            let mut ended = None;
             tokio::select! {
                 event = events.next() => batch.push(event.ok_or_else(|| Error::unavailable("disconnected"))?),
                 silent = growing.expired() => changes.extend(silent.into_iter().map(|key| Change::Stream(key, None))),
             }
             self.received.send_if_modified(|()| !batch.is_empty());
             batch.extend(std::iter::from_fn(|| events.try_next()).take(BATCH_MAX));
-            let (mut confirmations, mut is_caught_up) = (Vec::new(), false);
+            let mut confirmations = Vec::new();
+            let mut is_caught_up = false;
             for event in batch {
                 for key in growing.apply(self.client(), &event) {
                     let text = growing.get(&key).map(|message| {
@@ -135,8 +138,9 @@ impl Link {
     where
         F: Future<Output = Result<(), SendError>> + Send + 'static,
     {
-        let (link, send, (done, responses)) =
-            (Arc::clone(self), send(self.client().clone()), oneshot::channel());
+        let link = Arc::clone(self);
+        let send = send(self.client().clone());
+        let (done, responses) = oneshot::channel();
         // In a task, because a request without its end marker would take the next one's responses.
         let sent = tokio::spawn(async move {
             let _sending = link.exchanging.lock().await;
@@ -190,7 +194,8 @@ async fn outcome(responses: oneshot::Receiver<Vec<Event>>) -> Result<Vec<Event>>
         if let Event::Ack(ack) = event
             && let Some(error) = ack.error.as_ref().filter(|_| !ack.ok)
         {
-            let (number, info) = (error.code.unwrap_or(0), error.info.clone().unwrap_or_default());
+            let number = error.code.unwrap_or(0);
+            let info = error.info.clone().unwrap_or_default();
             return Err(Rejection { number, info }.into());
         }
     }
@@ -300,7 +305,8 @@ fn apply_update(state: &mut State, update: Update) -> Result<()> {
             }
         }
         Update::Typing { chat, account } => {
-            let (live, now) = (state.live.entry(chat.into()).or_default(), Instant::now());
+            let live = state.live.entry(chat.into()).or_default();
+            let now = Instant::now();
             live.typing.retain(|_, until| *until > now);
             live.typing.insert(account, now + TYPING);
             live.changed.send_replace(());

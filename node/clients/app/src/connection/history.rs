@@ -51,7 +51,8 @@ impl Link {
     /// Replaces one page of the stored messages that predate the revision. Deleting them instead would discard the first
     /// messages of every new conversation, and all of them at the first login with a new credential.
     pub(super) async fn reload(&self, id: &ConversationId) -> Result<()> {
-        let (_requesting, name) = (self.lock_request(id).await?, id.clone());
+        let _requesting = self.lock_request(id).await?;
+        let name = id.clone();
         let start = move |state: &mut State| {
             for (start, end) in state.edit(&name)?.timeline.gaps.clone().into_iter().rev() {
                 if let Some(newest) = state.messages(&name).range(start..=end, 1)?.pop() {
@@ -105,7 +106,9 @@ impl Link {
 
     #[tim_macros::boxed]
     pub(crate) async fn load_pins(&self, id: &ConversationId) -> Result<()> {
-        let (chat, _requesting, name) = (id.chat()?, self.lock_request(id).await?, id.clone());
+        let chat = id.chat()?;
+        let _requesting = self.lock_request(id).await?;
+        let name = id.clone();
         let start = move |state: &mut State| {
             state.live.entry(name).or_default().are_pins_stale = false;
             Ok(())

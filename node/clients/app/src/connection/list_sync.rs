@@ -69,7 +69,8 @@ impl Link {
                 }
                 page => page?,
             };
-            let (more, is_partial) = (page.more == Some(true), page.partial == Some(true));
+            let more = page.more == Some(true);
+            let is_partial = page.partial == Some(true);
             self.shared.write(|state| apply_page(state, page)).await?;
             match (more, is_partial) {
                 (true, _) => {}
@@ -223,10 +224,8 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
 fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) -> Result<()> {
     // The page may predate a delivery, whose prediction it then replaces.
     state.is_list_stale |= state.delivered_since_sync.contains(id);
-    let (markers, mut old) = (
-        Markers::of_complete(entry),
-        state.edit(id)?.listed.take().unwrap_or_default(),
-    );
+    let markers = Markers::of_complete(entry);
+    let mut old = state.edit(id)?.listed.take().unwrap_or_default();
     let is_outdated = match markers.revision {
         Revision::Known(revision) => old.revision.replace(revision.clone()) != Some(revision),
         Revision::Empty => {

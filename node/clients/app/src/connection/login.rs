@@ -101,7 +101,8 @@ impl Core {
             .fold(self.login_options.clone(), MessengerOptions::credential);
         let (encryption, events) = Encryption::connect(options, messenger, self.device().await?).await?;
         let client = encryption.client();
-        let (account, epoch) = (client.node().to_owned(), client.rewind_epoch());
+        let account = client.node().to_owned();
+        let epoch = client.rewind_epoch();
         self.shared
             .write(move |state| log_in(state, account, epoch))
             .await?;
@@ -142,7 +143,8 @@ impl Core {
             state.logins += 1;
             Ok((device_state(state)?, state.logins))
         };
-        let ((device, login), state) = (self.shared.with(load).await?, Arc::downgrade(&self.shared.state));
+        let (device, login) = self.shared.with(load).await?;
+        let state = Arc::downgrade(&self.shared.state);
         Ok(DeviceStore::with_storage(device, move |json| {
             let state = state.upgrade().ok_or_else(|| io::Error::other(Error::Closed))?;
             let state = state.blocking_lock();

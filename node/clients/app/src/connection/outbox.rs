@@ -42,10 +42,8 @@ impl Link {
         let Some((unsent, newest)) = self.shared.write(first).await? else {
             return Ok(());
         };
-        let (message_id, had_upload) = (
-            unsent.item.id,
-            unsent.attempt.as_ref().is_some_and(|it| it.upload.is_some()),
-        );
+        let message_id = unsent.item.id;
+        let had_upload = unsent.attempt.as_ref().is_some_and(|it| it.upload.is_some());
         let is_encrypted = unsent.must_encrypt;
         match self.send(id, unsent, newest).await {
             Err(error @ (Error::Unavailable { .. } | Error::DiskFull | Error::StoreDamaged { .. })) => {
@@ -114,9 +112,11 @@ impl Link {
         attempt: Attempt,
         is_resend: bool,
     ) -> Result<()> {
-        let (chat, is_encrypted) = (id.chat()?, attempt.is_encrypted);
+        let chat = id.chat()?;
+        let is_encrypted = attempt.is_encrypted;
         let _requesting = self.lock_request(id).await?;
-        let (saved, reply_to) = (Some(attempt.clone()), attempt.reply_to);
+        let saved = Some(attempt.clone());
+        let reply_to = attempt.reply_to;
         let current = self
             .change(id, unsent.item.id, |unsent| {
                 unsent.attempt = saved;
@@ -236,7 +236,8 @@ impl Link {
         attempt: Attempt,
         original: Option<TimMessage>,
     ) -> Result<Item> {
-        let (item, text) = (&unsent.item, unsent.item.text.as_deref().unwrap_or_default());
+        let item = &unsent.item;
+        let text = unsent.item.text.as_deref().unwrap_or_default();
         let mut content = match unsent.action {
             Action::Edit(_) => {
                 let original =

@@ -39,7 +39,8 @@ impl Link {
     /// Fetches and stores profiles. An account that does not exist gets an empty one.
     pub(crate) async fn load_profiles(self: &Arc<Self>, accounts: &[String]) -> Result<()> {
         for accounts in accounts.chunks(PROFILES_PER_REQUEST) {
-            let (accounts, requested) = (accounts.to_vec(), accounts.to_vec());
+            let requested = accounts.to_vec();
+            let accounts = accounts.to_vec();
             let responses = self.exchange(|client| async move {
                 let accounts: Vec<&str> = requested.iter().map(String::as_str).collect();
                 client.request_profiles(&accounts).await

@@ -106,11 +106,13 @@ impl Link {
     ) -> Result<bool> {
         let name = id.clone();
         let start = move |state: &mut State| {
-            let (live, percent) = (state.live.entry(name).or_default(), Arc::<AtomicU8>::default());
+            let live = state.live.entry(name).or_default();
+            let percent = Arc::<AtomicU8>::default();
             live.upload = Some((message_id, Arc::clone(&percent)));
             Ok((state.store.files_directory(), live.changed.clone(), percent))
         };
-        let ((directory, changed, percent), upload) = (self.shared.with(start).await?, reservation.upload());
+        let (directory, changed, percent) = self.shared.with(start).await?;
+        let upload = reservation.upload();
         let progress = |sent: u64| {
             let new = (sent.saturating_mul(100) / upload.size.unsigned_abs().max(1)).min(100) as u8;
             changed.send_if_modified(|()| percent.swap(new, Ordering::Relaxed) != new);
@@ -155,7 +157,9 @@ impl Link {
 
     /// Takes a copy of a file that version 0.4.0 has queued.
     async fn copy_original(&self, id: &ConversationId, unsent: &Unsent, path: &str) -> Result<()> {
-        let (id, message_id, queued) = (id.clone(), unsent.item.id, unsent.item.attachment.clone());
+        let id = id.clone();
+        let message_id = unsent.item.id;
+        let queued = unsent.item.attachment.clone();
         let (media_type, size) = queued
             .map(|file| (file.media_type, file.size))
             .unwrap_or_default();

@@ -80,7 +80,8 @@ impl Messenger {
 
     /// Changes the password, which logs out the account's other devices.
     pub async fn change_password(&self, old_password: String, new_password: String) -> Result<()> {
-        let (link, new) = (self.core.link()?, new_password.clone());
+        let link = self.core.link()?;
+        let new = new_password.clone();
         link.exchange(|client| async move { client.change_password(&old_password, &new).await })
             .await?;
         let name = self
@@ -109,7 +110,8 @@ impl Messenger {
     /// Within five minutes of a sign-on with `reauthenticate`, the password can be empty.
     #[cfg_attr(feature = "uniffi", uniffi::method(default(name = None)))]
     pub async fn delete_account(&self, password: String, name: Option<String>) -> Result<()> {
-        let (mut task, link) = (self.task.lock().await, self.core.link()?);
+        let mut task = self.task.lock().await;
+        let link = self.core.link()?;
         let load = |State { account, .. }: &mut State| {
             Ok(name
                 .or(account.name.clone())
@@ -166,7 +168,8 @@ struct UndoLogout<'a> {
 impl Drop for UndoLogout<'_> {
     fn drop(&mut self) {
         let Some(mut task) = self.task.take() else { return };
-        let (core, was_suspended) = (Arc::clone(&self.messenger.core), self.was_suspended);
+        let core = Arc::clone(&self.messenger.core);
+        let was_suspended = self.was_suspended;
         self.messenger.runtime.spawn(async move {
             suspend(&core, &mut task).await;
             core.is_fetching.store(false, Ordering::Relaxed);

@@ -160,7 +160,8 @@ impl Messenger {
 
     /// Clears a conversation's history for this account on all its devices, and hides it until its next message.
     pub async fn delete_conversation(&self, conversation: ConversationId) -> Result<()> {
-        let (link, chat) = (self.core.link()?, conversation.chat()?);
+        let link = self.core.link()?;
+        let chat = conversation.chat()?;
         let newest = link.client().history_page(&chat, None, 1).await?.messages.pop();
         let mid = newest.and_then(|entry| entry.message.mid);
         if let Some(mid) = mid {

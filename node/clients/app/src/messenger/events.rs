@@ -85,7 +85,8 @@ impl Messenger {
 impl Messenger {
     /// Returns nothing if values were dropped.
     async fn receive<T: Clone>(&self, values: &Mutex<broadcast::Receiver<T>>) -> Result<Option<T>> {
-        let (mut values, mut is_closed) = (values.lock().await, self.is_closed.subscribe());
+        let mut values = values.lock().await;
+        let mut is_closed = self.is_closed.subscribe();
         tokio::select! {
             value = values.recv() => match value {
                 Err(RecvError::Closed) => Err(Error::Closed),

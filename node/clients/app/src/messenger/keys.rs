@@ -29,11 +29,9 @@ impl Messenger {
 
     /// Creates the account's identity from a recovery key, or adds this device to the identity that the key has created.
     pub async fn set_up_encryption(&self, recovery_key: String) -> Result<()> {
-        let (link, key, name) = (
-            self.core.link()?,
-            recovery_key.parse()?,
-            &self.core.config.device_name,
-        );
+        let link = self.core.link()?;
+        let key = recovery_key.parse()?;
+        let name = &self.core.config.device_name;
         let mut device = link.encryption.device().await;
         match device.sync().await? {
             Status::NotSetUp => device.create(&key, name).await?,
@@ -48,7 +46,8 @@ impl Messenger {
     ///
     /// Other devices need the new key, and contacts must accept the change. Only history that a device could read stays readable.
     pub async fn reset_encryption(&self, recovery_key: String) -> Result<()> {
-        let (link, key) = (self.core.link()?, recovery_key.parse()?);
+        let link = self.core.link()?;
+        let key = recovery_key.parse()?;
         let mut device = link.encryption.device().await;
         device.reset(&key, &self.core.config.device_name).await?;
         self.core.shared.write(State::verify_again).await
@@ -108,7 +107,8 @@ impl Messenger {
 
     /// Logs another device out, and stops it from reading later messages.
     pub async fn remove_encryption_device(&self, recovery_key: String, id: String) -> Result<()> {
-        let (link, key) = (self.core.link()?, recovery_key.parse()?);
+        let link = self.core.link()?;
+        let key = recovery_key.parse()?;
         let mut device = link.encryption.device().await;
         Ok(device.remove_device(&key, &id).await?)
     }

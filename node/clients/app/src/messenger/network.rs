@@ -101,7 +101,8 @@ impl Messenger {
         mode: JoinMode,
         known: Option<String>,
     ) -> Result<Network> {
-        let (link, key) = (self.core.link()?, recovery_key.parse()?);
+        let link = self.core.link()?;
+        let key = recovery_key.parse()?;
         let mode = match mode {
             JoinMode::New => network::JoinMode::New,
             JoinMode::Add => network::JoinMode::Add,
@@ -117,7 +118,8 @@ impl Messenger {
 
     /// Starts to hand this account's address over to its other host. It is done when `network` has no state.
     pub async fn leave_network(&self, recovery_key: String) -> Result<Network> {
-        let (link, key) = (self.core.link()?, recovery_key.parse()?);
+        let link = self.core.link()?;
+        let key = recovery_key.parse()?;
         Ok(convert(link.client().leave_network(&key).await?))
     }
 }

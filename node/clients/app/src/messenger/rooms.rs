@@ -202,7 +202,8 @@ impl Messenger {
 
     /// Stops a member from sending for some time. 0 ends the mute.
     pub async fn mute_member(&self, room: String, account: String, seconds: u32) -> Result<()> {
-        let (link, duration) = (self.core.link()?, Duration::from_secs(seconds.into()));
+        let link = self.core.link()?;
+        let duration = Duration::from_secs(seconds.into());
         Ok(link.client().mute_member(&room, &account, duration).await?)
     }
 

@@ -55,7 +55,8 @@ impl Messenger {
                 .into_iter()
                 .skip(offset as usize)
             {
-                let (conversation, item) = (id.clone(), state.messages(id).get(mid)?.map(media::decode));
+                let conversation = id.clone();
+                let item = state.messages(id).get(mid)?.map(media::decode);
                 found.extend(item.map(|item| Found { conversation, item }));
             }
             Ok(found)
@@ -77,10 +78,12 @@ fn newest<'a>(state: &State, ids: &[&'a ConversationId], text: &str, count: usiz
             .chain(item.attachment.map(|file| file.name))
             .any(|field| field.contains(text))
     };
-    let (mut best, _snapshot) = (BinaryHeap::<Match<'_>>::new(), state.store.snapshot()?);
+    let mut best = BinaryHeap::<Match<'_>>::new();
+    let _snapshot = state.store.snapshot()?;
     for id in ids {
         let oldest = best.peek().filter(|_| best.len() == count);
-        let (messages, since) = (state.messages(id), oldest.map_or(0, |oldest| oldest.0.0));
+        let messages = state.messages(id);
+        let since = oldest.map_or(0, |oldest| oldest.0.0);
         for (timestamp, mid) in state.store.find(messages.scope, &words, since)?.into_iter().rev() {
             let found = Reverse((timestamp, mid, *id));
             let is_newer = best.len() < count || Some(&found) < best.peek();

@@ -89,7 +89,8 @@ impl Shared {
     fn transact<T>(&self, state: &mut State, work: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
         let account = state.account.clone();
         let result = state.store.execute("BEGIN").and_then(|()| {
-            let (value, has_list_changed) = (work(state)?, state.persist()?);
+            let value = work(state)?;
+            let has_list_changed = state.persist()?;
             state.store_events()?;
             if state.account != account {
                 state
@@ -99,7 +100,8 @@ impl Shared {
             state.store.execute("COMMIT")?;
             Ok((value, has_list_changed))
         });
-        let (undo, events) = (std::mem::take(&mut state.undo), std::mem::take(&mut state.events));
+        let undo = std::mem::take(&mut state.undo);
+        let events = std::mem::take(&mut state.events);
         let is_list_stale = std::mem::take(&mut state.is_list_stale);
         let (value, has_list_changed) = match result {
             Ok(committed) => committed,

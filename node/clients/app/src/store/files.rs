@@ -51,7 +51,8 @@ impl LocalFile {
     }
 
     pub(crate) async fn decrypt(&self, directory: &Path, mut output: impl AsyncWrite + Unpin) -> Result<()> {
-        let (mut file, mut decryptor) = (self.ciphertext(directory).await?, FileDecryptor::new(&self.key));
+        let mut file = self.ciphertext(directory).await?;
+        let mut decryptor = FileDecryptor::new(&self.key);
         let damaged = |_| std::io::Error::other("the copy of an attachment is damaged");
         let mut buffer = vec![0; BUFFER_BYTES];
         while let length @ 1.. = file.read(&mut buffer).await? {
@@ -94,8 +95,10 @@ impl NewFile {
             let name = format!("{:032x}", rand::random::<u128>());
             fs::create_dir_all(&directory)?;
             let partial = Partial::beside(&directory.join(&name));
-            let (mut input, mut output) = (File::open(&source)?, private_file(&partial.0)?);
-            let (mut encryptor, mut buffer) = (FileEncryptor::new(), vec![0; BUFFER_BYTES]);
+            let mut input = File::open(&source)?;
+            let mut output = private_file(&partial.0)?;
+            let mut encryptor = FileEncryptor::new();
+            let mut buffer = vec![0; BUFFER_BYTES];
             while let length @ 1.. = input.read(&mut buffer)? {
                 output.write_all(&encryptor.push(&buffer[..length]))?;
             }
@@ -143,7 +146,8 @@ impl Store {
 
     /// Caches the file of a stored message, or marks it as used.
     pub(crate) fn cache(&self, scope: Scope, mid: i64, item: &Item, file: LocalFile) -> Result<()> {
-        let (version, used_at) = ((item.id, item.edited_at), crate::timeline::now());
+        let version = (item.id, item.edited_at);
+        let used_at = crate::timeline::now();
         self.put(
             Kind::Media,
             scope,

@@ -51,7 +51,8 @@ impl Store {
             text.replace('\n', " ")
         );
         let (start, row) = self.index_row(scope, mid)?.unwrap_or_default();
-        let (mut lines, new): (Vec<_>, _) = (lines(&row).collect(), new.as_bytes());
+        let mut lines: Vec<_> = lines(&row).collect();
+        let new = new.as_bytes();
         match lines.binary_search_by_key(&new.get(..DIGITS), |line| line.get(..DIGITS)) {
             Ok(index) if lines[index] == new => return Ok(()),
             Ok(index) => lines[index] = new,
@@ -91,7 +92,8 @@ impl Store {
     /// Returns the timestamp and `mid` of the messages that have all words, unless they are older than `since`.
     pub(crate) fn find(&self, scope: Scope, words: &[Finder<'_>], since: i64) -> Result<Vec<(i64, i64)>> {
         let has_words = |text: &[u8]| words.iter().all(|word| word.find(text).is_some());
-        let (mut found, since) = (Vec::new(), format!("{since:016x}"));
+        let mut found = Vec::new();
+        let since = format!("{since:016x}");
         self.scan(Kind::Index, "AND scope = ?", params![scope.0], |_, row| {
             for line in lines(if has_words(&row) { &row } else { &[] }) {
                 if line.get(DIGITS + 1..) >= Some(since.as_bytes())

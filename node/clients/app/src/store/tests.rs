@@ -35,7 +35,8 @@ fn shared(config: &Config) -> Arc<Shared> {
 }
 
 fn deliver(state: &mut State, id: &ConversationId, mid: i64, text: String) -> Result<()> {
-    let (sender, text) = ("secret-sender".to_owned(), Some(text));
+    let sender = "secret-sender".to_owned();
+    let text = Some(text);
     let item = Item {
         sender,
         id: mid,
@@ -133,7 +134,8 @@ async fn erased_and_expired_messages_leave_the_files() {
         let directory = TempDir::new().unwrap();
         let config = config(directory.path());
         fill(&config, 1, 1).await;
-        let (shared, is_reset) = (shared(&config), matches!(input, Input::Reset));
+        let shared = shared(&config);
+        let is_reset = matches!(input, Input::Reset);
         let sql = "SELECT value FROM cache WHERE kind = 66";
         let read = move |state: &mut State| Ok(state.store.database.query_row(sql, [], |row| row.get(0))?);
         let ciphertext: Vec<u8> = shared.with(read).await.unwrap();
@@ -229,7 +231,8 @@ async fn damage_is_reported_and_no_unsent_message_is_lost_silently() {
     fill(&config, 1, 30).await;
     write_offline(&config).await;
     let intact = fs::read(&config.store_path).unwrap();
-    let (mut random, mut complete_repairs) = (rand_chacha::ChaCha8Rng::seed_from_u64(1), 0);
+    let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(1);
+    let mut complete_repairs = 0;
     // Each page is overwritten, zeroed, garbled at its start or end, or cut off.
     for (start, kind) in (0..intact.len())
         .step_by(4096)
@@ -278,7 +281,8 @@ async fn full_benchmark_of_a_large_store() {
     let messenger = Messenger::open(config(directory.as_ref())).await.unwrap();
     let list = messenger.conversations().snapshot().await.unwrap();
     let timeline = messenger.timeline(list[0].id.clone()).await.unwrap();
-    let (page, elapsed) = (timeline.snapshot().await.unwrap().items, started.elapsed());
+    let page = timeline.snapshot().await.unwrap().items;
+    let elapsed = started.elapsed();
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let peak = status
         .lines()

@@ -24,7 +24,8 @@ impl Timeline {
     pub async fn download(&self, mid: i64, path: String) -> Result<()> {
         let partial = Partial::beside(path.as_ref());
         if self.read_cache(mid, &partial.0).await != Ok(true) {
-            let (chat, link) = (self.id.chat()?, self.core.link()?);
+            let chat = self.id.chat()?;
+            let link = self.core.link()?;
             let TimHistoryItem {
                 message, edited_at, ..
             } = original(&link, &chat, mid).await?;
@@ -49,7 +50,8 @@ impl Timeline {
     /// Sends a copy of a message with its file. From an encrypted conversation to a plain one, it needs `allow_plaintext`.
     #[cfg_attr(feature = "uniffi", uniffi::method(default(allow_plaintext = false)))]
     pub async fn forward(&self, mid: i64, to: ConversationId, allow_plaintext: bool) -> Result<()> {
-        let (link, target) = (self.core.link()?, to.chat()?);
+        let link = self.core.link()?;
+        let target = to.chat()?;
         let message = original(&link, &self.id.chat()?, mid).await?.message;
         let sent = if link.encryption.is_encrypted(&target).await? {
             link.encryption.forward(&message, &target).await?.sent
@@ -63,7 +65,8 @@ impl Timeline {
             ));
         };
         // The copy is sent, so a failure to fetch it must not make the user repeat that.
-        let (mid, is_hidden) = (sent.mid.unwrap_or(0), false);
+        let mid = sent.mid.unwrap_or(0);
+        let is_hidden = false;
         let copy = link.look_up(&to, mid).await;
         let store = move |state: &mut State| match copy {
             Ok(Some(item)) => state.deliver(&to, Message { mid, item, is_hidden }),
@@ -79,7 +82,8 @@ impl Timeline {
 
     /// Pins or unpins a message for all members.
     pub async fn pin(&self, mid: i64, is_pinned: bool) -> Result<()> {
-        let (chat, link) = (self.id.chat()?, self.core.link()?);
+        let chat = self.id.chat()?;
+        let link = self.core.link()?;
         link.client().pin_message(&chat, mid, is_pinned).await?;
         self.load_pins().await
     }
@@ -140,10 +144,8 @@ impl Timeline {
         if tokio::fs::metadata(content).await?.len() >= self.core.options.media_cache_bytes {
             return Ok(());
         }
-        let (id, directory) = (
-            self.id.clone(),
-            files::directory(self.core.config.store_path.as_ref()),
-        );
+        let id = self.id.clone();
+        let directory = files::directory(self.core.config.store_path.as_ref());
         let copy = NewFile::copy(content.to_owned(), String::new(), directory).await?;
         self.core
             .shared

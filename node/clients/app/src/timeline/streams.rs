@@ -12,7 +12,8 @@ use crate::{Error, Result};
 impl Timeline {
     /// Starts a message that grows on the recipients' devices. It needs a connection and a plain conversation.
     pub async fn start_stream(&self) -> Result<Arc<StreamWriter>> {
-        let (chat, link) = (self.id.chat()?, self.core.link()?);
+        let chat = self.id.chat()?;
+        let link = self.core.link()?;
         if link.encryption.device().await.known_encrypted(&(&chat).into()) {
             return Err(Error::invalid("a streamed message cannot be encrypted; use send"));
         }
@@ -22,7 +23,8 @@ impl Timeline {
 
     /// Stops a growing item. In a room, that needs a leader, or the author of the message that it replies to.
     pub async fn stop_stream(&self, sender: String, id: i64) -> Result<()> {
-        let (chat, link) = (self.id.chat()?, self.core.link()?);
+        let chat = self.id.chat()?;
+        let link = self.core.link()?;
         let message = MessageKey {
             chat,
             account: sender,

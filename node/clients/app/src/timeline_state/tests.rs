@@ -45,7 +45,8 @@ fn message(value: &Value) -> Message {
 }
 
 fn input(name: &str, step: &Value) -> Input {
-    let (mid, item) = (number(&step["mid"]).unwrap_or(0), item(step));
+    let mid = number(&step["mid"]).unwrap_or(0);
+    let item = item(step);
     match name {
         "message" => Input::Message(message(step)),
         "edit" => Input::Edit(mid, item),
@@ -94,7 +95,8 @@ fn describe(item: &Item) -> Value {
 fn shared_vectors_hold() {
     let vectors: Value = serde_json::from_str(include_str!("../../../vectors/timeline.json")).unwrap();
     for case in vectors["cases"].as_array().unwrap() {
-        let (mut state, mut stored) = (TimelineState::default(), Stored::new());
+        let mut state = TimelineState::default();
+        let mut stored = Stored::new();
         for (index, step) in case["steps"].as_array().unwrap().iter().enumerate() {
             if let Some(name) = step["input"].as_str() {
                 state.apply(&mut stored, input(name, step)).unwrap();
@@ -121,7 +123,8 @@ fn shared_vectors_hold() {
 
 /// Applies a random change to the server's history, and returns its delivery.
 fn change_history(history: &mut Stored, random: &mut impl rand::Rng, now: i64) -> Option<Input> {
-    let (mid, text) = (random.random_range(1..=now), Some(now.to_string()));
+    let mid = random.random_range(1..=now);
+    let text = Some(now.to_string());
     let new = Item {
         id: now,
         timestamp: now,
@@ -159,8 +162,11 @@ fn change_history(history: &mut Stored, random: &mut impl rand::Rng, now: i64) -
 fn timeline_without_gaps_equals_the_history() {
     for seed in 0..300 {
         let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
-        let (mut state, mut stored, mut history) = (TimelineState::default(), Stored::new(), Stored::new());
-        let (mut deliveries, mut response) = (VecDeque::new(), None);
+        let mut state = TimelineState::default();
+        let mut stored = Stored::new();
+        let mut history = Stored::new();
+        let mut deliveries = VecDeque::new();
+        let mut response = None;
         for now in 1.. {
             let is_calm = now > 100;
             if is_calm && deliveries.is_empty() && state.gaps.is_empty() {
@@ -185,7 +191,8 @@ fn timeline_without_gaps_equals_the_history() {
                         item,
                         is_hidden: false,
                     };
-                    let (before, messages) = (end.checked_add(1), items.into_iter().map(message).collect());
+                    let before = end.checked_add(1);
+                    let messages = items.into_iter().map(message).collect();
                     response = Some(Input::Page(Page {
                         before,
                         after: None,
@@ -206,7 +213,8 @@ fn timeline_without_gaps_equals_the_history() {
 
 #[test]
 fn queued_changes_are_shown_at_once_and_fail_after_a_rewind() {
-    let (mut state, mut stored) = (TimelineState::default(), Stored::new());
+    let mut state = TimelineState::default();
+    let mut stored = Stored::new();
     let mut inputs = vec![Input::Message(message(
         &json!({"mid": "1", "id": "1", "from": "a", "text": "old"}),
     ))];

@@ -55,7 +55,8 @@ impl Connection {
 
     #[tim_macros::boxed]
     async fn submit(self, line: Line, options: SendOptions) -> Result<Stored, Error> {
-        let (chat, content) = (line.chat.clone(), Content::text(line.text.as_str()));
+        let chat = line.chat.clone();
+        let content = Content::text(line.text.as_str());
         let unsent = line.into_unsent(self.client.node());
         if let Some(encryption) = &self.encryption {
             if unsent.must_encrypt && !options.is_encryption_enabled && matches!(chat, Chat::Peer(_)) {

@@ -79,7 +79,8 @@ fn held_line_keeps_its_position_and_delays_no_other_conversation() {
 
 #[test]
 fn redirect_includes_the_line_in_flight() {
-    let (mut transcript, account) = (with_lines_to_bob(&[1, 2]), Chat::Peer("id".to_owned()));
+    let mut transcript = with_lines_to_bob(&[1, 2]);
+    let account = Chat::Peer("id".to_owned());
     next(&mut transcript);
     transcript.redirect(&bob(), &account);
     assert_eq!(store(&mut transcript, 1), Some(line(account.clone(), 1)));

@@ -24,8 +24,10 @@ async fn next_signal(calls: &Calls) -> CallSignal {
 
 pub(crate) async fn one_call(ports: &[u16]) {
     let world = Box::pin(World::new(ports, "calls")).await;
-    let (alice, bob) = (&world.devices[0], &world.devices[1]);
-    let (callee, caller) = (alice.messenger.calls().unwrap(), bob.messenger.calls().unwrap());
+    let alice = &world.devices[0];
+    let bob = &world.devices[1];
+    let callee = alice.messenger.calls().unwrap();
+    let caller = bob.messenger.calls().unwrap();
     assert!(bob.messenger.calls().is_err());
     assert!(caller.ice_configuration().await.unwrap().servers.is_empty());
     caller.start(alice.account.clone(), true).unwrap();
@@ -44,10 +46,8 @@ pub(crate) async fn one_call(ports: &[u16]) {
     let end = reaches(&other, CallPhase::Ended).await.end;
     assert_eq!(end, Some(CallEnd::AnsweredElsewhere));
     reaches(&caller, CallPhase::Connecting).await;
-    let (offer, answer) = (
-        CallSignal::Offer { sdp: "o".into() },
-        CallSignal::Answer { sdp: "a".into() },
-    );
+    let offer = CallSignal::Offer { sdp: "o".into() };
+    let answer = CallSignal::Answer { sdp: "a".into() };
     for (from, to, signal) in [(&caller, &callee, offer), (&callee, &caller, answer)] {
         from.send_signals(vec![signal.clone()]).unwrap();
         assert_eq!(next_signal(to).await, signal);

@@ -23,10 +23,13 @@ pub(super) async fn stored(timeline: &Timeline, text: &str) -> Item {
 }
 
 pub(super) async fn media_pins_and_forwarding(world: &World) {
-    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    let alice = &world.devices[0];
+    let bob = &world.devices[1];
     for (index, text) in ["plain", "secret"].into_iter().enumerate() {
-        let (writer, reader) = (&alice.views[index].timeline, &bob.views[index].timeline);
-        let (mut message, mut file) = (Outgoing::text("listen"), world.file());
+        let writer = &alice.views[index].timeline;
+        let reader = &bob.views[index].timeline;
+        let mut message = Outgoing::text("listen");
+        let mut file = world.file();
         file.media_type = "audio/ogg".into();
         let media = (Some(4200), Some(Thumbnail::new(PNG.into(), "image/png")));
         message.file = Some(file);
@@ -79,7 +82,8 @@ pub(super) async fn media_pins_and_forwarding(world: &World) {
 
 async fn upload_progress(world: &World) {
     let alice = &world.devices[0];
-    let (timeline, mut message) = (&alice.views[0].timeline, Outgoing::text("slow"));
+    let timeline = &alice.views[0].timeline;
+    let mut message = Outgoing::text("slow");
     let network = Network::start(&world.ports, Duration::from_millis(200));
     let slow = Box::pin(Device::new(
         &alice.name,
@@ -99,7 +103,8 @@ async fn upload_progress(world: &World) {
 
 /// A new device has none of the messages.
 pub(super) async fn jump_to_a_message(world: &World) {
-    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    let alice = &world.devices[0];
+    let bob = &world.devices[1];
     let view = &bob.views[0];
     for number in 0..30 {
         alice.views[0]

@@ -13,7 +13,8 @@ use super::network::{Mode, Network};
 
 /// The app knows only a relay to the first data centre, which `kill` ends.
 pub(crate) async fn failover(port: u16, kill: impl FnOnce()) {
-    let (directory, network) = (TempDir::new().unwrap(), Network::start(&[port], Duration::ZERO));
+    let directory = TempDir::new().unwrap();
+    let network = Network::start(&[port], Duration::ZERO);
     let alice = Box::pin(Device::new("alice", &directory.path().join("store"), network)).await;
     alice.messenger.close().await;
     let mut options = Options::default();
@@ -55,7 +56,8 @@ async fn register(directory: &TempDir, name: &str, port: u16) -> Arc<Messenger> 
 
 /// The ports belong to two clusters of one network.
 pub(crate) async fn addresses(ports: [u16; 2]) {
-    let (directory, mut users) = (TempDir::new().unwrap(), Vec::new());
+    let directory = TempDir::new().unwrap();
+    let mut users = Vec::new();
     for (port, other_port) in [(ports[0], ports[1]), (ports[1], ports[0])] {
         let owner = register(&directory, "alice", port).await;
         let key = tim_app::generate_recovery_key();
@@ -82,7 +84,8 @@ pub(crate) async fn addresses(ports: [u16; 2]) {
     }
     let mut timelines = Vec::new();
     for (index, contact) in [Contact::Incoming, Contact::Friend].into_iter().enumerate() {
-        let ((own, ..), (other, joined, ..)) = (&users[index], &users[1 - index]);
+        let (own, ..) = &users[index];
+        let (other, joined, ..) = &users[1 - index];
         let find = async || own.find_address(joined.invitation.clone().unwrap()).await;
         let found = becomes(find, Option::is_some).await.unwrap();
         own.add_friend(found.address.unwrap(), String::new())

@@ -104,7 +104,8 @@ impl Device {
             self.views.push(View { id, timeline, screen });
         }
         self.list = Arc::default();
-        let (list, screen) = (self.messenger.conversations(), Arc::clone(&self.list));
+        let list = self.messenger.conversations();
+        let screen = Arc::clone(&self.list);
         self.painters.spawn(async move {
             while let Ok(changes) = list.next().await {
                 let mut screen = screen.lock().unwrap();
@@ -140,7 +141,8 @@ impl Device {
             opened => Ok(opened.unwrap()),
         })
         .await;
-        let (views, painters) = (Vec::new(), JoinSet::new());
+        let views = Vec::new();
+        let painters = JoinSet::new();
         let mut device = Self {
             name,
             account,

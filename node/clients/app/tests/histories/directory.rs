@@ -14,7 +14,8 @@ pub(crate) async fn colleagues_find_each_other(ports: &[u16]) {
         listed(&device.messenger, |entry| entry.title == "General").await;
         devices.push(device);
     }
-    let (alice, bob) = (&*devices[0].messenger, &*devices[1].messenger);
+    let alice = &*devices[0].messenger;
+    let bob = &*devices[1].messenger;
     bob.set_name("Bob Ágh".into()).await.unwrap();
     let people = async || alice.search_people("agh".into(), None).await;
     becomes(&people, |page| !page.is_partial).await;

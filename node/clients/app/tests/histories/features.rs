@@ -62,12 +62,15 @@ pub(crate) async fn content_and_management(ports: &[u16]) {
 }
 
 async fn files_receipts_and_streams(world: &World) {
-    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    let alice = &world.devices[0];
+    let bob = &world.devices[1];
     for (index, protection) in [Protection::Plain, Protection::Unverified]
         .into_iter()
         .enumerate()
     {
-        let (writer, reader, file) = (&alice.views[index], &bob.views[index], Some(world.file()));
+        let writer = &alice.views[index];
+        let reader = &bob.views[index];
+        let file = Some(world.file());
         writer
             .timeline
             .send(Outgoing {
@@ -98,7 +101,8 @@ async fn files_receipts_and_streams(world: &World) {
         })
         .await;
     }
-    let (writer, reader) = (&alice.views[0], &bob.views[0]);
+    let writer = &alice.views[0];
+    let reader = &bob.views[0];
     writer.timeline.send_typing().await.unwrap();
     until(reader, |screen| screen.details.typing == [alice.account.clone()]).await;
     let stream = writer.timeline.start_stream().await.unwrap();
@@ -217,7 +221,8 @@ async fn next_presence(events: &mut Events, account: &str) -> Option<i8> {
 
 /// Alice watches Bob as the chat page does.
 async fn presence(world: &World) {
-    let (alice, bob) = (&world.devices[0], &world.devices[1]);
+    let alice = &world.devices[0];
+    let bob = &world.devices[1];
     bob.messenger.suspend().await;
     let server = format!("ws://127.0.0.1:{}", world.ports[0]).parse().unwrap();
     let options = Options::new(server, Credentials::password(&alice.name, PASSWORD, ""));
@@ -330,7 +335,8 @@ pub(crate) async fn reconnect_round_trips(ports: &[u16]) -> u32 {
     Box::pin(world.converge()).await;
     let bob = world.devices.remove(1);
     bob.messenger.close().await;
-    let (network, mut config) = (Network::start(ports, Duration::from_millis(200)), bob.config);
+    let network = Network::start(ports, Duration::from_millis(200));
+    let mut config = bob.config;
     config.server.clone_from(&network.server);
     let mut round_trips = 0;
     // The first logins may find changes of the list that the device has only predicted.

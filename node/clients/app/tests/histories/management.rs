@@ -14,9 +14,11 @@ fn is_refused<T>(result: tim_app::Result<T>) -> bool {
 }
 
 pub(super) async fn rooms(world: &World) {
-    let (alice, bob) = (&*world.devices[0].messenger, &*world.devices[1].messenger);
+    let alice = &*world.devices[0].messenger;
+    let bob = &*world.devices[1].messenger;
     let name = alice.create_room("shed".into(), true).await.unwrap();
-    let (room, member) = (|| name.clone(), || world.devices[1].account.clone());
+    let room = || name.clone();
+    let member = || world.devices[1].account.clone();
     let id = ConversationId::Room { room: room() };
     bob.join_room(room()).await.unwrap();
     alice.reject_join(room(), member()).await.unwrap();
@@ -82,7 +84,8 @@ pub(super) async fn profiles_and_presence(world: &mut World) {
     watcher.messenger = Messenger::open_with(watcher.config.clone(), options)
         .await
         .unwrap();
-    let (alice, bob) = (&*world.devices[2].messenger, &world.devices[1]);
+    let alice = &*world.devices[2].messenger;
+    let bob = &world.devices[1];
     listed(alice, |entry| entry.presence.is_some()).await;
     bob.messenger.set_presence("away".into()).await.unwrap();
     listed(alice, |entry| entry.presence.as_deref() == Some("away")).await;
@@ -103,7 +106,8 @@ pub(super) async fn profiles_and_presence(world: &mut World) {
 
 pub(super) async fn keys_password_and_deletion(mut world: World) {
     // After a restart, it has only its credential.
-    let (bob, alice) = (Box::pin(world.devices.remove(1).kill()).await, &world.devices[0]);
+    let bob = Box::pin(world.devices.remove(1).kill()).await;
+    let alice = &world.devices[0];
     bob.online().await;
     let own = &bob.messenger;
     own.reset_encryption(tim_app::generate_recovery_key())

@@ -80,15 +80,14 @@ async fn observe(ports: &[u16], name: &str, recovery_key: &str) -> Encryption {
 
 impl World {
     async fn new(ports: &[u16], suffix: &str) -> Self {
-        let (directory, mut devices) = (TempDir::new().unwrap(), Vec::new());
+        let directory = TempDir::new().unwrap();
+        let mut devices = Vec::new();
         let keys = [tim_app::generate_recovery_key(), tim_app::generate_recovery_key()];
         for (index, name) in ["alice", "bob", "alice"].into_iter().enumerate() {
             let mut ports = ports.to_vec();
             ports.rotate_left(index % 2);
-            let (network, store) = (
-                Network::start(&ports, Duration::ZERO),
-                directory.path().join(index.to_string()),
-            );
+            let network = Network::start(&ports, Duration::ZERO);
+            let store = directory.path().join(index.to_string());
             let device = Box::pin(Device::new(&format!("{name}-{suffix}"), &store, network)).await;
             device
                 .messenger
@@ -97,7 +96,8 @@ impl World {
                 .unwrap();
             devices.push(device);
         }
-        let (alice, bob) = (&devices[0], &devices[1]);
+        let alice = &devices[0];
+        let bob = &devices[1];
         alice
             .messenger
             .add_friend(bob.account.clone(), "hello".into())
@@ -116,10 +116,8 @@ impl World {
         alice.messenger.encrypt(bob.direct()).await.unwrap();
 
         let observer = Box::pin(observe(ports, &alice.name, &keys[0])).await;
-        let (chats, peers) = (
-            [Chat::Room(room.clone()), Chat::Peer(bob.account.clone())],
-            [bob.direct(), alice.direct()],
-        );
+        let chats = [Chat::Room(room.clone()), Chat::Peer(bob.account.clone())];
+        let peers = [bob.direct(), alice.direct()];
         for (index, device) in devices.iter_mut().enumerate() {
             device
                 .show(vec![
@@ -179,10 +177,12 @@ impl World {
     async fn act(&mut self, random: &mut StdRng) {
         let device = self.devices.choose(random).unwrap();
         let view = device.views.choose(random).unwrap();
-        let (items, text) = (view.screen().items, format!("text {}", random.random::<u32>()));
+        let items = view.screen().items;
+        let text = format!("text {}", random.random::<u32>());
         let target = items.choose(random).filter(|item| item.state == ItemState::Sent);
         let own = target.filter(|item| item.sender == device.account);
-        let (timeline, mid) = (&view.timeline, target.and_then(|item| item.mid));
+        let timeline = &view.timeline;
+        let mid = target.and_then(|item| item.mid);
         match (random.random_range(0..12), mid, own) {
             (0..3, Some(mid), Some(_)) => drop(timeline.edit(mid, text).await.unwrap()),
             (3, Some(mid), Some(item)) => {
@@ -379,7 +379,8 @@ fn describe_shown(item: &Item) -> String {
 }
 
 fn describe_stored(entry: &TimHistoryItem) -> String {
-    let (message, reactions) = (&entry.message, entry.reactions.iter().flatten());
+    let message = &entry.message;
+    let reactions = entry.reactions.iter().flatten();
     assert!(message.data_string.is_some(), "unreadable: {:?}", message.extend);
     let reactions: BTreeMap<_, _> = reactions
         .filter(|it| !it.text.is_empty())
@@ -401,7 +402,8 @@ fn describe_stored(entry: &TimHistoryItem) -> String {
 
 /// Runs one random history with `steps` actions in each of its phases: with all nodes, without one, and around a rewind.
 pub(crate) async fn random_history(cluster: &mut impl Cluster, seed: u64, steps: u32) {
-    let (mut random, ports) = (StdRng::seed_from_u64(seed), cluster.ports());
+    let mut random = StdRng::seed_from_u64(seed);
+    let ports = cluster.ports();
     let mut world = Box::pin(World::new(&ports, &seed.to_string())).await;
     Box::pin(world.run(&mut random, steps)).await;
 

@@ -365,7 +365,8 @@ impl<H: Host> Device<H> {
         let vault = &self.state.vault;
         let pin = vault.contacts.get(&self.account);
         let was_removed = |key: &Key| pin.is_some_and(|pin| pin.removed.contains(key));
-        let (mut leaving, mut staying) = (Vec::new(), Vec::new());
+        let mut leaving = Vec::new();
+        let mut staying = Vec::new();
         for device in record
             .devices
             .iter()
@@ -433,7 +434,8 @@ impl<H: Host> Device<H> {
         vault.observe(&record)?;
         vault.shrink(&self.account);
         let rekey = rotate && token.is_some();
-        let (signed, vault_key) = (key.sign(&record), key.vault_key(record.salt));
+        let signed = key.sign(&record);
+        let vault_key = key.vault_key(record.salt);
         let published = Published::new(&signed, &vault_key);
         let request = Request::PutKeys {
             record: Bytes(signed),

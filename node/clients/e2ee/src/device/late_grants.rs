@@ -41,7 +41,8 @@ impl<H: Host> Device<H> {
     }
 
     async fn grant_pending(&mut self, room: &str) -> Result<(), Error> {
-        let (chat, now_ms) = (Chat::Room(room.to_owned()), self.host.now_ms());
+        let chat = Chat::Room(room.to_owned());
+        let now_ms = self.host.now_ms();
         for pending in &mut self.state.pending_grants {
             if pending.room == room {
                 pending.tried_ms = now_ms;
@@ -78,7 +79,8 @@ impl<H: Host> Device<H> {
             self.outbound.remove(&chat);
         }
         self.state.pending_grants.retain(|pending| {
-            let (account, mut members) = (&pending.member.account, audience.members.iter());
+            let account = &pending.member.account;
+            let mut members = audience.members.iter();
             pending.room != room
                 || audience.pending.iter().any(|member| member.account == *account)
                 || members.any(|member| member.account == *account && member.access != Access::NoKeys)

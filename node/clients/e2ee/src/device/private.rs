@@ -134,7 +134,8 @@ impl<H: Host> Device<H> {
             .conversations
             .get(&pairing.id)
             .unwrap_or(&empty);
-        let (side, peer) = (pairing.side(), pairing.peer.as_ref());
+        let side = pairing.side();
+        let peer = pairing.peer.as_ref();
         let is_unread =
             |item: &&Item| item.order > conversation.read && !item.revoked && !item.id.starts_with(side);
         let last = conversation.history.messages().max_by(history::by_order);
@@ -214,7 +215,8 @@ impl<H: MailboxHost> Device<H> {
         text: &str,
         reply_to: Option<&str>,
     ) -> Result<Message, Error> {
-        let (side, now_ms) = (self.active_pairing(contact)?.side(), self.host.now_ms());
+        let side = self.active_pairing(contact)?.side();
+        let now_ms = self.host.now_ms();
         let history = &self.conversation(contact).history;
         if reply_to.is_some_and(|id| history.message(id).is_none()) {
             return Err(Error::UnknownMessage);
@@ -251,7 +253,8 @@ impl<H: MailboxHost> Device<H> {
 
     /// Sets this account's reaction to a message. An empty `text` removes it. See [`Device::private_send`].
     pub async fn private_react(&mut self, contact: &str, id: &str, text: &str) -> Result<Message, Error> {
-        let (side, now_ms) = (self.active_pairing(contact)?.side(), self.host.now_ms());
+        let side = self.active_pairing(contact)?.side();
+        let now_ms = self.host.now_ms();
         let history = &self.conversation(contact).history;
         if history.message(id).is_none_or(|message| message.revoked) {
             return Err(Error::UnknownMessage);
@@ -285,7 +288,8 @@ impl<H: MailboxHost> Device<H> {
 
     /// Returns the next version of an own message.
     fn revise(&mut self, contact: &str, id: &str) -> Result<Item, Error> {
-        let (side, now_ms) = (self.active_pairing(contact)?.side(), self.host.now_ms());
+        let side = self.active_pairing(contact)?.side();
+        let now_ms = self.host.now_ms();
         let known = self.conversation(contact).history.message(id);
         let known = known
             .filter(|_| id.starts_with(side))
@@ -302,7 +306,8 @@ impl<H: MailboxHost> Device<H> {
             return Err(Error::MessageTooLong);
         }
         let side = self.pairing(contact)?.side();
-        let (id, message_id) = (item.id.clone(), item.message_id().to_owned());
+        let id = item.id.clone();
+        let message_id = item.message_id().to_owned();
         let conversation = self.conversation(contact);
         let queued = conversation.undelivered.len() + conversation.uncopied.len();
         if queued >= QUEUE_MAX && !conversation.is_queued(&id) {

@@ -163,7 +163,8 @@ impl<H: Host> Device<H> {
                 session: id.session.to_base64(),
             });
         }
-        let (mut grants, mut records) = (Vec::new(), Vec::new());
+        let mut grants = Vec::new();
+        let mut records = Vec::new();
         while !missing.is_empty() {
             let response = self
                 .call(&Request::Grants {

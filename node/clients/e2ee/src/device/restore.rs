@@ -132,7 +132,8 @@ impl<H: Host> Device<H> {
         let mut chats: Vec<Chat> = self.unchecked.iter().cloned().collect();
         let first = chats.partition_point(|chat| Some(chat) <= self.last_failed_check.as_ref());
         chats.rotate_left(first);
-        let (started_ms, mut checked) = (self.host.now_ms(), Ok(()));
+        let started_ms = self.host.now_ms();
+        let mut checked = Ok(());
         for chat in chats {
             let result = match &chat {
                 Chat::Peer(_) => self.conversation_keys(&chat).await.map(drop),

@@ -328,7 +328,8 @@ impl<H: Host> Device<H> {
             }
         }
         let header = Bytes(self.olm.sign(&session.header));
-        let (epoch, id) = (session.header.epoch.as_str(), session.header.session.to_base64());
+        let epoch = session.header.epoch.as_str();
+        let id = session.header.session.to_base64();
         for boxes in boxes.chunks(BOXES_MAX) {
             self.call(&Request::PutGrants {
                 chat,

@@ -286,7 +286,8 @@ impl Connection {
             write_key: invitation.map(|_| public_key(outbox.writer)),
             ..self.proof(outbox.id, invitation.unwrap_or(outbox.writer))
         };
-        let (key, request) = (key.to_base64(), to_request("put", arguments));
+        let key = key.to_base64();
+        let request = to_request("put", arguments);
         parse(host.put(&self.url, &key, request).await).map(drop)
     }
 

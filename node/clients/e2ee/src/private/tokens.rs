@@ -26,7 +26,10 @@ pub(crate) struct Spare {
 
 /// Gets `count` tokens from the cluster that the device is logged in to, which is at `url`.
 pub(crate) async fn request(host: &impl Host, url: &str, count: usize) -> Result<Vec<Spare>, Error> {
-    let (mut secrets, mut ids, mut clients, mut blinded) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut secrets = Vec::new();
+    let mut ids = Vec::new();
+    let mut clients = Vec::new();
+    let mut blinded = Vec::new();
     for _ in 0..count {
         let secret = Key(crypto::random());
         let id = id_of(secret).0;

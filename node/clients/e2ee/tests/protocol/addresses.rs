@@ -32,7 +32,8 @@ fn address_has_one_spelling_and_is_found_in_an_invitation() {
 #[test]
 fn first_contact_is_verified_and_cannot_be_impersonated_or_downgraded() {
     let server = Server::default();
-    let ((mut alice, a), (mut bob, b)) = (address_user(&server), address_user(&server));
+    let (mut alice, a) = address_user(&server);
+    let (mut bob, b) = address_user(&server);
     let plain = Incoming {
         sender: b.clone(),
         mid: 1,
@@ -43,10 +44,8 @@ fn first_contact_is_verified_and_cannot_be_impersonated_or_downgraded() {
     assert_eq!(alice.receive(&peer(&b), &plain), Err(Unreadable::NotEncrypted));
 
     // The server replaces the master in Bob's record, and signs the result with it.
-    let (honest, forger) = (
-        server.data().keys[&b].clone(),
-        Ed25519SecretKey::from_slice(&[1; 32]),
-    );
+    let honest = server.data().keys[&b].clone();
+    let forger = Ed25519SecretKey::from_slice(&[1; 32]);
     let mut record: Value = serde_json::from_slice(&decode(&honest["records"][0]["record"])[64..]).unwrap();
     record["master"] = forger.public_key().to_base64().into();
     let signature = forger.sign(format!("tim.e2ee.v1 record\0{record}").as_bytes());
@@ -74,7 +73,8 @@ fn first_contact_is_verified_and_cannot_be_impersonated_or_downgraded() {
 #[test]
 fn export_restores_history_on_a_host_without_keys() {
     let server = Server::default();
-    let ((mut alice, a), (mut bob, b)) = (address_user(&server), address_user(&server));
+    let (mut alice, a) = address_user(&server);
+    let (mut bob, b) = address_user(&server);
     run(bob.device.enable(&peer(&a))).unwrap();
     let message = bob.send(&peer(&a), "before the move");
     let exported = run(alice.device.export_identity()).unwrap().unwrap();

@@ -91,7 +91,8 @@ fn creation_survives_a_crash_before_the_response() {
 #[test]
 fn removed_device_decrypts_nothing_new_and_the_others_everything() {
     let (server, mut alice, mut bob) = pair();
-    let (mut phone, mut stolen) = (bob.add_device("phone"), bob.add_device("stolen"));
+    let mut phone = bob.add_device("phone");
+    let mut stolen = bob.add_device("stolen");
     let before = alice.send(&peer("BOB"), "before");
     let from_stolen = stolen.send(&peer("ALICE"), "mine");
     for device in [&mut bob, &mut phone, &mut stolen] {

@@ -262,7 +262,8 @@ impl World {
             };
             let message = self.sent[index].message.clone();
             let user = &mut self.device(actor).1;
-            let (live, history) = (user.receive(&chat, &message), user.look_up(&chat, &message));
+            let live = user.receive(&chat, &message);
+            let history = user.look_up(&chat, &message);
             let sent = &self.sent[index];
             match history {
                 _ if live != history => return Err(format!("live {live:?}, but in history {history:?}")),
@@ -317,7 +318,8 @@ fn generate(seed: u64) -> Vec<Step> {
     let mut below = random(seed);
     let step = |_| {
         let actor = (below(ACCOUNTS.end), below(DEVICES_MAX));
-        let (member, local) = (1 + below(ADDRESS), below(ADDRESS));
+        let member = 1 + below(ADDRESS);
+        let local = below(ADDRESS);
         match below(28) {
             0..7 => Step::SendToRoom(actor),
             7..9 => Step::SendTo(actor, below(ACCOUNTS.end)),
@@ -353,7 +355,8 @@ fn shrink<S>(mut history: Vec<S>, fault: &str, check: Check<S>) -> Vec<S> {
 
 /// Reports each kind of fault once, with a short history.
 fn check_seeds<S: Debug>(seeds: Range<u64>, generate: fn(u64) -> Vec<S>, check: Check<S>) {
-    let (mut faults, mut report) = (BTreeSet::new(), Vec::new());
+    let mut faults = BTreeSet::new();
+    let mut report = Vec::new();
     for seed in seeds {
         let history = generate(seed);
         if let Err(fault) = check(&history)
@@ -390,7 +393,8 @@ fn full_messages_stay_readable() {
 #[test]
 fn histories_that_once_lost_messages_pass() {
     use Step::*;
-    let (alice, bob) = ((FOUNDER, 0), (1, 0));
+    let alice = (FOUNDER, 0);
+    let bob = (1, 0);
     let histories: [&[Step]; 7] = [
         &[
             SendToRoom(alice),

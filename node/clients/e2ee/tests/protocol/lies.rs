@@ -574,7 +574,8 @@ fn list_that_was_started_over_adopts_no_member_of_a_replayed_one() {
     set_list(&server, old);
     server.set_member(ROOM, "CAROL", true);
     run(alice.device.rewound()).unwrap();
-    let (granted, carol) = (Access::Granted, Access::NotAdmitted);
+    let granted = Access::Granted;
+    let carol = Access::NotAdmitted;
     assert_eq!(access(&mut alice), [granted, granted, carol, granted]);
 }
 

@@ -60,13 +60,15 @@ impl Directory {
 
 impl Host for Cluster<'_> {
     fn call(&self, request: String) -> impl Future<Output = Result<String, HostError>> {
-        let (Self(directory, number), request) = (self, serde_json::from_str::<Value>(&request).unwrap());
+        let Self(directory, number) = self;
+        let request = serde_json::from_str::<Value>(&request).unwrap();
         if request.get("record").is_some() {
             directory.request.lock().unwrap().clone_from(&request);
         }
         let cluster = json!({"id": number.to_string(), "key": encode(&[*number; 32])});
         let mut network = json!({"name": "test", "cluster": cluster});
-        let (hosts, is_lookup) = (directory.hosts(), text(&request["op"]) == "findAddress");
+        let hosts = directory.hosts();
+        let is_lookup = text(&request["op"]) == "findAddress";
         if hosts.contains(number) || (is_lookup && !hosts.is_empty()) {
             network["address"] = directory.address.as_str().into();
             network["record"] = encode(&directory.record());
@@ -139,14 +141,13 @@ fn record_with_a_replaced_host_is_refused() {
 #[test]
 fn forced_join_names_the_contacts_and_rooms_of_a_device() {
     let server = Server::default();
-    let ((mut alice, own), (_bob, contact)) = (address_user(&server), address_user(&server));
+    let (mut alice, own) = address_user(&server);
+    let (_bob, contact) = address_user(&server);
     let room = format!("{own}abcdefgh");
     run(alice.device.enable(&peer(&contact))).unwrap();
     run(alice.device.enable(&tim_e2ee::Chat::Room(room.clone()))).unwrap();
-    let (directory, state) = (
-        Directory::new(&alice.key),
-        State::parse(&alice.saved_state()).unwrap(),
-    );
+    let directory = Directory::new(&alice.key);
+    let state = State::parse(&alice.saved_state()).unwrap();
     let options = Join {
         mode: JoinMode::Only,
         known: None,

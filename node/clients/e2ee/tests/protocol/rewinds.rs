@@ -99,7 +99,8 @@ fn state_of_a_released_client_is_repaired_by_the_user() {
 fn forked_member_lists_keep_both_the_removal_and_the_admission() {
     for lost_versions in 1..3 {
         let (server, mut alice, mut bob, _) = trio();
-        let (mut closed, mut dave) = (alice.add_device("closed"), User::new(&server, "DAVE"));
+        let mut closed = alice.add_device("closed");
+        let mut dave = User::new(&server, "DAVE");
         User::new(&server, "ERIN");
         let snapshot = server.snapshot();
         server.set_member(ROOM, "CAROL", false);
@@ -113,7 +114,8 @@ fn forked_member_lists_keep_both_the_removal_and_the_admission() {
         let message = dave.send(&room(), "hello");
         assert_eq!(alice.receive(&room(), &message).map(drop), Ok(()));
         run(alice.device.rewound()).unwrap();
-        let (granted, carol) = (Access::Granted, Access::NotAdmitted);
+        let granted = Access::Granted;
+        let carol = Access::NotAdmitted;
         assert_eq!(access(&mut bob), [granted, granted, carol, granted]);
         assert_eq!(bob.receive(&room(), &message), Ok("hello".into()));
     }
@@ -130,7 +132,8 @@ fn lost_encryption_is_enabled_again_without_a_message() {
     };
     for trigger in ["event", "start", "delivery"] {
         let server = Server::default();
-        let (mut alice, mut bob) = (User::new(&server, "ALICE"), User::new(&server, "BOB"));
+        let mut alice = User::new(&server, "ALICE");
+        let mut bob = User::new(&server, "BOB");
         let snapshot = server.snapshot();
         run(alice.device.enable(&peer("BOB"))).unwrap();
         server.rewind(
@@ -155,7 +158,8 @@ fn lost_encryption_is_enabled_again_without_a_message() {
 #[test]
 fn saved_ciphertext_survives_a_rewind() {
     let (server, mut alice, _) = pair();
-    let (chat, content) = (peer("BOB"), Content::text("once"));
+    let chat = peer("BOB");
+    let content = Content::text("once");
     let first = run(alice.device.encrypt_with_id(&chat, &content, 1)).unwrap();
     server.rewind(&server.snapshot(), Scope::All);
     run(alice.device.rewound()).unwrap();

@@ -277,7 +277,8 @@ impl Conversation {
                 assert!(items(&request["boxes"]).len() <= 256 && decode(&request["header"]).len() <= 2048);
                 for boxed in items(&request["boxes"]) {
                     assert!(decode(&boxed["data"]).len() <= 1024);
-                    let (session, header) = (&request["session"], &request["header"]);
+                    let session = &request["session"];
+                    let header = &request["header"];
                     let grant = json!({"sender": caller, "session": session, "header": header, "data": boxed["data"]});
                     self.grants.push((text(&boxed["account"]).to_owned(), grant));
                 }

@@ -119,10 +119,8 @@ impl User {
 
     /// Sends as a client does, and returns the message as the server stores it.
     pub(crate) fn try_send(&mut self, chat: &Chat, content: &Content) -> Result<Incoming, Error> {
-        let (server, sender) = (
-            self.device.host().server.clone(),
-            self.device.host().account.clone(),
-        );
+        let server = self.device.host().server.clone();
+        let sender = self.device.host().account.clone();
         let mut encrypted = run(self.device.encrypt(chat, content))?;
         if encrypted.epoch != server.data().conversation(&sender, chat).epoch.to_string() {
             self.device.invalidate(chat);
@@ -185,7 +183,8 @@ pub(crate) fn describe(decrypted: Decrypted) -> Result<String, Unreadable> {
 /// Returns `ALICE` and `BOB` with an encrypted direct conversation.
 pub(crate) fn pair() -> (Server, User, User) {
     let server = Server::default();
-    let (mut alice, bob) = (User::new(&server, "ALICE"), User::new(&server, "BOB"));
+    let mut alice = User::new(&server, "ALICE");
+    let bob = User::new(&server, "BOB");
     run(alice.device.enable(&peer("BOB"))).unwrap();
     (server, alice, bob)
 }

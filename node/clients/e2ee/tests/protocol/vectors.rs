@@ -32,7 +32,8 @@ fn saved_and_new_devices_read_the_vectors() {
 
     assert_eq!(items(&vectors["conversations"]).len(), 2);
     for conversation in items(&vectors["conversations"]) {
-        let (server, responses) = (Server::default(), &conversation["responses"]);
+        let server = Server::default();
+        let responses = &conversation["responses"];
         server.data().keys.insert("BOB".into(), responses["keys"].clone());
         for op in ["grants", "conversationKeys"] {
             let recorded = responses[op].clone();

@@ -214,7 +214,8 @@ async fn run_private(
     operation: &str,
     it: &Arguments,
 ) -> Result<String, Failure> {
-    let (contact, invitation) = (it.contact.as_str(), it.invitation.as_deref().unwrap_or_default());
+    let contact = it.contact.as_str();
+    let invitation = it.invitation.as_deref().unwrap_or_default();
     match operation {
         "privateDue" => return Ok(to_string(&device.private_due())?),
         "privateEvents" => return Ok(to_string(&device.private_events())?),

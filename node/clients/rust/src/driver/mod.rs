@@ -176,7 +176,8 @@ impl Driver {
             .draining(draining)
             // A single short-lived connection does not increase the backoff.
             .after_quick_breaks(self.quick_breaks.saturating_sub(1));
-        let (mut reason, mut refusals) = (reason, 0);
+        let mut reason = reason;
+        let mut refusals = 0;
         let mut refused = vec![false; self.login.host_count()];
         while let Some(mut attempt) = backoff.next(rand::random()) {
             let host = self.login.host_of(attempt.address);
@@ -209,7 +210,8 @@ impl Driver {
     fn tell_reconnecting(&mut self, attempt: &Attempt, reason: &str) {
         let events = &mut self.session.output.events;
         events.pop_back_if(|event| matches!(event, Event::Reconnecting { .. }));
-        let (attempt, wait) = (attempt.number, attempt.wait);
+        let wait = attempt.wait;
+        let attempt = attempt.number;
         events.push_back(Event::Reconnecting {
             attempt,
             wait,
@@ -222,7 +224,8 @@ impl Driver {
         &mut self,
         attempt: Attempt,
     ) -> Result<Result<(Socket, LoggedIn), ConnectError>, CloseReason> {
-        let (options, login) = (self.options.clone(), self.login.clone());
+        let options = self.options.clone();
+        let login = self.login.clone();
         let mut opening = Box::pin(async move {
             tokio::time::sleep(attempt.wait).await;
             login.open(&options, attempt.address).await

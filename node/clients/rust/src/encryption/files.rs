@@ -51,7 +51,8 @@ impl Encryption {
     ) -> Result<UploadedFile, Error> {
         let (mut pipe, ciphertext) = tokio::io::duplex(BUFFER_BYTES);
         let encrypt = async move {
-            let (mut content, mut buffer) = (content.take(size), vec![0; BUFFER_BYTES]);
+            let mut content = content.take(size);
+            let mut buffer = vec![0; BUFFER_BYTES];
             let mut encryptor = FileEncryptor::new();
             while let length @ 1.. = content.read(&mut buffer).await? {
                 pipe.write_all(&encryptor.push(&buffer[..length])).await?;
@@ -105,7 +106,8 @@ impl Encryption {
         let (pipe, mut ciphertext) = tokio::io::duplex(BUFFER_BYTES);
         let failed = |error| Error::Transfer(TransferError::Io(error));
         let decrypt = async {
-            let (mut decryptor, mut buffer) = (FileDecryptor::new(&attachment), vec![0; BUFFER_BYTES]);
+            let mut decryptor = FileDecryptor::new(&attachment);
+            let mut buffer = vec![0; BUFFER_BYTES];
             while let length @ 1.. = ciphertext.read(&mut buffer).await.map_err(failed)? {
                 let plaintext = decryptor.push(&buffer[..length])?;
                 output.write_all(&plaintext).await.map_err(failed)?;

@@ -23,7 +23,8 @@ impl Encryption {
         if is_unreadable || (!is_decrypted && value(original, keys::KEY_EPOCH).is_some()) {
             return Err(Error::NotDecrypted("content"));
         }
-        let (client, (from, mid)) = (self.client(), self.client().origin(original)?);
+        let client = self.client();
+        let (from, mid) = self.client().origin(original)?;
         let file = match (message::attachment(original), plain_file(original)) {
             (Some(attachment), _) => Some(UploadedFile {
                 id: client.copy_attachment(&from, mid, to).await?.id,
@@ -60,7 +61,8 @@ impl Encryption {
         if self.is_encrypted(to).await? {
             return Err(Error::Encrypted);
         }
-        let (client, (from, _)) = (self.client(), self.client().origin(original)?);
+        let client = self.client();
+        let (from, _) = self.client().origin(original)?;
         let mut uploaded = None;
         if let Some(file) = message::attachment(original) {
             let (input, output) = tokio::io::duplex(BUFFER_BYTES);
@@ -89,7 +91,8 @@ fn relay<T>(
     download: impl Future<Output = Result<(), Error>>,
     upload: impl Future<Output = Result<T, Error>>,
 ) -> impl Future<Output = Result<T, Error>> {
-    let (download, upload) = (Box::pin(download), Box::pin(upload));
+    let download = Box::pin(download);
+    let upload = Box::pin(upload);
     async move {
         match tokio::join!(download, upload) {
             (Ok(()), uploaded) => uploaded,

@@ -117,7 +117,8 @@ impl Encryption {
     /// Returns one outcome per input, and fails only if a retry may succeed.
     #[tim_macros::boxed]
     async fn decrypt(&self, chat: &Chat, batch: &[Incoming], live: bool) -> Result<Vec<Outcome>, Error> {
-        let (mut device, chat) = (self.device().await, chat.into());
+        let mut device = self.device().await;
+        let chat = chat.into();
         let result = device.decrypt(&chat, batch, live).await;
         outcomes_of(batch, result, !device.known_encrypted(&chat))
     }
@@ -137,7 +138,8 @@ impl Fetcher {
         mut messages: Vec<TimHistoryItem>,
     ) -> Result<Vec<TimHistoryItem>, Error> {
         let mut device = Box::new(Device::new(self.clone(), account, State::parse(state)?)?);
-        let (batch, chat) = (history_batch(&mut messages, account), tim_e2ee::Chat::from(chat));
+        let batch = history_batch(&mut messages, account);
+        let chat = tim_e2ee::Chat::from(chat);
         let result = device.decrypt(&chat, &batch, false).await;
         let outcomes = outcomes_of(&batch, result, !device.known_encrypted(&chat))?;
         apply_history(&mut messages, outcomes, false);

@@ -165,7 +165,8 @@ impl Encryption {
             Kind::Reaction => keys::REACTION,
             Kind::Application => operation::APPLICATION_FIRST,
         };
-        let (name, mut retries) = (chat.into(), Retries::new());
+        let name = chat.into();
+        let mut retries = Retries::new();
         loop {
             self.end_sessions_after_failover().await;
             let encrypted = self.encrypt(&name, &content, id).await?;
@@ -251,7 +252,8 @@ impl Encryption {
     }
 
     async fn lock_sender(&self, chat: &Chat) -> OwnedMutexGuard<()> {
-        let (chat, mut senders) = (chat.canonical(), self.0.senders.lock().await);
+        let chat = chat.canonical();
+        let mut senders = self.0.senders.lock().await;
         senders.retain(|_, lock| lock.strong_count() > 0);
         let lock: Arc<Mutex<()>> = senders.get(&chat).and_then(Weak::upgrade).unwrap_or_default();
         senders.insert(chat, Arc::downgrade(&lock));

@@ -218,7 +218,9 @@ impl Client {
         size: u64,
         mut content: impl AsyncRead + Unpin,
     ) -> Result<(), TransferError> {
-        let (mut endpoint, mut upload, host) = (first.clone(), Upload::new(), self.host());
+        let mut endpoint = first.clone();
+        let mut upload = Upload::new();
+        let host = self.host();
         upload.advance(offset);
         loop {
             let start = upload.offset;
@@ -425,7 +427,8 @@ impl Endpoint<'_> {
 
     #[tim_macros::boxed]
     async fn patch(&self, offset: u64, content: &[u8]) -> Result<(), TransferError> {
-        let (request, length) = (self.tus_request(Method::PATCH), content.len() as u64);
+        let request = self.tus_request(Method::PATCH);
+        let length = content.len() as u64;
         let request = request
             .header(CONTENT_TYPE, "application/offset+octet-stream")
             .header(UPLOAD_OFFSET, offset);
@@ -477,7 +480,8 @@ impl Endpoint<'_> {
         size: u64,
         mut output: impl AsyncWrite + Unpin,
     ) -> Result<(), TransferError> {
-        let (mut rest, mut failures) = (range.clone(), 0);
+        let mut rest = range.clone();
+        let mut failures = 0;
         loop {
             let before = rest.start;
             let received = self.receive(&mut rest, size, &mut output).await;
@@ -501,7 +505,8 @@ impl Endpoint<'_> {
         size: u64,
         mut output: impl AsyncWrite + Unpin,
     ) -> Result<(), TransferError> {
-        let (limit, is_partial) = (self.server.answer_timeout, rest.end - rest.start < size);
+        let limit = self.server.answer_timeout;
+        let is_partial = rest.end - rest.start < size;
         let mut request = self.request(Method::GET);
         if is_partial {
             request = request.header(RANGE, format!("bytes={}-{}", rest.start, rest.end - 1));

@@ -47,7 +47,8 @@ impl Fetcher {
 
     #[tim_macros::boxed]
     pub(crate) async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, AccountError> {
-        let (auth, operation) = (self.auth.clone(), request.op.clone());
+        let auth = self.auth.clone();
+        let operation = request.op.clone();
         let payload = TimFetch { auth, request }.encode_payload(Encoding::Thrift);
         let frame = [&[extension::COMMAND], &payload[..]].concat();
         let (body, address) = http::request(&self.server, Method::POST, PATH, frame.into()).await?;
@@ -77,7 +78,8 @@ impl Fetcher {
     /// # Errors
     /// As [`Self::call`].
     pub async fn conversations(&self, limit: u32) -> Result<Vec<TimConversation>, AccountError> {
-        let (mut list, mut wanted) = (ConversationList::default(), 0);
+        let mut list = ConversationList::default();
+        let mut wanted = 0;
         for _ in 0..LIST_PAGES_MAX {
             let request = TimRequest {
                 token: list.token().map(str::to_owned),

@@ -173,7 +173,8 @@ mod tests {
 
     /// Returns the text if it has changed, after an ellipsis if it has a gap.
     fn piece(growing: &mut GrowingMessages, id: i64, offset: usize, text: &str) -> Option<String> {
-        let (key, text) = (key(id), text.to_owned());
+        let key = key(id);
+        let text = text.to_owned();
         let changed = growing.update(Update::Piece { key, offset, text }, Instant::now())?;
         let message = growing.get(&changed)?;
         Some(format!(
@@ -226,7 +227,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_stream_expires_unless_it_is_kept_alive() {
-        let (mut growing, started) = (GrowingMessages::default(), Instant::now());
+        let mut growing = GrowingMessages::default();
+        let started = Instant::now();
         piece(&mut growing, 1, 0, "a");
         piece(&mut growing, 2, 0, "a");
         tokio::time::sleep(SILENCE / 3).await;

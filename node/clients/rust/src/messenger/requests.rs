@@ -93,7 +93,8 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn receipts(&self, chat: &Chat) -> Result<Vec<TimReceipt>, RequestError> {
-        let (mut receipts, mut token) = (Vec::new(), None);
+        let mut receipts = Vec::new();
+        let mut token = None;
         loop {
             let request = TimRequest {
                 token,

@@ -144,7 +144,8 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn invitations(&self, room: &str) -> Result<Vec<Invitation>, RequestError> {
-        let (mut all, mut token) = (Vec::new(), None);
+        let mut all = Vec::new();
+        let mut token = None;
         loop {
             let request = TimRequest {
                 limit: Some(INVITATIONS_PER_PAGE),

@@ -106,7 +106,9 @@ impl Search {
     where
         F: Future<Output = Result<TimResponse, E>>,
     {
-        let (needle, deadline, mut requests) = (Needle::new(&self.text), Instant::now() + BUDGET, 0);
+        let needle = Needle::new(&self.text);
+        let deadline = Instant::now() + BUDGET;
+        let mut requests = 0;
         let sources = self.sources.get_or_insert_default();
         while self.found.len() < limit.max(1)
             && let Some(source) = sources.iter_mut().max_by_key(|source| source.upper_bound())
@@ -135,7 +137,8 @@ impl Source {
     }
 
     fn advance(&mut self, mut request: TimRequest, page: TimResponse, needle: &Needle) {
-        let (mut items, mut more) = (page.messages.unwrap_or_default(), page.more == Some(true));
+        let mut items = page.messages.unwrap_or_default();
+        let mut more = page.more == Some(true);
         let oldest = items.last().map(|item| &item.message);
         self.newest = oldest
             .and_then(|message| message.timestamp)
@@ -210,7 +213,9 @@ mod tests {
     #[tokio::test]
     async fn sources_are_merged_newest_first_despite_failures() {
         for limit in [1, 7, 1000] {
-            let (mut search, mut found, requests) = (Search::new("οδος", None), Vec::new(), Cell::new(0));
+            let mut search = Search::new("οδος", None);
+            let mut found = Vec::new();
+            let requests = Cell::new(0);
             let rooms = [("1", 898), ("2", 899)].map(|(room, time)| (Chat::Room(room.to_owned()), time));
             search.start(rooms.into()).unwrap();
             let fetch = |request: TimRequest| {

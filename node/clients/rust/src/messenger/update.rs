@@ -119,7 +119,8 @@ impl Update {
         {
             return None;
         }
-        let (chat, mid) = (Chat::of_message(delivery, me)?, delivery.mid?);
+        let chat = Chat::of_message(delivery, me)?;
+        let mid = delivery.mid?;
         if delivery.od_type == message::EDIT {
             let is_withheld = delivery
                 .extend

@@ -183,7 +183,8 @@ async fn write(
     pending: &Pending,
 ) -> Option<()> {
     let mut pings = interval_at(Instant::now() + Options::PING_INTERVAL, Options::PING_INTERVAL);
-    let (mut last_id, mut batch) = (1, Vec::new());
+    let mut last_id = 1;
+    let mut batch = Vec::new();
     loop {
         tokio::select! {
             count = queue.recv_many(&mut batch, QUEUE_MAX) => if count == 0 {

@@ -45,7 +45,8 @@ pub(super) fn server_at(
 /// Reads a URL as a browser does. [`Address`] has another default port.
 fn parse(url: &str) -> Option<Address> {
     let uri: Uri = url.parse().ok()?;
-    let (scheme, authority) = (uri.scheme_str()?, uri.authority()?);
+    let scheme = uri.scheme_str()?;
+    let authority = uri.authority()?;
     let port = match (uri.port(), scheme) {
         _ if authority.as_str().contains('@') => return None,
         (Some(_), "ws" | "wss") => "",

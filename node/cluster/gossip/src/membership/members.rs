@@ -28,7 +28,8 @@ pub struct Members {
 impl Members {
     pub(super) fn collect<'a>(identities: impl Iterator<Item = &'a MemberIdentity>) -> Self {
         let mut nodes = BTreeMap::new();
-        let (mut serving, mut leaving) = (Vec::new(), Vec::new());
+        let mut serving = Vec::new();
+        let mut leaving = Vec::new();
         for identity in identities {
             let Ok(name) = NodeName::new(&identity.name) else {
                 continue;

@@ -15,7 +15,8 @@ fn ring(secrets: &[u8]) -> KeyRing {
 #[test]
 fn datagram_round_trips_and_its_replay_is_rejected() {
     let ring = ring(&[1]);
-    let (mut sealer, mut opener) = (Sealer::new("chat", 7), Opener::new("chat"));
+    let mut sealer = Sealer::new("chat", 7);
+    let mut opener = Opener::new("chat");
     for payload in [b"".as_slice(), b"ping", &[9; PAYLOAD_BYTES_MAX]] {
         let datagram = sealer.seal(&ring, payload).unwrap();
         assert!(datagram.len() <= DATAGRAM_BYTES_MAX);
@@ -63,8 +64,12 @@ fn unknown_key_and_other_cluster_are_distinguished() {
 
 #[test]
 fn key_rotation_rejects_no_datagram() {
-    let (old, both, both_new, new) = (ring(&[1]), ring(&[1, 2]), ring(&[2, 1]), ring(&[2]));
-    let (mut sealer, mut opener) = (Sealer::new("chat", 7), Opener::new("chat"));
+    let old = ring(&[1]);
+    let both = ring(&[1, 2]);
+    let both_new = ring(&[2, 1]);
+    let new = ring(&[2]);
+    let mut sealer = Sealer::new("chat", 7);
+    let mut opener = Opener::new("chat");
     for (sending, receiving) in [
         (&old, &both),
         (&both, &both_new),
@@ -104,13 +109,12 @@ fn least_recently_heard_boot_is_evicted_at_the_limit() {
 
 #[test]
 fn sender_below_the_active_feature_level_is_rejected() {
-    let (ring, features) = (ring(&[1]), FeatureGate::default());
+    let ring = ring(&[1]);
+    let features = FeatureGate::default();
     let mut opener = Opener::new("chat").with_features(features.clone());
     // Nodes that predate feature levels count from 0.
-    let (mut old, mut new) = (
-        Sealer::supporting(FeatureLevel(0), "chat", 1),
-        Sealer::new("chat", 2),
-    );
+    let mut old = Sealer::supporting(FeatureLevel(0), "chat", 1);
+    let mut new = Sealer::new("chat", 2);
     let mut open = |sealer: &mut Sealer| opener.open(&ring, &sealer.seal(&ring, b"x").unwrap()).err();
     assert_eq!((open(&mut old), open(&mut new)), (None, None));
     features.raise(FeatureLevel(2));

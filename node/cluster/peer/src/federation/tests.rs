@@ -7,7 +7,8 @@ use super::*;
 const BOB: Address = Address([2; 32]);
 
 fn alice() -> Signed<HostRecord> {
-    let (master, verifier) = (Ed25519Key::from_seed(&[1; 32]), &Ed25519);
+    let master = Ed25519Key::from_seed(&[1; 32]);
+    let verifier = &Ed25519;
     let network = Network {
         name: "example",
         verifier,

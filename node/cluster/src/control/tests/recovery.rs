@@ -100,7 +100,8 @@ fn leader_without_quorum_is_not_reported_and_any_node_can_recover() {
 fn unreachable_voters_need_force_and_join_the_new_group_when_they_return() {
     let mut cluster = Cluster::with_state();
     let leader = cluster.leader();
-    let (survivor, others) = ((leader + 1) % 3, [leader, (leader + 2) % 3]);
+    let survivor = (leader + 1) % 3;
+    let others = [leader, (leader + 2) % 3];
     for index in others {
         cluster.kill(index);
     }
@@ -156,7 +157,8 @@ fn interrupted_recovery_is_repeated_without_losing_state() {
 
     let group = |index: usize| cluster.group(index).clone();
     let concurrent = [1, 2].map(|index| {
-        let (group, runtime) = (group(index), &cluster.nodes[index].running.as_ref().unwrap().0);
+        let group = group(index);
+        let runtime = &cluster.nodes[index].running.as_ref().unwrap().0;
         runtime.spawn(async move { group.recover(true).await })
     });
     let results = concurrent.map(|task| cluster.block(0, task).unwrap());

@@ -25,10 +25,8 @@ fn name(name: &str) -> NodeName {
 
 #[test]
 fn handshake_authenticates_both_sides() {
-    let (caller, server) = (
-        handshaker("chat", "chat-0", &[1]),
-        handshaker("chat", "chat-1", &[1]),
-    );
+    let caller = handshaker("chat", "chat-0", &[1]);
+    let server = handshaker("chat", "chat-1", &[1]);
     caller.set_generation(Generation(5));
     server.set_generation(Generation(6));
     let (request, offer) = caller.offer(&[9; EXPORTER_BYTES]);
@@ -47,10 +45,8 @@ fn handshake_authenticates_both_sides() {
 
 #[test]
 fn proof_is_invalid_on_another_connection() {
-    let (caller, server) = (
-        handshaker("chat", "chat-0", &[1]),
-        handshaker("chat", "chat-1", &[1]),
-    );
+    let caller = handshaker("chat", "chat-0", &[1]);
+    let server = handshaker("chat", "chat-1", &[1]);
     let (request, offer) = caller.offer(&[9; EXPORTER_BYTES]);
     let judge = |request: &HandshakeRequest, identity: &str, exporter: u8| {
         server.judge(request, &connection(identity, exporter)).map(|_| ())
@@ -131,10 +127,8 @@ fn secret_cluster_and_version_are_compared() {
 
 #[test]
 fn handshake_succeeds_in_both_directions_during_key_rotation() {
-    let (old, new) = (
-        handshaker("chat", "chat-0", &[1, 2]),
-        handshaker("chat", "chat-1", &[2, 1]),
-    );
+    let old = handshaker("chat", "chat-0", &[1, 2]);
+    let new = handshaker("chat", "chat-1", &[2, 1]);
     for (caller, server, from, to) in [(&old, &new, "chat-0", "chat-1"), (&new, &old, "chat-1", "chat-0")] {
         let (request, offer) = caller.offer(&[9; 32]);
         let (reply, _) = server

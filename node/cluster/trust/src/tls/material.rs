@@ -81,7 +81,8 @@ impl Material {
             let path = directory.join(name);
             std::fs::read(&path).map_err(|source| MaterialError::Unreadable { path, source })
         };
-        let (roots, chain) = (read("ca.crt".to_owned())?, read(format!("{stem}.crt"))?);
+        let roots = read("ca.crt".to_owned())?;
+        let chain = read(format!("{stem}.crt"))?;
         let key = Zeroizing::new(read(format!("{stem}.key"))?);
         Self::from_pem(&roots, &chain, &key, expected)
     }
@@ -125,10 +126,8 @@ impl Material {
 
     /// Verifies the certificate as a peer with the same roots would.
     pub(super) fn verify(&self) -> Result<(), MaterialError> {
-        let (chain, algorithms) = (
-            &self.certified.cert,
-            provider().signature_verification_algorithms.all,
-        );
+        let chain = &self.certified.cert;
+        let algorithms = provider().signature_verification_algorithms.all;
         let verified = ParsedCertificate::try_from(&chain[0]).and_then(|leaf| {
             verify_server_cert_signed_by_trust_anchor(
                 &leaf,

@@ -86,8 +86,10 @@ impl ServerCertificate {
                 source,
             })
         };
-        let (chain, secret) = (read(certificate)?, Zeroizing::new(read(key)?));
-        let (certificate, key) = (certificate.display().to_string(), key.display().to_string());
+        let chain = read(certificate)?;
+        let secret = Zeroizing::new(read(key)?);
+        let certificate = certificate.display().to_string();
+        let key = key.display().to_string();
         Self::from_pem((&certificate, &chain), (&key, &secret))
     }
 
@@ -97,17 +99,20 @@ impl ServerCertificate {
     /// # Errors
     /// A part is invalid. The error names it.
     pub fn from_pem(certificate: Named<'_>, key: Named<'_>) -> Result<Self, ServerCertificateError> {
-        let ((place, chain), (key_place, key)) = (certificate, key);
+        let (place, chain) = certificate;
+        let (key_place, key) = key;
         let none = || ServerCertificateError::NoCertificate(place.to_owned());
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
         let chain = chain.map_err(|_| none())?;
         let (_, first) = parse_x509_certificate(chain.first().ok_or_else(none)?).map_err(|_| none())?;
-        let (not_before, not_after) = (first.validity().not_before, first.validity().not_after);
+        let not_before = first.validity().not_before;
+        let not_after = first.validity().not_after;
         let name = first_name(&first);
         let key = PrivateKeyDer::from_pem_slice(key)
             .map_err(|_| ServerCertificateError::NoKey(key_place.to_owned()))?;
         let certified = CertifiedKey::from_der(chain.clone(), key, &provider()).map_err(|error| {
-            let (certificate, key) = (place.to_owned(), key_place.to_owned());
+            let certificate = place.to_owned();
+            let key = key_place.to_owned();
             match error {
                 Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
                     ServerCertificateError::OtherKey { certificate, key }

@@ -42,7 +42,8 @@ async fn meet(server: &Trust, client: &Trust, expected: &str) -> (Result<(), Str
 #[tokio::test]
 async fn nodes_of_one_cluster_complete_the_handshake() {
     let authority = Authority::new();
-    let (server, client) = (authority.trust(NODE_0), authority.trust(NODE_1));
+    let server = authority.trust(NODE_0);
+    let client = authority.trust(NODE_1);
     assert_eq!(meet(&server, &client, NODE_0).await, (Ok(()), Ok(())));
 }
 
@@ -63,7 +64,8 @@ async fn peer_of_another_cluster_or_authority_is_refused() {
 #[tokio::test]
 async fn client_refuses_an_unexpected_node() {
     let authority = Authority::new();
-    let (server, client) = (authority.trust(NODE_0), authority.trust(NODE_1));
+    let server = authority.trust(NODE_0);
+    let client = authority.trust(NODE_1);
     for expected in [NODE_1, "tim://chat/operator", "tim://other/node/chat-0"] {
         assert!(meet(&server, &client, expected).await.1.is_err(), "{expected}");
     }
@@ -95,7 +97,8 @@ async fn expired_certificate_is_refused_on_either_side() {
 #[test]
 fn mismatched_material_is_refused_with_its_error_code() {
     let authority = Authority::new();
-    let (one, two) = (authority.issue(NODE_0), authority.issue(NODE_0));
+    let one = authority.issue(NODE_0);
+    let two = authority.issue(NODE_0);
     let check = |chain: &str, key: &str, uri: &str| {
         Material::from_pem(
             one.roots.as_bytes(),
@@ -137,7 +140,8 @@ fn write_ring(path: &Path, id: &str) {
 async fn files_are_replaced_while_in_use_and_a_bad_set_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let keyring_file = folder.path().join("keyring.toml");
-    let (old, new) = (Authority::new(), Authority::new());
+    let old = Authority::new();
+    let new = Authority::new();
     write(folder.path(), &old.issue(NODE_0));
     write_ring(&keyring_file, "k1");
     let files = TrustFiles {
@@ -147,7 +151,8 @@ async fn files_are_replaced_while_in_use_and_a_bad_set_changes_nothing() {
         keyring_file: keyring_file.clone(),
     };
     let mut reloader = TrustReloader::load(files).unwrap();
-    let (server, keys) = (reloader.trust(), reloader.keys());
+    let server = reloader.trust();
+    let keys = reloader.keys();
     assert_eq!(meet(&server, &old.trust(NODE_1), NODE_0).await, (Ok(()), Ok(())));
     let now = tokio::time::Instant::now();
     assert_eq!(

@@ -52,7 +52,8 @@ impl<'a> Fields<'a> {
             return Some(Self::default());
         }
         TimUserBean::decode_payload(&Bytes::copy_from_slice(profile), Encoding::Thrift).ok()?;
-        let (mut fields, mut reader) = (BTreeMap::new(), RawFields::new(profile));
+        let mut fields = BTreeMap::new();
+        let mut reader = RawFields::new(profile);
         while let Some(raw) = reader.next_field().ok()? {
             fields.insert(raw.id, Field { stamp: whole, raw });
         }
@@ -70,7 +71,8 @@ impl<'a> Fields<'a> {
         if self.0.is_empty() {
             return Vec::new();
         }
-        let (mut writer, mut previous) = (thrift::Writer::new(), 0);
+        let mut writer = thrift::Writer::new();
+        let mut previous = 0;
         let mut older = Vec::new();
         for (&id, field) in &self.0 {
             writer.field(previous, id, field.raw.kind);
@@ -115,7 +117,8 @@ impl<'a> Fields<'a> {
 /// may have a concurrent change to override.
 #[must_use]
 pub fn update(stored: &[u8], given: &[u8], stamping: Option<(&mut Stamps, Writer)>) -> Option<Vec<u8>> {
-    let (mut before, mut after) = (Stamp::default(), Stamp::default());
+    let mut before = Stamp::default();
+    let mut after = Stamp::default();
     if let Some((stamps, writer)) = stamping {
         before = stamps.profile;
         stamps.change_profile(writer);
@@ -177,7 +180,8 @@ pub fn differ(one: &[u8], other: &[u8]) -> bool {
 
 /// Merges two profiles with their stamps. The later one wins whole if either is unreadable, or if the result would be too large.
 pub(super) fn merge(ours: (Stamp, &[u8]), theirs: (Stamp, &[u8])) -> (Stamp, Vec<u8>) {
-    let (earlier, later) = (ours.min(theirs), ours.max(theirs));
+    let earlier = ours.min(theirs);
+    let later = ours.max(theirs);
     combined(earlier, later).unwrap_or_else(|| (later.0, later.1.to_vec()))
 }
 

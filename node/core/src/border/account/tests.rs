@@ -176,7 +176,8 @@ fn assigned_name_outranks_the_first_login_which_outranks_later_ones() {
 #[test]
 fn duplicate_name_is_blocked_until_a_password_is_set_after_the_merge() {
     let until = |record: &AccountRecord| record.live().unwrap().blocked_until_ms();
-    let (first, second) = (created(1, "first"), created(2, "second"));
+    let first = created(1, "first");
+    let second = created(2, "second");
     let both = first.merge(&second);
     assert_eq!(until(&both), DUPLICATE_BLOCKED_UNTIL_MS);
     assert_eq!(
@@ -200,7 +201,8 @@ fn duplicate_name_is_blocked_until_a_password_is_set_after_the_merge() {
 
 #[test]
 fn other_host_of_an_address_changes_only_profile_and_devices() {
-    let (ours, mut theirs) = (created(5, "ours"), created(3, "theirs"));
+    let ours = created(5, "ours");
+    let mut theirs = created(3, "theirs");
     let changes = [
         Change::Credential(Password, 9),
         Change::Revoke,

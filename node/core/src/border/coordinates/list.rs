@@ -33,7 +33,8 @@ impl List {
 
     /// Appends a change to the original.
     pub(super) fn record(&mut self, change: Change, config: &Config) {
-        let (version, unused) = (self.version + 1, &mut Difference::default());
+        let version = self.version + 1;
+        let unused = &mut Difference::default();
         match change {
             Change::Opened(session) if !self.versions.contains_key(&session.id) => {
                 self.open(version, session, config, unused);
@@ -80,7 +81,8 @@ impl List {
         if self.cursor.is_some() || !(delta.after..delta.through).contains(&self.version) {
             return None;
         }
-        let (new, mut difference) = (self.version + 1..=delta.through, Difference::default());
+        let new = self.version + 1..=delta.through;
+        let mut difference = Difference::default();
         for (version, id) in delta.closed {
             if new.contains(&version) {
                 self.close(version, id, config, &mut difference);
@@ -106,7 +108,8 @@ impl List {
         self.floor = page.version;
         self.logouts.clear();
         self.cursor = (page.through < page.version).then_some(page.through);
-        let (range, mut difference) = (page.after + 1..=page.through, Difference::default());
+        let range = page.after + 1..=page.through;
+        let mut difference = Difference::default();
         let listed: BTreeMap<u64, Session> = page.sessions.into_iter().collect();
         let stale = self
             .sessions

@@ -172,7 +172,8 @@ impl Coordinates {
     }
 
     fn expire(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        let (own, expiry_ms) = (&self.own, self.config.expiry_ms);
+        let own = &self.own;
+        let expiry_ms = self.config.expiry_ms;
         self.lists.retain(|id, held| {
             let silent_ms = now.since_ms(held.heard_at);
             if id == own || silent_ms < expiry_ms {
@@ -294,7 +295,8 @@ impl Coordinates {
         apply: impl FnOnce(&mut List) -> Option<Difference>,
         effects: &mut Vec<Effect>,
     ) {
-        let (config, id) = (self.config, &summary.list);
+        let config = self.config;
+        let id = &summary.list;
         let Some(held) = self.hear(now, from, summary) else {
             return;
         };

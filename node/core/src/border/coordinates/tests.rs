@@ -83,7 +83,8 @@ impl World {
     }
 
     fn handle(&mut self, index: usize, event: Event) {
-        let (process, mut effects) = (&mut self.processes[index], Vec::new());
+        let process = &mut self.processes[index];
+        let mut effects = Vec::new();
         if process.is_running {
             process.machine.handle(self.now, event, &mut effects);
         }
@@ -308,7 +309,8 @@ fn lists_and_sessions_are_limited() {
         sessions_max: 3,
         ..Config::default()
     };
-    let (id, peers) = (world.processes[2].id.clone(), [1, 3].map(DataCenterNumber));
+    let id = world.processes[2].id.clone();
+    let peers = [1, 3].map(DataCenterNumber);
     world.processes[2].machine = Coordinates::new(config, id, peers.into(), world.now);
     world.elect(2);
     for index in [0, 4].repeat(5) {

@@ -319,7 +319,8 @@ impl Shipper {
     }
 
     fn request_read(&mut self, now: Moment, stream: Stream, effects: &mut Vec<Effect>) {
-        let (window, ahead) = (self.window(stream), self.entries_ahead());
+        let window = self.window(stream);
+        let ahead = self.entries_ahead();
         let state = &mut self.streams[stream as usize];
         let events = window
             .events
@@ -329,7 +330,8 @@ impl Shipper {
         if state.is_reading || bytes == 0 {
             return;
         }
-        let (mut parts, mut ranges) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut ranges = Vec::new();
         while events > 0
             && let Some((conversation, attempt)) = state.ready.pop_front()
         {
@@ -389,10 +391,13 @@ impl Shipper {
 
     /// Returns a shipment of the events to send at once, and schedules an offer if the page ends with omitted events.
     fn select(&mut self, now: Moment, part: Part, events: Vec<LogEvent>) -> Option<(Part, Shipment)> {
-        let (ends, relays_rooms) = (self.ends, self.config.relays_rooms);
+        let ends = self.ends;
+        let relays_rooms = self.config.relays_rooms;
         let progress = self.progress_of(part)?;
         progress.read(events.first()?.seq, events.last()?.seq);
-        let (mut selected, mut last_selected, mut tail) = (Vec::new(), None, None);
+        let mut selected = Vec::new();
+        let mut last_selected = None;
+        let mut tail = None;
         for event in events {
             if progress.select(&event, ends, relays_rooms) {
                 selected.push(event.submission);

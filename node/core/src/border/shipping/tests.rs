@@ -95,7 +95,8 @@ impl Log {
     }
 
     fn page(&self, range: LogRange, bytes: &mut usize) -> Page {
-        let (from, head) = (range.from.0.max(self.trimmed + 1), self.origins.len() as u64);
+        let from = range.from.0.max(self.trimmed + 1);
+        let head = self.origins.len() as u64;
         if from > head {
             return Page::End(vec![self.event_ref(head)]);
         }
@@ -135,7 +136,8 @@ impl Log {
 
 impl World {
     fn new(config: Config) -> Self {
-        let (own, peer) = (DataCenterNumber(OWN), DataCenterNumber(PEER));
+        let own = DataCenterNumber(OWN);
+        let peer = DataCenterNumber(PEER);
         Self {
             shipper: Shipper::new(config, own, peer, Mutations::default(), Moment(0)),
             now: Moment(0),
@@ -247,7 +249,8 @@ impl World {
         if self.is_cut {
             return;
         }
-        let (mut answers, mut count) = (Vec::new(), 0);
+        let mut answers = Vec::new();
+        let mut count = 0;
         for shipment in shipments {
             let events = shipment.events.iter();
             let seqs: Vec<u64> = events.map(|event| seq_of(&event.event().unwrap().0)).collect();

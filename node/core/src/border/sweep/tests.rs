@@ -16,7 +16,8 @@ fn digest(slot: u32, version: u64) -> Digest {
 }
 
 fn compare(kind: Kind, from: u32, until: u32) -> Step<'static> {
-    let (from, until) = (Slot(from), Slot(until));
+    let from = Slot(from);
+    let until = Slot(until);
     Step::Compare(Range { kind, from, until })
 }
 

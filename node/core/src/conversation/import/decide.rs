@@ -15,8 +15,11 @@ pub fn decide(found: Found, changes: &[Change], rules: Rules) -> Decision {
     let is_cancelled = found.state.room.as_ref().is_some_and(|room| room.cancelled);
     let mut decider = Decider::new(found, rules);
     let mut verdicts = vec![Verdict::Unchanged; changes.len()];
-    let (mut messages, mut relations, mut reads) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut members, mut first_room) = (BTreeMap::<&AccountId, Vec<_>>::new(), None);
+    let mut messages = Vec::new();
+    let mut relations = Vec::new();
+    let mut reads = Vec::new();
+    let mut members = BTreeMap::<&AccountId, Vec<_>>::new();
+    let mut first_room = None;
     for (index, change) in changes.iter().enumerate() {
         match change {
             Change::Locate(key) => {
@@ -98,7 +101,8 @@ pub(super) struct Decider {
 impl Decider {
     fn new(found: Found, rules: Rules) -> Self {
         let row = found.members.get(&AccountId::system());
-        let (runs, applied) = (Runs::of(row), row.and_then(|row| row.applied));
+        let runs = Runs::of(row);
+        let applied = row.and_then(|row| row.applied);
         Self {
             rules,
             mark: applied.map(|applied| applied.words).unwrap_or_default(),

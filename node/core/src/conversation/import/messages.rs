@@ -38,7 +38,8 @@ impl Decider {
             return Verdict::Refused(Obstacle::NoFile);
         }
         let state = &mut found.state;
-        let (after, seq) = (state.head, state.head.next());
+        let after = state.head;
+        let seq = state.head.next();
         state.last_timestamp_ns = match after {
             Seq(0) => timestamp_ns,
             _ => state.last_timestamp_ns.max(timestamp_ns),

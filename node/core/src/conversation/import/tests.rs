@@ -101,7 +101,8 @@ impl Conversation {
             let Change::Message { entry, .. } = &changes[numbered.index] else {
                 panic!("not a message");
             };
-            let (seq, timestamp_ns) = (numbered.seq, numbered.timestamp_ns);
+            let seq = numbered.seq;
+            let timestamp_ns = numbered.timestamp_ns;
             self.found.known.insert(entry.key, (seq, timestamp_ns));
             self.log.push(Entry {
                 seq,
@@ -155,7 +156,8 @@ impl Conversation {
             .get(&account("me"))
             .copied()
             .unwrap_or_default();
-        let (mut scan, mut visited) = (Scan::new(account("me"), state, Seq(0), self.found.state.head), 0);
+        let mut scan = Scan::new(account("me"), state, Seq(0), self.found.state.head);
+        let mut visited = 0;
         while let Some((after, _)) = scan.range(1) {
             scan.visit(&self.log[after.0 as usize]);
             scan.resume_at(after);
@@ -304,7 +306,8 @@ fn rooms_and_roles_follow_the_source_until_they_change_here() {
 
 #[test]
 fn room_setting_follows_its_source_and_stays_as_changed_here() {
-    let (mut it, mut archived) = (Conversation::default(), room("topic"));
+    let mut it = Conversation::default();
+    let mut archived = room("topic");
     if let Change::Room { settings, .. } = &mut archived {
         settings.closed = true;
     }

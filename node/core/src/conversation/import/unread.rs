@@ -95,7 +95,8 @@ impl Runs {
     /// Returns the ranges `(after, until]` outside the runs, newest first.
     #[must_use]
     pub fn gaps(&self, head: Seq) -> Vec<(Seq, Seq)> {
-        let (mut gaps, mut end) = (Vec::new(), head);
+        let mut gaps = Vec::new();
+        let mut end = head;
         for &(after, until) in self.0.iter().rev().chain(&[(Seq(0), Seq(0))]) {
             gaps.extend((until < end).then_some((until, end)));
             end = after;

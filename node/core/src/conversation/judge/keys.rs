@@ -23,7 +23,8 @@ fn is_ciphertext(submission: &Submission) -> bool {
 impl Decider<'_> {
     /// Checks a local operation that is otherwise allowed.
     pub(super) fn check_keys(&self, submission: &Submission) -> Result<(), Refusal> {
-        let (operation, epoch) = (submission.operation, self.state.key_epoch);
+        let operation = submission.operation;
+        let epoch = self.state.key_epoch;
         match (operation.on_keys(), epoch) {
             // A rewind has lost the conversation's encryption, and with it the grants.
             (None, 0) if is_ciphertext(submission) => return Err(Refusal::StaleKeyEpoch),
@@ -77,10 +78,8 @@ impl Decider<'_> {
             let before = self.members.get(&row.account).map(|before| before.standing);
             // A deletion adds the bare account ID, which must not restore the term of a former member.
             for (standing, label) in [(Standing::MEMBER, "member:"), (Standing::INVITED, "invitee:")] {
-                let (epoch, term) = (
-                    self.state.key_epoch,
-                    [label.as_bytes(), row.account.as_bytes()].concat(),
-                );
+                let epoch = self.state.key_epoch;
+                let term = [label.as_bytes(), row.account.as_bytes()].concat();
                 self.state.key_epoch = match (before == Some(standing), row.standing == standing) {
                     (false, true) => next_key_epoch(epoch, &term),
                     (true, false) => previous_key_epoch(epoch, &term),

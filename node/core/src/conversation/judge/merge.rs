@@ -317,7 +317,8 @@ impl Decider<'_> {
 
     fn direct_kind(&self, replica: &Replica, submission: &Submission, kind: EntryKind) -> EntryKind {
         let relations = replica.registers.relations();
-        let (were_friends, are_friends) = (self.state.relations.are_friends(), relations.are_friends());
+        let were_friends = self.state.relations.are_friends();
+        let are_friends = relations.are_friends();
         let sender = Side::of(&submission.sender, &submission.peer);
         let holds = match kind {
             // The two requests crossed.
@@ -339,12 +340,11 @@ impl Decider<'_> {
         submission: &Submission,
         (kind, audience): (EntryKind, &[AccountId]),
     ) -> Step {
-        let (previous, seq) = (self.state.head, self.state.head.next());
+        let previous = self.state.head;
+        let seq = self.state.head.next();
         let after = member.as_ref().map(|row| row.standing).unwrap_or_default();
-        let (joined, left) = (
-            after.is_member() && !before.is_member(),
-            before.is_member() && !after.is_member(),
-        );
+        let joined = after.is_member() && !before.is_member();
+        let left = before.is_member() && !after.is_member();
         let is_told = match kind {
             EntryKind::RoomPassed | EntryKind::RoomPulled => joined,
             EntryKind::RoomKicked => left,
@@ -389,7 +389,8 @@ impl Decider<'_> {
     }
 
     fn record(&mut self, mut replica: Replica, submission: &Submission, header: EventHeader, content: Seq) {
-        let (id, mid) = (submission.key, header.mid);
+        let id = submission.key;
+        let mid = header.mid;
         replica.advance(EventRef { mid, id }, &header.deps);
         self.events.push(EventRecord {
             id,

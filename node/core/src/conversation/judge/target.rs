@@ -20,7 +20,8 @@ pub(super) struct Target {
 impl Decider<'_> {
     /// Returns the target of a local operation, if it has one. Fails unless the sender may do this to that message.
     pub(super) fn target(&self, submission: &Submission) -> Result<Option<Target>, Refusal> {
-        let (operation, sender) = (submission.operation, &submission.sender);
+        let operation = submission.operation;
+        let sender = &submission.sender;
         let Some(mid) = operation.target() else {
             return Ok(None);
         };
@@ -42,7 +43,8 @@ impl Decider<'_> {
             return Err(Refusal::NotAMember);
         }
         let (event, message) = found.ok_or(Refusal::NoSuchMessage)?;
-        let (author, seq) = (&message.sender, message.seq);
+        let author = &message.sender;
+        let seq = message.seq;
         let require = |holds: bool, refusal| holds.then_some(()).ok_or(refusal);
         match operation {
             Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
@@ -93,7 +95,8 @@ impl Decider<'_> {
             _ => return None,
         };
         let (event, message) = self.find_message(submission, mid)?;
-        let (sender, seq) = (&submission.sender, message.seq);
+        let sender = &submission.sender;
+        let seq = message.seq;
         let present = self.annotations_of(seq)?.reactions.get(sender)?;
         let is_inherited = present.seq.is_some_and(|place| self.predates(sender, place));
         (submission.key.removes(present.mid) && !is_inherited).then(|| Allowed {

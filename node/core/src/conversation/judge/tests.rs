@@ -167,7 +167,8 @@ fn version_conflict_reports_stored_entries() {
         version: Version(7),
         ..friends()
     };
-    let (one, two) = (message("a", "b", 1), message("a", "b", 2));
+    let one = message("a", "b", 1);
+    let two = message("a", "b", 2);
     let (verdicts, _, _) = apply(&friends(), &[], &batch(0, vec![one.clone()]), 1);
     let known = known_of(stored(&verdicts[0]), &one);
     let found = Found {
@@ -371,7 +372,8 @@ fn with(one: Relation, other: Relation) -> ConversationState {
 #[test]
 fn removal_and_block_end_a_relation() {
     use Relation::{Added, Blocked, None};
-    let (remove, block) = (Operation::RemoveFriend, Operation::BlockAccount);
+    let remove = Operation::RemoveFriend;
+    let block = Operation::BlockAccount;
     for (before, operation, after, kind) in [
         ((Added, Added), remove, (None, None), EntryKind::FriendRemoved),
         ((None, Added), remove, (None, None), EntryKind::FriendRemoved),

@@ -23,7 +23,8 @@ pub(super) struct Ranks {
 impl Ranks {
     /// Returns the registers after one [`Write::Leaders`].
     pub(super) fn of(leaders: &Register<Leaders>) -> Self {
-        let (stamp, Leaders { founder, managers }) = (leaders.stamp, leaders.value.clone());
+        let stamp = leaders.stamp;
+        let Leaders { founder, managers } = leaders.value.clone();
         Self {
             founder: Register {
                 value: founder,

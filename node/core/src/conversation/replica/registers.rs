@@ -259,7 +259,10 @@ impl MemberRegisters {
     }
 
     pub(super) fn stamped(self, account: &AccountId) -> [(EventRef, Write); 4] {
-        let (part, banned, blocked, muted) = (self.part, self.banned, self.blocked, self.muted);
+        let part = self.part;
+        let banned = self.banned;
+        let blocked = self.blocked;
+        let muted = self.muted;
         [
             (part.stamp, Write::Part(account.clone(), part.value)),
             (banned.stamp, Write::Banned(account.clone(), banned.value)),
@@ -369,7 +372,8 @@ impl Registers {
     /// Returns the friendship registers.
     pub(super) fn of_friendship(&self) -> impl Iterator<Item = (EventRef, Write)> {
         SIDES.into_iter().flat_map(|side| {
-            let (added, blocked) = (self.added[side as usize], self.blocked[side as usize]);
+            let added = self.added[side as usize];
+            let blocked = self.blocked[side as usize];
             [
                 (added.stamp, Write::Added(side, added.value)),
                 (blocked.stamp, Write::Blocked(side, blocked.value)),
@@ -379,7 +383,8 @@ impl Registers {
 
     /// Returns the room's registers.
     pub(super) fn of_room(&self, room: &Room) -> Vec<(EventRef, Write)> {
-        let (stamps, settings) = (self.settings, room.settings);
+        let stamps = self.settings;
+        let settings = room.settings;
         let mut writes = vec![
             (self.creation.stamp, Write::Creation(creation(room))),
             (self.cancelled.stamp, Write::Cancelled(self.cancelled.value)),
@@ -501,7 +506,8 @@ impl Registers {
         let (Some(room), Some(values)) = (room, profiles.next()) else {
             return;
         };
-        let (mut stamps, mask) = (self.profile_stamps(room), profiles.next_back().unwrap_or(values));
+        let mut stamps = self.profile_stamps(room);
+        let mask = profiles.next_back().unwrap_or(values);
         profile::apply((&mut room.profile, &mut stamps), stamp, (values, mask));
         self.profile.set(stamp, ());
         let is_uniform = stamps == profile::uniform_stamps(&room.profile, self.profile.stamp);

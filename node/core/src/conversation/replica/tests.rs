@@ -249,7 +249,8 @@ fn hex(bytes: &[u8]) -> String {
 proptest! {
     #[test]
     fn mids_rise_whatever_the_clocks_show(events in prop::collection::vec((any::<i64>(), 1..=255_u8), 1..20)) {
-        let (mut last, mut last_ns) = (Mid(0), 0);
+        let mut last = Mid(0);
+        let mut last_ns = 0;
         for (now_ns, origin) in events {
             let mid = Mid::next(now_ns, last_ns, DataCenterNumber(origin));
             prop_assert!(last < mid && mid <= Mid::MAX && last_ns < mid.timestamp_ns());
@@ -293,7 +294,8 @@ fn the_floor_does_not_cover_concurrent_events_of_other_origins() {
 #[test]
 fn malformed_events_are_refused() {
     fn later(header: &EventHeader) -> EventRef {
-        let (mid, id) = (header.mid, MessageKey::default());
+        let mid = header.mid;
+        let id = MessageKey::default();
         EventRef { mid, id }
     }
     type Damage = fn(&mut EventHeader);
@@ -370,7 +372,8 @@ fn an_event_of_the_other_kind_of_conversation_is_refused() {
 
 #[test]
 fn a_mid_that_a_restored_data_center_used_twice_cannot_be_revoked() {
-    let (mut before, mut restored) = (Site::of_friends(1), Site::of_friends(1));
+    let mut before = Site::of_friends(1);
+    let mut restored = Site::of_friends(1);
     let mid = before.submit(message(1));
     assert_eq!(restored.submit(message(2)), mid);
     exchange(&mut before, &mut restored);
@@ -381,7 +384,8 @@ fn a_mid_that_a_restored_data_center_used_twice_cannot_be_revoked() {
 
 #[test]
 fn a_revoked_message_travels_without_its_body_and_erases_its_twin() {
-    let (mut east, mut west) = (Site::of_friends(1), Site::of_friends(2));
+    let mut east = Site::of_friends(1);
+    let mut west = Site::of_friends(2);
     let mid = east.submit(message(1));
     east.submit(submission(2, "a", "b", Operation::Revoke(mid)));
     west.submit(Submission {
@@ -398,7 +402,8 @@ fn a_revoked_message_travels_without_its_body_and_erases_its_twin() {
 
 #[test]
 fn the_second_of_two_crossing_friend_requests_is_an_acceptance() {
-    let (mut east, mut west) = (Site::default().numbered(1), Site::default().numbered(2));
+    let mut east = Site::default().numbered(1);
+    let mut west = Site::default().numbered(2);
     east.submit(submission(1, "a", "b", Operation::AddFriend));
     west.submit(submission(2, "b", "a", Operation::AddFriend));
     exchange(&mut east, &mut west);
@@ -413,7 +418,8 @@ fn the_second_of_two_crossing_friend_requests_is_an_acceptance() {
 
 #[test]
 fn a_message_that_is_concurrent_with_a_block_is_delivered() {
-    let (mut east, mut west) = (Site::of_friends(1), Site::of_friends(2));
+    let mut east = Site::of_friends(1);
+    let mut west = Site::of_friends(2);
     east.submit(message(1));
     west.submit(submission(2, "b", "a", Operation::BlockAccount));
     exchange(&mut east, &mut west);
@@ -520,7 +526,8 @@ fn late_grants_lose_what_belongs_to_a_deleted_account() {
 
 #[test]
 fn floor_may_hide_the_ancestors_of_a_lost_event() {
-    let (mut east, mut west) = (Site::of_friends(1), Site::of_friends(2));
+    let mut east = Site::of_friends(1);
+    let mut west = Site::of_friends(2);
     let mut restored = east.clone();
     let ancestor = west.submit(message(1));
     east.commit(west.events());

@@ -126,7 +126,8 @@ mod tests {
         #[test]
         fn up_to_eight_origins_are_exact(added in mids(8), others in mids(8), end in mid(8), asked in mid(8)) {
             let is_added = added.iter().any(|one| one.origin() == asked.origin() && *one >= asked);
-            let (own, other) = (vector(&added), vector(&others));
+            let own = vector(&added);
+            let other = vector(&others);
             prop_assert_eq!(own.limited_to(end).contains(asked), is_added && asked <= end);
             if other.contains(asked) && !is_added {
                 prop_assert!(own.first_gap(&other).is_some_and(|gap| gap < asked));

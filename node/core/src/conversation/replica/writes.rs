@@ -77,8 +77,10 @@ impl Registers {
         let ends_friendship = submission.operation != Operation::AddFriend;
         let mut writes = Vec::new();
         for side in SIDES {
-            let (relation, is_own) = (relations.get(side), side == sender && !is_refused);
-            let (added, blocked) = (relation == Relation::Added, relation == Relation::Blocked);
+            let relation = relations.get(side);
+            let is_own = side == sender && !is_refused;
+            let added = relation == Relation::Added;
+            let blocked = relation == Relation::Blocked;
             if is_own || ends_friendship || self.added[side as usize].value != added {
                 writes.push(Write::Added(side, added));
             }

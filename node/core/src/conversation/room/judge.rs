@@ -360,7 +360,8 @@ impl Operation<'_> {
     fn mute(&self, submission: &Submission) -> Result<Step, Refusal> {
         let mute = RoomMute::from_body(&submission.body).ok_or(Refusal::Malformed)?;
         self.not_cancelled()?;
-        let (mut row, by_administrator) = (self.row(self.target), *self.sender == AccountId::system());
+        let mut row = self.row(self.target);
+        let by_administrator = *self.sender == AccountId::system();
         if !by_administrator {
             let is_muted = row.muted_until_ms > self.found.now_ns / 1_000_000;
             // A mute can be concurrent with a hand-over in another data centre, and no leader outranks the new founder.

@@ -23,7 +23,8 @@ fn commit(rig: &mut Rig, to: &str) -> Vec<Effect> {
 }
 
 fn answer(rig: &mut Rig, asked: &[Effect], lookup: Lookup) -> Vec<Effect> {
-    let (request, lookups) = (request(asked), vec![lookup]);
+    let request = request(asked);
+    let lookups = vec![lookup];
     rig.event(Event::Answered { request, lookups })
 }
 

@@ -182,10 +182,8 @@ impl SignOns {
 
     /// Decides from what 0.6.0 stores: the current logins, and the subjects of past ones.
     fn unbound_owner(&self, identity: &Identity, person: &Person, own: Key, scope: Scope) -> Owner {
-        let (linked, client) = (
-            identity.key(),
-            key(&[&person.tenant, &identity.issuer, &person.client]),
-        );
+        let linked = identity.key();
+        let client = key(&[&person.tenant, &identity.issuer, &person.client]);
         let logins = || self.logins.values().filter(|login| login.identity == linked);
         let past = self.past_subjects(identity, person, scope);
         // With several links, a past subject may be that of any of them.
@@ -214,10 +212,8 @@ impl SignOns {
         if self.was_unlinked(&identity.reset_marker().key()) {
             return BTreeSet::new();
         }
-        let (mut past, client) = (
-            self.subjects.clone(),
-            key(&[&person.tenant, &identity.issuer, &person.client]),
-        );
+        let mut past = self.subjects.clone();
+        let client = key(&[&person.tenant, &identity.issuer, &person.client]);
         for (linked, Link { identity: other, .. }) in &self.links {
             let is_foreign = |is_same_client: bool| {
                 other.issuer != identity.issuer || (scope != Scope::Issuer && !is_same_client)

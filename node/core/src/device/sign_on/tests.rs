@@ -20,7 +20,9 @@ proptest! {
         first.confirm(Some("0"), 0);
         let mut sites = [first.clone(), first];
         let mut nodes = [Node::Idle, Node::Idle, Node::Idle, Node::Idle];
-        let (mut now_ms, mut valid, mut is_in_use) = (INTERVAL_MS, 0_u32, false);
+        let mut now_ms = INTERVAL_MS;
+        let mut valid = 0_u32;
+        let mut is_in_use = false;
         for (holder, (actor, responds)) in (0_u64..).zip(steps) {
             let other = sites[1 - actor % 2].clone();
             let own = &mut sites[actor % 2];

@@ -91,7 +91,8 @@ impl Home {
             .get(name)
             .filter(|database| !database.ready.is_empty())
             .and_then(|database| {
-                let (writers, nodes) = (self.homes.writers(name), self.view.nodes().len());
+                let writers = self.homes.writers(name);
+                let nodes = self.view.nodes().len();
                 let interval_ms =
                     database
                         .pacing

@@ -19,10 +19,8 @@ fn load(rig: &mut Rig, effects: &[Effect]) {
 
 /// Runs a tenure every 250 ms for 3 s. Each ends in a conflict after `commits` commits. Returns the times of the claims.
 fn claims(commits: u32, result_of_claim: fn(&[ConversationBatch]) -> BatchResult) -> Vec<u64> {
-    let (mut rig, mut times) = (
-        Rig::new(Config::default(), HomePlacement::PerDatabase),
-        Vec::new(),
-    );
+    let mut rig = Rig::new(Config::default(), HomePlacement::PerDatabase);
+    let mut times = Vec::new();
     for now in (0..3_000).step_by(250) {
         rig.now = now;
         let mut effects = open(&mut rig);

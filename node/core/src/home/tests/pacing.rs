@@ -33,7 +33,8 @@ fn interval_after(peers: &[&str], took_ms: u64, idle_ms: u64) -> u64 {
 
 #[test]
 fn only_a_database_with_many_active_conversations_is_paced() {
-    let (many, few) = (["b", "c", "d"], ["b", "c", "b", "c", "b"]);
+    let many = ["b", "c", "d"];
+    let few = ["b", "c", "b", "c", "b"];
     assert_eq!(interval_after(&few, 4, 0), 4);
     assert_eq!(interval_after(&many, 0, 0), 2);
     assert_eq!(interval_after(&many, 4, 0), 8);
@@ -43,7 +44,8 @@ fn only_a_database_with_many_active_conversations_is_paced() {
 
 #[test]
 fn sqlite_file_is_paced_from_five_times_the_load() {
-    let (mut pacing, config) = (crate::home::pacing::Pacing::default(), Config::default().pacing);
+    let mut pacing = crate::home::pacing::Pacing::default();
+    let config = Config::default().pacing;
     for conversations in 1..=200 {
         pacing.count(Moment(0), None);
         let is_paced = |homes| pacing.interval_ms(Moment(0), (homes, 1), 1, &config) > 0;

@@ -47,8 +47,10 @@ impl Index {
 
 #[test]
 fn request_needs_a_read_of_its_own_database_that_began_after_it() {
-    let (mut index, nothing) = (Index::of_two_databases(), invalidated(Kind::Activity, []));
-    let (since, began) = (index.now, index.begin_read());
+    let mut index = Index::of_two_databases();
+    let nothing = invalidated(Kind::Activity, []);
+    let since = index.now;
+    let began = index.begin_read();
     let request = index.now;
     let found = |index: &Index| KEYS.map(|key| index.has_changed(Kind::Activity, key, since, request));
     index.apply(&name(0), began, &nothing);
@@ -59,7 +61,8 @@ fn request_needs_a_read_of_its_own_database_that_began_after_it() {
 
 #[test]
 fn invalidation_applies_to_its_kind_and_its_key_or_slot() {
-    let (mut index, conversation) = (Index::of_two_databases(), ConversationId([1; 16]));
+    let mut index = Index::of_two_databases();
+    let conversation = ConversationId([1; 16]);
     let key = placement::hash(&conversation.0);
     let keys = [key, member_key(key, u64::MAX), member_key(key, 2), KEYS[0]];
     let mut appended = Record::default();
@@ -91,7 +94,8 @@ fn reset_cutover_and_rewind_discard_what_they_affect() {
     index.read(1, &Update::Reset);
     assert_eq!(index.check(KEYS, since), [Some(false), None]);
 
-    let (since, mut ranges) = (index.now, index.map.ranges().to_vec());
+    let since = index.now;
+    let mut ranges = index.map.ranges().to_vec();
     let mut moved = ranges[0].clone();
     moved.from = Slot(SLOT_COUNT - 1);
     moved.epoch = Epoch(2);
@@ -108,7 +112,8 @@ fn reset_cutover_and_rewind_discard_what_they_affect() {
 #[test]
 fn eviction_bounds_memory_and_hides_no_change() {
     const GENERATION: u64 = 8;
-    let (mut index, mut cache_versions) = (Index::of_two_databases(), Vec::new());
+    let mut index = Index::of_two_databases();
+    let mut cache_versions = Vec::new();
     index.generation_size = GENERATION as usize;
     for newest in 0..50 {
         cache_versions.push(index.now);

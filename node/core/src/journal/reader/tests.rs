@@ -94,7 +94,8 @@ proptest! {
         skipped in 0..3_u64,
         steps in prop::collection::vec((0..40, 0..64_usize), 0..120),
     ) {
-        let (mut world, mut may_reset) = (World { skipped, ..World::default() }, true);
+        let mut world = World { skipped, ..World::default() };
+        let mut may_reset = true;
         for (step, number) in steps {
             world.now_ms += 1_000;
             match (step, number.checked_rem(world.in_flight.len())) {

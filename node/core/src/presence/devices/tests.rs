@@ -33,7 +33,8 @@ fn numbers(sessions: &[SessionEntry]) -> Vec<u64> {
 fn oldest_session_is_evicted_unless_the_last_login_is_recent() {
     let one = [session(1, 1, 50_000)];
     let soon = limits(1, 1).admit(&one, DeviceClass(1), 57_000);
-    let (limit, wait_ms) = (DeviceLimit::Class, 3_000);
+    let limit = DeviceLimit::Class;
+    let wait_ms = 3_000;
     assert_eq!(soon, Err(TooManyDevices { limit, wait_ms }));
     assert_eq!(limits(1, 1).admit(&one, DeviceClass(1), 60_000), Ok(60_000));
     let both = vec![session(2, 1, 60_000), session(1, 1, 50_000)];

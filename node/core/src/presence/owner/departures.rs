@@ -259,9 +259,15 @@ impl Owner {
         if self.departures.look_at.is_none_or(|at| at > now) {
             return;
         }
-        let (mut gone, mut back, mut outgoing) = (Vec::new(), Vec::new(), Outgoing::default());
-        let (config, view, shards, name) = (&self.config, &self.view, &self.shards, &self.name);
-        let (renewals, is_external) = (&self.renewals, self.is_external());
+        let mut gone = Vec::new();
+        let mut back = Vec::new();
+        let mut outgoing = Outgoing::default();
+        let config = &self.config;
+        let view = &self.view;
+        let shards = &self.shards;
+        let name = &self.name;
+        let renewals = &self.renewals;
+        let is_external = self.is_external();
         self.departures.held.retain(|account, held| {
             if !held.is_due(now, config) {
                 return true;

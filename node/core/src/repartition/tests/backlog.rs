@@ -10,7 +10,9 @@ const BATCH: u64 = 1_000;
 /// Runs 200 chunks of a copy and what follows, while writers add `written` records during each step that does not block them.
 /// Returns the largest backlog.
 fn run_beside_writers(drive: &mut Drive, mut backlog: u64, written: u64) -> u64 {
-    let (mut chunks, mut largest, mut is_closed) = (0, 0, false);
+    let mut chunks = 0;
+    let mut largest = 0;
+    let mut is_closed = false;
     drive.step_ms = 50;
     let effects = drive.lead(1);
     drive.run(effects, 20_000, |step, _| {

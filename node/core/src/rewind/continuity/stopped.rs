@@ -89,7 +89,8 @@ impl fmt::Display for StoppedWriters {
         for writer in &self.0 {
             write!(formatter, "{} {}", writer.process, writer.mark.0)?;
             for receipt in &writer.receipts {
-                let (tag, mark) = (receipt.tag, receipt.mark.0);
+                let tag = receipt.tag;
+                let mark = receipt.mark.0;
                 write!(
                     formatter,
                     " {tag}:{mark}:{}:{}",

@@ -146,7 +146,9 @@ proptest! {
         crash in 0..30_u64,
         lost in 0..4_usize,
     ) {
-        let (mut receipts, mut journal, mut from) = (Receipts::default(), Vec::new(), 0);
+        let mut receipts = Receipts::default();
+        let mut journal = Vec::new();
+        let mut from = 0;
         let mut known = BTreeSet::new();
         for (tag, step) in (0..).zip(steps) {
             match step {

@@ -139,7 +139,8 @@ impl Session {
         entries: Vec<Arc<Entry>>,
         effects: &mut Vec<Effect>,
     ) {
-        let (limit, max_bytes) = (self.config.offline_batch, self.config.offline_batch_bytes);
+        let limit = self.config.offline_batch;
+        let max_bytes = self.config.offline_batch_bytes;
         let (Offline::Sending(sending), Some(channel)) =
             (&mut self.offline, self.channels.get_mut(&conversation))
         else {

@@ -16,7 +16,10 @@ fn drain(asks: bool) -> (usize, usize) {
     }
     let mut effects = rig.undelivered(&positions);
     effects.extend(rig.at(Config::default().offline_wait_ms));
-    let (mut rounds, mut fetches, mut delivered, mut unconfirmed) = (0, 0, Vec::new(), Vec::new());
+    let mut rounds = 0;
+    let mut fetches = 0;
+    let mut delivered = Vec::new();
+    let mut unconfirmed = Vec::new();
     while !effects.is_empty() || !unconfirmed.is_empty() {
         let before = fetches;
         for effect in std::mem::take(&mut effects) {

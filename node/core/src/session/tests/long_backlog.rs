@@ -35,7 +35,9 @@ fn behind(head: u64, asks: bool) -> (Rig, Vec<Effect>) {
 
 /// Answers all fetches and acknowledges all frames. Returns the delivered entries and the number of fetches.
 fn drain(rig: &mut Rig, effects: Vec<Effect>, head: u64) -> (Vec<u64>, u64) {
-    let (mut effects, mut delivered, mut fetches) = (VecDeque::from(effects), Vec::new(), 0);
+    let mut effects = VecDeque::from(effects);
+    let mut delivered = Vec::new();
+    let mut fetches = 0;
     while let Some(effect) = effects.pop_front() {
         match effect {
             Effect::FetchEntries {

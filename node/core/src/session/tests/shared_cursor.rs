@@ -7,7 +7,8 @@ fn deliver(first: Event, position: Position) -> (Vec<u64>, usize) {
     let config = Config::default();
     let (mut rig, _) = Rig::ready(config, &[]);
     let mut effects = rig.event(first);
-    let (mut sent, mut read) = (Vec::new(), 0);
+    let mut sent = Vec::new();
+    let mut read = 0;
     while !effects.is_empty() {
         sent.extend(written(&effects).into_iter().map(|(seq, _)| seq));
         for effect in std::mem::take(&mut effects) {

@@ -55,7 +55,8 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             return connection
                 .after_background(move |connection| run_exclusive(connection, call, request, bytes_max));
         }
-        let (service, mut principal) = (Arc::clone(&connection.edge.service), live.principal());
+        let service = Arc::clone(&connection.edge.service);
+        let mut principal = live.principal();
         principal.typing = is_typing.then(|| connection.typing.begin());
         let work = async move {
             if let Some(settled) = settled {

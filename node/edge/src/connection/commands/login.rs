@@ -54,7 +54,8 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
         return refused(connection, Refusal::overloaded(&detail), encoding, attempt);
     }
     let frame = frame.clone();
-    let (accounts, from) = (Arc::clone(&connection.edge.service.accounts), connection.address);
+    let accounts = Arc::clone(&connection.edge.service.accounts);
+    let from = connection.address;
     let kind = if auth.token.is_some() {
         "tokenLogin"
     } else {
@@ -123,7 +124,8 @@ fn accepted(
     attempt: Attempt,
 ) {
     let edge = Arc::clone(&connection.edge);
-    let (id, begun) = (logged_in.grant.session(), attempt.begun);
+    let id = logged_in.grant.session();
+    let begun = attempt.begun;
     let account = logged_in.account;
     let sender = Sender::new(Tid {
         domain: logged_in.domain,

@@ -111,7 +111,8 @@ pub(crate) fn check(connection: &mut Connection) {
 
 /// Queues all responses and events that are ready, so that they share a write. Ready if there were any.
 pub(crate) fn poll(connection: &mut Connection, context: &mut Context<'_>) -> Poll<()> {
-    let (out, mut result) = (&mut connection.out, Poll::Pending);
+    let out = &mut connection.out;
+    let mut result = Poll::Pending;
     while let Some(MailboxUse { client, encoding, .. }) = connection.mailboxes.as_deref_mut()
         && let Poll::Ready(output) = client.poll(context, !out.is_behind())
     {

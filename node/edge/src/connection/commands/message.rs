@@ -162,7 +162,8 @@ fn enqueue(connection: &mut Connection, frame: Command, draft: Draft) {
             .engine
             .submit(live.id, draft.submission, trace);
     }
-    let (key, draft) = (draft.submission.key, Ok(draft));
+    let key = draft.submission.key;
+    let draft = Ok(draft);
     let moderated = std::future::ready(Moderated { key, trace, draft });
     live.pending.moderation.push(Box::pin(moderated));
 }
@@ -173,7 +174,8 @@ fn moderate(connection: &mut Connection, frame: Command, unmoderated: Box<Unmode
     let (Some(Admitted { trace }), Some(live)) = (admitted, &mut connection.live) else {
         return;
     };
-    let (edge, key) = (Arc::clone(&connection.edge), unmoderated.draft().submission.key);
+    let edge = Arc::clone(&connection.edge);
+    let key = unmoderated.draft().submission.key;
     live.pending.moderation.push(Box::pin(async move {
         let draft = edge
             .watch(
@@ -214,8 +216,11 @@ struct Admitted {
 
 /// Adds a draft to the pending queue, or rejects it if it does not fit.
 fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<Admitted> {
-    let (live, submission) = (connection.live.as_mut()?, &draft.submission);
-    let (tim_type, client_id, operation) = (frame.tim_type(), submission.client_id, submission.operation);
+    let live = connection.live.as_mut()?;
+    let submission = &draft.submission;
+    let tim_type = frame.tim_type();
+    let client_id = submission.client_id;
+    let operation = submission.operation;
     let mut span = span(frame, operation);
     if let Err(error) = draft.check_size() {
         span.fail(error.name());
@@ -226,7 +231,8 @@ fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<A
         let bytes = i64::try_from(submission.body.len()).unwrap_or(i64::MAX);
         span.set(attribute(&names::MESSAGING_BODY_SIZE, bytes));
     }
-    let (trace, now) = (span.context(), Instant::now());
+    let trace = span.context();
+    let now = Instant::now();
     let pending = Pending {
         key: submission.key,
         tim_type,

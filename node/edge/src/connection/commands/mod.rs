@@ -56,7 +56,8 @@ pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: By
     let Some(mut turn) = throttle::tenant_turn(connection, frame) else {
         return in_turn(connection, frame, whole, 0);
     };
-    let (frame, frame_bytes) = (frame.clone(), whole.len());
+    let frame = frame.clone();
+    let frame_bytes = whole.len();
     let begin = move |connection: &mut Connection, grant| {
         if let (Some(turns), Some(grant)) = (connection.turns(), grant) {
             turns.granted(grant);
@@ -73,7 +74,8 @@ pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: By
 
 /// Applies the rate limits to a frame that has waited `waited_ms`, and then handles, delays or rejects it.
 fn in_turn(connection: &mut Connection, frame: &ClientFrame, whole: Bytes, waited_ms: u64) {
-    let (is_question, frame_bytes) = (throttle::is_question(frame), whole.len());
+    let is_question = throttle::is_question(frame);
+    let frame_bytes = whole.len();
     match throttle::judge(connection, frame, &whole, waited_ms) {
         Verdict::Passes => {}
         Verdict::Refused => return,
@@ -241,7 +243,8 @@ pub(crate) fn seen(connection: &mut Connection) {
 fn after_login(connection: &mut Connection, frame: &ClientFrame, request: ClientRequest) {
     let edge = Arc::clone(&connection.edge);
     let Some(live) = &mut connection.live else { return };
-    let (mailbox, out) = (&connection.mailbox, &mut connection.out);
+    let mailbox = &connection.mailbox;
+    let out = &mut connection.out;
     match request {
         ClientRequest::Confirm { sync_id } => live.confirmed(&edge, mailbox, sync_id.cast_unsigned(), out),
         ClientRequest::Ping => {

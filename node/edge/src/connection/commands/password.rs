@@ -10,7 +10,8 @@ use tim_wire::{Command, ErrorCode, TimAck, TimReq};
 
 pub(super) fn change(connection: &mut Connection, request: TimReq) {
     let Some(live) = &connection.live else { return };
-    let (account, session) = (live.account.clone(), live.id);
+    let account = live.account.clone();
+    let session = live.id;
     let domain = live.sender.tid.domain.clone().unwrap_or_default();
     let (Some(old), Some(new)) = (request.req_str, request.req_str2) else {
         return unchanged(connection);

@@ -75,7 +75,8 @@ impl Subject for Profiles {
             let ids = service.access.accounts_for(&viewer, ids).await?;
             service.addresses.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
-            let (mut told, mut missing) = (Vec::new(), Vec::new());
+            let mut told = Vec::new();
+            let mut missing = Vec::new();
             for (id, row) in ids.into_iter().zip(found) {
                 match row {
                     AccountRow::There(account) => told.push(Found {

@@ -104,7 +104,8 @@ pub(super) fn begin(connection: &mut Connection, step: StreamStep, request: TimR
 }
 
 fn start(connection: &mut Connection, (id, request): (i64, TimRequest), respond: Respond) {
-    let (runtime, response) = (&connection.edge.runtime, success(request.id));
+    let runtime = &connection.edge.runtime;
+    let response = success(request.id);
     let start = match input::start(&runtime.ids, id, request) {
         Ok(start) => start,
         Err(error) => return respond(connection, Err(error)),

@@ -120,7 +120,8 @@ fn too_fast(connection: &mut Connection) -> Option<(RateLimited, Refusal)> {
         .take(&mut live.meter, &mut account, now)
         .err()?;
     connection.edge.runtime.metrics.limit_reached(limit.key);
-    let (limit, wait_ms) = (*limit, too_fast.wait_ms);
+    let limit = *limit;
+    let wait_ms = too_fast.wait_ms;
     Some((too_fast, Error::RateLimited { limit, wait_ms }.into()))
 }
 

@@ -69,7 +69,8 @@ async fn measure(name: &str, nodes: &[Node], keys: &[Vec<u8>], target: usize) ->
     for disjoint_paths in [true, false] {
         // 1,000 lookups resolve 99.9 %. The others are fewer, to save CPU time.
         let clients = if disjoint_paths && target > 990 { 20 } else { 4 };
-        let (mut found, started) = (0, Instant::now());
+        let mut found = 0;
+        let started = Instant::now();
         for node in nodes.iter().step_by(4).take(clients) {
             let known_peers = node.directory.known_peers().await.unwrap();
             let client = start_with_default_limits(Config {
@@ -117,10 +118,12 @@ fn lie(liars: &[Node], honest: &[Node], keys: &[Vec<u8>]) -> Vec<tokio::task::Jo
 #[tokio::test]
 #[ignore = "takes minutes"]
 async fn full_lookup_success_among_200_swarms() {
-    let (mut nodes, started) = (Vec::new(), Instant::now());
+    let mut nodes = Vec::new();
+    let started = Instant::now();
     join(&mut nodes).await;
     println!("{SWARMS} swarms joined in {:.0?}", started.elapsed());
-    let (first_keys, second_keys) = (keys("first"), keys("second"));
+    let first_keys = keys("first");
+    let second_keys = keys("second");
     publish(&nodes, &first_keys).await;
     let honest = measure("honest", &nodes, &first_keys, 999).await;
 

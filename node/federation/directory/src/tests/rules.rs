@@ -25,7 +25,8 @@ fn put(store: &mut Store, sender: Sender, key: &[u8], version: u64, now: Instant
 
 #[test]
 fn store_keeps_the_newest_valid_record_until_it_expires() {
-    let (limits, now) = (Limits::default(), Instant::now());
+    let limits = Limits::default();
+    let now = Instant::now();
     let mut store = Store::new(limits, validator(), now);
     put(&mut store, A, b"k", 2, now).unwrap();
     assert_eq!(put(&mut store, B, b"k", 1, now), Err(Refusal::Outdated));
@@ -87,13 +88,11 @@ fn store_enforces_quotas_and_evicts_from_the_largest_sender() {
 
 #[test]
 fn schedule_paces_publications_and_starts_changes_first() {
-    let (limits, now) = (
-        Limits {
-            published: 5,
-            ..Limits::default()
-        },
-        Instant::now(),
-    );
+    let limits = Limits {
+        published: 5,
+        ..Limits::default()
+    };
+    let now = Instant::now();
     let mut schedule = Schedule::new(limits, now);
     for key in [b"1", b"2", b"3", b"4"] {
         schedule
@@ -119,7 +118,8 @@ fn schedule_paces_publications_and_starts_changes_first() {
 
 #[test]
 fn schedule_retries_with_backoff_and_ignores_replaced_attempts() {
-    let (limits, mut now) = (Limits::default(), Instant::now());
+    let limits = Limits::default();
+    let mut now = Instant::now();
     let mut schedule = Schedule::new(limits, now);
     schedule
         .insert(b"k", record(b"k", 1), Priority::Change, now)
@@ -147,7 +147,8 @@ fn schedule_retries_with_backoff_and_ignores_replaced_attempts() {
 
 #[test]
 fn schedule_ends_the_backoff_of_failed_publications_only() {
-    let (limits, now) = (Limits::default(), Instant::now());
+    let limits = Limits::default();
+    let now = Instant::now();
     let later = now + SECOND;
     for (result, due) in [
         (Err(Error::NoPeers), later),
@@ -196,11 +197,9 @@ fn connection_limits_apply_per_direction_subnet_and_peer() {
         ..Limits::default()
     };
     let mut connections = Connections::new(limits, Access::default());
-    let (id, peer, subnet) = (
-        ConnectionId::new_unchecked,
-        PeerId::random(),
-        Subnet::V4([198, 51, 100]),
-    );
+    let id = ConnectionId::new_unchecked;
+    let peer = PeerId::random();
+    let subnet = Subnet::V4([198, 51, 100]);
     connections.accept(id(0), Some(subnet)).unwrap();
     assert_eq!(connections.accept(id(1), Some(subnet)), Err(Denied::Limit));
     connections.establish(id(0), peer, Some(subnet)).unwrap();
@@ -221,7 +220,8 @@ fn connection_limits_apply_per_direction_subnet_and_peer() {
 
 #[test]
 fn hints_are_bounded() {
-    let (mut hints, peer) = (Hints::default(), PeerId::random());
+    let mut hints = Hints::default();
+    let peer = PeerId::random();
     for port in 0..20 {
         hints.insert(peer, address("10.0.0.1", port, peer));
     }
@@ -234,7 +234,8 @@ fn hints_are_bounded() {
 
 #[tokio::test]
 async fn forbidden_and_malformed_addresses_do_not_reach_the_transport() {
-    let (config, dials) = (client(&[]), Dials::default());
+    let config = client(&[]);
+    let dials = Dials::default();
     // On the silent port the transport only records the dial.
     let mut transport = transport::guard(memory(&config.keypair, dials.clone()), &config);
     let options = DialOpts {

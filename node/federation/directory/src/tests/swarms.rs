@@ -71,7 +71,8 @@ async fn lookup_survives_stale_forged_and_misdirecting_responses() {
     second.script(vec![holder.address()], vec![]);
     holder.script(vec![], holds(value(b"k", 2)));
 
-    let (mut config, dials) = (knowing(&[&stale, &forger, &first]), Dials::default());
+    let mut config = knowing(&[&stale, &forger, &first]);
+    let dials = Dials::default();
     config.known_peers.push(forbidden.clone());
     let transport = memory(&config.keypair, dials.clone());
     let client = Directory::start_on(config, transport).unwrap();
@@ -112,7 +113,8 @@ async fn record_is_retried_republished_and_expires_after_unpublish() {
 #[tokio::test]
 async fn access_lists_apply_without_a_restart_and_networks_are_separate() {
     let [first, second] = [(); 2].map(|()| Identity::new());
-    let (alpha, beta) = (start(first.server(&[])), start(second.server(&[&first])));
+    let alpha = start(first.server(&[]));
+    let beta = start(second.server(&[&first]));
     until(&alpha, |status| status.peers == 1).await;
     assert_eq!(alpha.find(b"k").await, Ok(None));
     let foreign = start(Config {

@@ -51,8 +51,10 @@ impl Writer {
     }
 
     fn csv(&mut self, names: &Values, rows: &[Values], order: &[usize]) {
-        let (separator, padding) = (self.pick(&[",", ";", "\t", "|"]), self.pick(&["", "", " "]));
-        let (quotes_all, null) = (self.random.random_bool(0.3), self.pick(&["", "NULL", "\\N"]));
+        let separator = self.pick(&[",", ";", "\t", "|"]);
+        let padding = self.pick(&["", "", " "]);
+        let quotes_all = self.random.random_bool(0.3);
+        let null = self.pick(&["", "NULL", "\\N"]);
         let trailer = separator.repeat(self.pick(&[0, 0, 2]));
         let title = self.pick(&["", "", "sep=*\n", "Users of our app\n\n"]);
         self.text = title.replace('*', separator).replace('\n', self.line_end);
@@ -90,7 +92,8 @@ impl Writer {
             ),
             ("", "\n", ""),
         ]);
-        let (inside, omits_nulls) = (self.pick(&["", self.line_end]), self.random.random_bool(0.5));
+        let inside = self.pick(&["", self.line_end]);
+        let omits_nulls = self.random.random_bool(0.5);
         self.text = open.replace('\n', self.line_end);
         for (number, row) in rows.iter().enumerate() {
             if number > 0 {
@@ -169,7 +172,8 @@ fn round_trip(seed: u64) {
         "gbk" => "李雷",
         _ => writer.pick(&["alice", "Zoë", "李雷", "Юля👩‍💻"]),
     };
-    let (date, count) = (writer.pick(&DATES), writer.random.random_range(1..6));
+    let date = writer.pick(&DATES);
+    let count = writer.random.random_range(1..6);
     let (records, rows): (Vec<_>, Vec<_>) = (0..count)
         .map(|number| writer.account(number, word, date))
         .unzip();

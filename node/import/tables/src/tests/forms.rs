@@ -114,7 +114,8 @@ fn login_name_is_preferred_to_another_systems_key_and_text_is_kept() {
 
 #[test]
 fn header_shows_the_kind_of_relation() {
-    let (account, peer) = (named("ann"), named("bob"));
+    let account = named("ann");
+    let peer = named("bob");
     let friendship = |state| {
         Record::Friendship(Friendship {
             account: account.clone(),

@@ -27,7 +27,8 @@ fn moving(state: &ControlState) -> BTreeSet<DatabaseName> {
     let Some(running) = state.running() else {
         return BTreeSet::new();
     };
-    let (plan, phase) = (&running.progress.plan, &running.progress.phase);
+    let plan = &running.progress.plan;
+    let phase = &running.progress.phase;
     match phase {
         Phase::Undoing(_) => BTreeSet::new(),
         _ if running.cancel && phase.can_cancel() => BTreeSet::new(),

@@ -48,7 +48,8 @@ mod tests {
     #[test]
     fn every_range_with_a_gap_is_missing_unless_its_database_is_unreachable() {
         let name = |name: &str| DatabaseName::new(name).unwrap();
-        let (epoch, homes) = (Epoch(1), HomePlacement::PerDatabase);
+        let epoch = Epoch(1);
+        let homes = HomePlacement::PerDatabase;
         let ranges = [(0, "d0"), (100, "d1"), (200, "d0"), (300, "d2")].map(|(from, database)| Range {
             from: Slot(from),
             database: name(database),

@@ -51,7 +51,8 @@ fn repairs<'a>(
         !seen.is_silent(name)
             && (is_rewound(name) || all().any(|(of, fence)| of == name && fence.covers(slot)))
     };
-    let (mut moves, mut others) = (Repairs::new(), Repairs::new());
+    let mut moves = Repairs::new();
+    let mut others = Repairs::new();
     for (name, fence) in decided() {
         let rank = |fence: &Fence| (fence.epoch, fence.is_serving());
         let newer = decided().filter(|(_, other)| overlap(fence, other) && rank(other) > rank(fence));
@@ -75,7 +76,8 @@ fn repairs<'a>(
                 others.push((name, fence, renew()));
             }
             (_, Some(newest)) if holder(newest) != name => {
-                let (holder, newer) = (holder(newest).clone(), newest.1.clone());
+                let holder = holder(newest).clone();
+                let newer = newest.1.clone();
                 others.push((
                     name,
                     fence,

@@ -18,7 +18,8 @@ const GAP_MAX: u64 = 100_000;
 impl Reader<'_> {
     /// Returns the last entry of the gap after `from`, if the backlog is long enough for one.
     pub(in crate::databases) fn gap_end(&self, from: Seq) -> Option<Seq> {
-        let (shown, head) = (self.shown_behind(from, &QuietRuns::default()), self.position.head);
+        let shown = self.shown_behind(from, &QuietRuns::default());
+        let head = self.position.head;
         let is_member = shown.until >= head && self.position.windows.as_ref().is_none_or(Windows::is_open);
         let is_long = head.0.saturating_sub(shown.after.0) > u64::from(WHOLE_MAX);
         (is_member && is_long).then(|| Seq((head.0 - NEWEST).min(shown.after.0 + GAP_MAX)))

@@ -144,7 +144,8 @@ async fn founder_skips_thousands_of_joins_in_two_fetches() {
     };
     let rows_before = room.database.rows_received();
     // Like a session, skip the invisible entries and fetch again.
-    let (mut from, mut fetches) = (Seq(0), 0);
+    let mut from = Seq(0);
+    let mut fetches = 0;
     let next = loop {
         fetches += 1;
         let next = reader
@@ -174,7 +175,8 @@ async fn founder_skips_thousands_of_joins_in_two_fetches() {
 async fn prefetched_pages_give_the_same_entries_as_single_reads() {
     let accounts = [account("founder"), account("late"), account("outsider")];
     let mut room = Room::of(&accounts[0]).await;
-    let (small, large) = (Bytes::from_static(b"hello"), Bytes::from(vec![b'x'; 9 << 10]));
+    let small = Bytes::from_static(b"hello");
+    let large = Bytes::from(vec![b'x'; 9 << 10]);
     let founder = || vec![accounts[0].clone(); 3];
     room.submit(founder(), RoomOperation::Message, &small).await;
     room.submit(vec![accounts[1].clone()], RoomOperation::Join, &Bytes::new())
@@ -216,7 +218,8 @@ async fn prefetched_pages_give_the_same_entries_as_single_reads() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn former_members_read_skips_to_the_rooms_head() {
-    let (founder, former) = (account("founder"), account("former"));
+    let founder = account("founder");
+    let former = account("former");
     let mut room = Room::of(&founder).await;
     for operation in [RoomOperation::Join, RoomOperation::Leave] {
         room.submit(vec![former.clone()], operation, &Bytes::new()).await;

@@ -123,7 +123,8 @@ impl HealthRegistry {
     pub fn begin_call(&self, callee: Callee) -> Call<'_> {
         let requests = &self.requests;
         let number = with(|trace| {
-            let (kind, since) = (trace.kind, clock::now());
+            let kind = trace.kind;
+            let since = clock::now();
             let mut calls = requests.calls.lock();
             calls.count += 1;
             let number = calls.count;
@@ -159,7 +160,8 @@ impl Drop for Call<'_> {
 
 impl Requests {
     pub(super) fn count_overdue_calls(&self) {
-        let (now, calls) = (clock::now(), self.calls.lock());
+        let now = clock::now();
+        let calls = self.calls.lock();
         let mut overdue = BTreeMap::new();
         for wait in calls
             .waits

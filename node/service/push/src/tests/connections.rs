@@ -168,11 +168,13 @@ async fn each_connection_checks_its_own_dns_answer_and_certificate() {
 /// Starts a proxy that connects every tunnel to `server`. Returns its address and the heads of its requests.
 async fn proxy(server: SocketAddr) -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, requests) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
+    let address = listener.local_addr().unwrap();
+    let requests = Arc::new(Mutex::new(Vec::new()));
     let heads = Arc::clone(&requests);
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let (mut client, mut head) = (BufReader::new(stream), String::new());
+            let mut client = BufReader::new(stream);
+            let mut head = String::new();
             while client.read_line(&mut head).await.unwrap() > 2 {}
             heads.lock().push(head);
             client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();

@@ -89,7 +89,8 @@ async fn fcm_key_is_kept_until_its_replacement_gets_a_token() {
         ("project_id", "another", "another project"),
         ("token_uri", elsewhere.as_str(), "access token"),
     ] {
-        let (providers, mut wrong) = (fixture.providers(), right.clone());
+        let providers = fixture.providers();
+        let mut wrong = right.clone();
         wrong[field] = value.into();
         std::fs::write(&file, wrong.to_string()).unwrap();
         fixture.deliver(&providers, "fcm", "ab").await;

@@ -48,7 +48,9 @@ pub(super) async fn deleted_senders(
 }
 
 async fn senders(runtime: &Runtime, conversation: &ConversationId) -> Result<Vec<AccountId>, Report> {
-    let (mut senders, mut after, all) = (BTreeSet::new(), Mid(0), Visibility::all());
+    let mut senders = BTreeSet::new();
+    let mut after = Mid(0);
+    let all = Visibility::all();
     loop {
         let range = HistoryRange::After(after);
         let page =

@@ -8,7 +8,8 @@ use tim_store::{Deletion, Host, HostingState};
 /// Ends the hosting of a deleted account's address, if it has one. Safe to repeat.
 #[crate::boxed]
 pub(super) async fn close_address_of(runtime: &Runtime, deletion: &Deletion) -> Result<(), Report> {
-    let (owner, databases) = (&deletion.account, &runtime.databases);
+    let owner = &deletion.account;
+    let databases = &runtime.databases;
     if !runtime.config.federation.is_enabled() {
         return Ok(());
     }

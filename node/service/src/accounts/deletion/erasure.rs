@@ -43,7 +43,8 @@ pub(super) async fn run(accounts: Arc<Accounts>, turns: Arc<Semaphore>, deletion
         begun_ms,
         positions: Mutex::default(),
     };
-    let (runtime, id) = (&job.accounts.runtime, job.account.as_bytes());
+    let runtime = &job.accounts.runtime;
+    let id = job.account.as_bytes();
     let (database, _) = runtime.databases.place_slot(placement::slot(id));
     let run = Run::new(runtime, &job, database, &[id, &begun_ms.to_be_bytes()].concat());
     run.set_due(begun_ms.saturating_add(settle_ms(runtime)));
@@ -123,7 +124,9 @@ impl Erasure {
         listed: &ListedConversation,
     ) -> Result<(), Stopped> {
         let runtime = &self.accounts.runtime;
-        let (databases, account, conversation) = (&runtime.databases, &self.account, &listed.conversation);
+        let databases = &runtime.databases;
+        let account = &self.account;
+        let conversation = &listed.conversation;
         // Repeated, because a request may have been in flight when the account was first detached.
         detach_one(runtime, deletion, listed).await?;
         self.erase_entries(run, deletion, conversation).await?;
@@ -156,7 +159,8 @@ impl Erasure {
     /// A position is void under another policy, and after a rewind, which may have undone the work before it.
     fn log_key(&self, deletion: &Deletion, conversation: &ConversationId) -> [u8; 16] {
         let databases = &self.accounts.runtime.databases;
-        let (policy, epoch) = ([deletion.sent as u8], databases.rewind_epoch().to_be_bytes());
+        let policy = [deletion.sent as u8];
+        let epoch = databases.rewind_epoch().to_be_bytes();
         job::key(
             databases.store(),
             &[&conversation.0, deletion.account.as_bytes(), &policy, &epoch],
@@ -196,7 +200,8 @@ impl Erasure {
     }
 
     async fn finish(&self, run: &mut Run<'_>, deletion: &Deletion) -> Result<(), Stopped> {
-        let (databases, account) = (&self.accounts.runtime.databases, &self.account);
+        let databases = &self.accounts.runtime.databases;
+        let account = &self.account;
         // No other account can read these two, so they are removed even if sent messages are kept.
         for conversation in [
             placement::system_conversation(account),

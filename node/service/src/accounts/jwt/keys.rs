@@ -186,7 +186,8 @@ mod tests {
 
     #[test]
     fn keys_are_fetched_when_due_or_unknown_within_the_rate_limit() {
-        let (mut store, begin) = (store(), Moment(1_000_000));
+        let mut store = store();
+        let begin = Moment(1_000_000);
         assert!(matches!(store.need(Some("a"), begin), Need::Now));
         store.read(named("a"), begin);
         assert!(matches!(store.need(Some("a"), begin), Need::Nothing(_)));

@@ -182,7 +182,8 @@ impl Tokens {
             Need::Soon(_) | Need::Now => {}
         }
         let read = self.read().await;
-        let (now, component) = (clock::now(), self.component.clone());
+        let now = clock::now();
+        let component = self.component.clone();
         match read {
             Ok(keys) => {
                 self.health.clear(&component);

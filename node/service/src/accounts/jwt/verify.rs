@@ -193,7 +193,8 @@ mod tests {
     }
 
     fn looked_at(token: &str) -> Result<Identity, &'static str> {
-        let (config, keys) = (config(), Known::secret(b"secret"));
+        let config = config();
+        let keys = Known::secret(b"secret");
         let header = header(&config, token)?;
         identity(&config, &keys, &header, token, NOW)
     }

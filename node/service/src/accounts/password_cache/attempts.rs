@@ -38,7 +38,8 @@ mod tests {
     #[test]
     fn attempts_are_limited_per_account() {
         let attempts = Attempts::new(10);
-        let (anna, otto) = (AccountId::new("anna").unwrap(), AccountId::new("otto").unwrap());
+        let anna = AccountId::new("anna").unwrap();
+        let otto = AccountId::new("otto").unwrap();
         let begun = Moment(1_000_000);
         let taken = (0..100).filter(|_| attempts.take(&anna, begun)).count();
         assert_eq!(taken, PER_MINUTE as usize);

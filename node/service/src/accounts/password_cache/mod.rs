@@ -119,7 +119,8 @@ mod tests {
     #[test]
     fn only_the_verified_password_is_cached() {
         let cache = cache(&Passwords::default());
-        let (alice, bob) = (AccountId::new("alice").unwrap(), AccountId::new("bob").unwrap());
+        let alice = AccountId::new("alice").unwrap();
+        let bob = AccountId::new("bob").unwrap();
         let tag = cache.tag(&alice, "$stored$1", "secret");
         cache.insert(&alice, tag);
         assert!(cache.contains(&alice, &tag));

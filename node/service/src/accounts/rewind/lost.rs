@@ -29,10 +29,8 @@ pub(crate) async fn follow(accounts: &Accounts) {
 
 async fn poll(accounts: &Accounts) -> Result<(), Report> {
     let databases = &accounts.runtime.databases;
-    let (repair, is_counted) = (
-        databases.store().rewind_summary().repair,
-        databases.lost_count().is_some(),
-    );
+    let repair = databases.store().rewind_summary().repair;
+    let is_counted = databases.lost_count().is_some();
     if repair.is_pending() {
         return Ok(());
     }

@@ -228,7 +228,8 @@ pub(super) async fn request_tokens(
         Some(secret) => {
             let shared = Arc::clone(provider);
             let attempt = move |secret: Vec<u8>| {
-                let (provider, request) = (Arc::clone(&shared), request.clone());
+                let provider = Arc::clone(&shared);
+                let request = request.clone();
                 async move { request_with(provider, request, Some(secret)).await }
             };
             let result = secret.attempt(attempt, trial).await;

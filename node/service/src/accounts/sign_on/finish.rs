@@ -78,7 +78,8 @@ fn code_of(provider: &Provider, flow: &Flow, response: &str) -> Result<String, F
         return Err(invalid("response: not a URL"));
     };
     let query = |url: &Url| -> BTreeMap<String, String> { url.query_pairs().into_owned().collect() };
-    let (mut given, own) = (query(&url), query(&wanted));
+    let mut given = query(&url);
+    let own = query(&wanted);
     if given.get("state") != Some(&flow.state) {
         return Err(invalid("response: its state is that of another sign-on"));
     }

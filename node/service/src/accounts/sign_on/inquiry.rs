@@ -217,12 +217,11 @@ async fn stored_candidates(
     provider: &Arc<Provider>,
     position: &mut AccountPosition,
 ) -> Result<Vec<SignedOn>, Error> {
-    let (databases, tenant) = (
-        &accounts.runtime.databases,
-        Tenant::new(provider.config.tenant.as_str()),
-    );
+    let databases = &accounts.runtime.databases;
+    let tenant = Tenant::new(provider.config.tenant.as_str());
     let tenant = (!provider.has_domain_claim()).then_some(&tenant);
-    let (start, mut found) = (*position, Vec::new());
+    let start = *position;
+    let mut found = Vec::new();
     for _ in 0..PAGES_MAX {
         let rows = databases
             .indexed(account_index::Kind::People, tenant, *position, PAGE_ACCOUNTS)

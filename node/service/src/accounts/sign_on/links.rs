@@ -34,7 +34,8 @@ fn no_account(provider: &Provider) -> Failure {
 impl Accounts {
     #[crate::boxed]
     async fn linked(&self, identity: &Identity) -> Result<Linked, Error> {
-        let (databases, key) = (&self.runtime.databases, identity.key());
+        let databases = &self.runtime.databases;
+        let key = identity.key();
         let mut linked = Linked::default();
         if !is_enabled(&self.runtime) {
             return Ok(linked);
@@ -108,10 +109,8 @@ impl Accounts {
         if !self.admit_person(&account, identity, person).await? {
             return Err(Failure::of_another_user(&identity.claim));
         }
-        let (creates, keeps_passwords) = (
-            provider.config.create_accounts,
-            self.keeps_passwords(&identity.domain),
-        );
+        let creates = provider.config.create_accounts;
+        let keeps_passwords = self.keeps_passwords(&identity.domain);
         if known.is_some()
             && !self
                 .open_account(&account.clone().into(), creates, keeps_passwords)
@@ -130,7 +129,8 @@ impl Accounts {
         identity: &Identity,
         was_deleted: bool,
     ) -> Result<(AccountId, bool), Failure> {
-        let (config, databases) = (&provider.config, &self.runtime.databases);
+        let config = &provider.config;
+        let databases = &self.runtime.databases;
         let deleted = || {
             Failure::of_setting(
                 Kind::Deleted,
@@ -174,7 +174,8 @@ impl Accounts {
 
     /// Returns the names of an identity's successive accounts. Every data centre derives the same ones.
     fn candidates(&self, provider: &Provider, identity: &Identity) -> Vec<LoginName> {
-        let (ids, domain) = (&self.runtime.ids, Some(identity.domain.as_str()));
+        let ids = &self.runtime.ids;
+        let domain = Some(identity.domain.as_str());
         let mut names = Vec::new();
         if provider.jwt.is_some() {
             names.extend(jwt::login_name(ids, &identity.subject, domain));
@@ -325,7 +326,8 @@ impl Accounts {
 
     /// Returns the claim by which an issuer's users are found. It refuses a `wanted` one that no login would use.
     fn claim_of_issuer(&self, domain: &str, issuer: &str, wanted: Option<&str>) -> Result<String, Error> {
-        let (providers, jwt) = (self.sign_on_providers(domain), self.jwt_section(domain));
+        let providers = self.sign_on_providers(domain);
+        let jwt = self.jwt_section(domain);
         let configured: BTreeSet<&str> = providers
             .iter()
             .map(|provider| (&provider.issuer, &provider.account_claim))
@@ -359,10 +361,8 @@ impl Accounts {
             return Ok(());
         }
         if identity.is_binding() {
-            let (databases, subject) = (
-                &self.runtime.databases,
-                identity.subject_key(&identity.subject, &identity.domain),
-            );
+            let databases = &self.runtime.databases;
+            let subject = identity.subject_key(&identity.subject, &identity.domain);
             require_level(&self.runtime)?;
             databases.index_identity(&subject, account).await?;
             let add = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| list.sign_ons.add_subject(subject);

@@ -158,7 +158,8 @@ impl Accounts {
         else {
             return Ok(None);
         };
-        let (databases, scope) = (&self.runtime.databases, self.scope_of(identity, person).await);
+        let databases = &self.runtime.databases;
+        let scope = self.scope_of(identity, person).await;
         let subject = identity.subject_key(sub, &person.tenant);
         for account in databases.identity_accounts(&subject).await?.accounts {
             let known = databases.device_list(&account).await?.sign_ons;

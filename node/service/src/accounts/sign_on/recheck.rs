@@ -70,7 +70,8 @@ impl State {
 }
 
 fn report_lost_token(provider: &Provider, error: &Error) {
-    let (cause, section) = (&REFRESH_TOKEN_LOST, provider.config.section());
+    let cause = &REFRESH_TOKEN_LOST;
+    let section = provider.config.section();
     let observed =
         format!("a new refresh token of {section} is lost after {WRITE_ATTEMPTS} failed writes: {error}");
     let report = Report::new(cause, observed);
@@ -212,7 +213,8 @@ impl Accounts {
         key: &Key,
         timing: Timing,
     ) -> Result<Option<String>, Error> {
-        let (account, holder) = (&signed_on.account, random::number());
+        let account = &signed_on.account;
+        let holder = random::number();
         let take = |grant: &mut Grant| match timing {
             Timing::WhenDue => grant.take(holder, signed_on.provider.interval_ms(), clock::wall_ms()),
             Timing::Early => grant.take_early(holder, clock::wall_ms()),

@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn one_cluster_cannot_fill_the_queue_or_hold_up_another() {
-        let (mut queue, now) = (Queue::default(), Instant::now());
+        let mut queue = Queue::default();
+        let now = Instant::now();
         let [flooding, other] = [1, 2].map(|byte| Lane::Cluster(ClusterId([byte; 32])));
         for number in (0..1_500).chain(0..1_500) {
             queue.push(id(number), flooding, number, now);
@@ -187,8 +188,10 @@ mod tests {
 
     #[test]
     fn failures_back_off_and_are_reported_until_a_turn_succeeds() {
-        let (mut queue, mut now) = (Queue::default(), Instant::now());
-        let (mut reported, first_failure) = (Vec::new(), now);
+        let mut queue = Queue::default();
+        let mut now = Instant::now();
+        let mut reported = Vec::new();
+        let first_failure = now;
         for _ in 0..FAILURES_MAX {
             reported.push(queue.push(id(1), Lane::DataCenters, (), now).is_some());
             let turn = queue.start(now).unwrap();

@@ -182,7 +182,9 @@ impl Attachments {
         source: &Download,
         origin: &Origin,
     ) -> Result<(), Failure> {
-        let (started, offset, carriers) = (Instant::now(), record.received(), record.carriers().to_vec());
+        let started = Instant::now();
+        let offset = record.received();
+        let carriers = record.carriers().to_vec();
         let content = self.read(source, offset..offset + STEP_BYTES).await;
         let mut body = content
             .map_err(unreadable)?
@@ -199,7 +201,8 @@ impl Attachments {
             }
             Err(error) => return Err(error.into()),
         }
-        let (elapsed, bytes) = (started.elapsed(), record.received().saturating_sub(offset));
+        let elapsed = started.elapsed();
+        let bytes = record.received().saturating_sub(offset);
         let mut pause = elapsed.min(PAUSE_MAX);
         if let Origin::Host(_) = origin {
             // The host charges these bytes and this cluster's events to one quota, which is assumed to equal the local one.
@@ -244,9 +247,11 @@ impl Attachments {
         let AttachmentState::Stored { key, .. } = &record.state else {
             return Err(AttachmentError::NotUploaded.into());
         };
-        let (name, failed) = (object_name(record.id), |error| self.store_failed(&error));
+        let name = object_name(record.id);
+        let failed = |error| self.store_failed(&error);
         let content = Box::pin(self.blobs().await?.read(&name, key, record.size, 0..record.size)).await;
-        let (mut content, mut hash) = (content.map_err(failed)?, Context::new(&SHA256));
+        let mut content = content.map_err(failed)?;
+        let mut hash = Context::new(&SHA256);
         while let Some(chunk) = content.try_next().await.map_err(failed)? {
             hash.update(&chunk);
             tokio::task::yield_now().await;

@@ -48,7 +48,8 @@ impl Attachments {
     ) -> Result<Progress, Error> {
         let _permit = self.uploads.acquire(owner, &self.runtime).await?;
         let mut attachment = self.find(owner, id).await?;
-        let (received, size) = (attachment.received(), attachment.size);
+        let received = attachment.received();
+        let size = attachment.size;
         match attachment.state {
             AttachmentState::Reserved if !may_begin => return Err(AttachmentError::InvalidPath.into()),
             AttachmentState::Partial(_) if attachment.expires_ms < clock::wall_ms() => {
@@ -132,7 +133,8 @@ struct Upload<'a> {
 impl Upload<'_> {
     #[crate::boxed]
     async fn receive(&mut self, body: &mut UploadBody) -> Result<(), Error> {
-        let (size, part_bytes) = (self.attachment.size, self.staging.part_bytes());
+        let size = self.attachment.size;
+        let part_bytes = self.staging.part_bytes();
         let deadline = Instant::now() + Duration::from_secs(self.attachments.config().pending_seconds);
         let mut unsaved = Vec::new();
         let ended = loop {

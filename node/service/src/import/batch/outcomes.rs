@@ -23,7 +23,8 @@ impl Batch<'_> {
         imports: &[Arc<ConversationImport>],
         verdicts: &mut [Vec<Verdict>],
     ) -> Result<(), Error> {
-        let (mut messages, mut differing) = (Vec::new(), Vec::new());
+        let mut messages = Vec::new();
+        let mut differing = Vec::new();
         for (import, verdicts) in imports.iter().zip(verdicts) {
             for verdict in verdicts {
                 if let Verdict::Differs(seq) = *verdict {
@@ -32,7 +33,8 @@ impl Batch<'_> {
                 }
             }
         }
-        let (databases, mut done) = (&self.importer.runtime.databases, 0);
+        let databases = &self.importer.runtime.databases;
+        let mut done = 0;
         while done < messages.len() {
             let page = &messages[done..messages.len().min(done + ANNOTATED_MAX)];
             // It returns at least the first.

@@ -38,7 +38,9 @@ impl Counter {
         let Some(delay_ms) = local.lock().begin_count(clock::now()) else {
             return;
         };
-        let (this, account, local) = (Arc::clone(self), account.clone(), Arc::clone(local));
+        let this = Arc::clone(self);
+        let account = account.clone();
+        let local = Arc::clone(local);
         tokio::spawn(async move {
             sleep(Duration::from_millis(delay_ms)).await;
             let reads_from = clock::now().plus_ms(SETTLE_MS);

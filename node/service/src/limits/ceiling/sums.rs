@@ -31,7 +31,8 @@ impl Ceiling {
     /// Returns the pool's size, from its owner if that responds, and its greatest age. A `fresh` sum begins after this call.
     #[crate::boxed]
     pub(super) async fn sum(&self, runtime: &Runtime, fresh: bool) -> Result<(u64, Duration), Report> {
-        let (pool, view) = (self.names().0.to_owned(), runtime.view.load_full());
+        let pool = self.names().0.to_owned();
+        let view = runtime.view.load_full();
         if runtime.databases.store().features().enables(Feature::Journal)
             && let Some(owner) = Duty::CeilingSum(&pool).owner(&view)
             && *owner != runtime.name

@@ -30,7 +30,8 @@ impl Service {
         details: &mut Details,
     ) -> Result<(Entry, Evidence), Error> {
         let visibility = self.access.readable(reporter, &request.chat).await?;
-        let (conversation, mids) = (request.chat.conversation(reporter), [mid]);
+        let conversation = request.chat.conversation(reporter);
+        let mids = [mid];
         let databases = &self.runtime.databases;
         let mut page = databases
             .messages_by_mid(&conversation, &visibility, &mids, TEXT_BYTES_MAX)

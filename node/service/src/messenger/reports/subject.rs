@@ -13,7 +13,8 @@ impl Service {
     /// Returns the reported message, unless it or its room has been deleted.
     #[crate::boxed]
     pub async fn reported_message(&self, filed: &Filed) -> Result<Option<Entry>, Error> {
-        let (report, databases) = (&filed.report, &self.runtime.databases);
+        let report = &filed.report;
+        let databases = &self.runtime.databases;
         let (Some(message), Some(author)) = (&report.message, &report.account) else {
             return Ok(None);
         };

@@ -24,7 +24,8 @@ impl Addresses {
     /// or an unconfirmed rewind prevents that for now.
     #[crate::boxed]
     pub async fn erase_address(&self, address: Address) -> Result<bool, Report> {
-        let (databases, account) = (&self.runtime.databases, address.account());
+        let databases = &self.runtime.databases;
+        let account = address.account();
         let Some(hosting) = databases.host(&address).await?.and_then(|host| host.hosting) else {
             return Ok(true);
         };
@@ -58,7 +59,8 @@ impl Addresses {
         address: Address,
         conversation: Conversation,
     ) -> Result<bool, Report> {
-        let (databases, id) = (&self.runtime.databases, conversation.id());
+        let databases = &self.runtime.databases;
+        let id = conversation.id();
         let holders = databases.holders(&[conversation]).await?;
         let participants = holders.iter().flat_map(|holders| &holders.participants);
         let others: Vec<Address> = participants

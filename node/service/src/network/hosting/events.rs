@@ -54,7 +54,8 @@ impl Addresses {
         }
         if let Scope::Direct(peer) = scope {
             // A block has ended the friendship already, and the removal would be stored again at every attempt.
-            let (account, databases) = (host.record.address.account(), &self.runtime.databases);
+            let account = host.record.address.account();
+            let databases = &self.runtime.databases;
             if !databases
                 .blockers_of(&account, &[peer.account()])
                 .await?
@@ -68,8 +69,10 @@ impl Addresses {
     }
 
     async fn revoke_all(&self, host: &Host, scope: Scope) -> Result<(), Error> {
-        let (address, databases) = (host.record.address, &self.runtime.databases);
-        let (account, conversation) = (address.account(), scope.conversation(address).id());
+        let address = host.record.address;
+        let databases = &self.runtime.databases;
+        let account = address.account();
+        let conversation = scope.conversation(address).id();
         let mut up_to = None;
         loop {
             let page = databases
@@ -118,7 +121,8 @@ fn notice(
     scope: Scope,
     (direct, in_room): (Operation, RoomOperation),
 ) -> Result<Submission, Error> {
-    let (address, empty) = (host.record.address, (Bytes::new(), ContentHash::default()));
+    let address = host.record.address;
+    let empty = (Bytes::new(), ContentHash::default());
     let from = Principal::administered(address.account(), None);
     let (mut draft, room) = match scope {
         Scope::Direct(peer) => {

@@ -20,7 +20,8 @@ impl Addresses {
         contacts: Vec<Address>,
         rooms: Vec<RoomName>,
     ) -> Result<(), Error> {
-        let (address, databases) = (record.address, &self.runtime.databases);
+        let address = record.address;
+        let databases = &self.runtime.databases;
         let ending = || moving("this cluster is still erasing the address's earlier data; retry later");
         if self
             .has_task(address, &[Kind::Close, Kind::Withdraw, Kind::Erase])
@@ -49,7 +50,8 @@ impl Addresses {
             } else {
                 HostingState::Active
             };
-            let (record, owner) = (record.clone(), owner.clone());
+            let record = record.clone();
+            let owner = owner.clone();
             let hosting = Some(Hosting { owner, state });
             *host = Some(Host { record, hosting });
             work
@@ -109,7 +111,8 @@ impl Addresses {
     /// Begins to hand the owner's address over to its other host. `record` takes effect once that host has everything.
     #[crate::boxed]
     pub async fn leave_network(&self, owner: &AccountId, record: &[u8]) -> Result<(), Error> {
-        let (network, databases) = (self.require_network()?, &self.runtime.databases);
+        let network = self.require_network()?;
+        let databases = &self.runtime.databases;
         let record = self.host_record(record)?;
         if record.hosts.contains(&network.id()) {
             return Err(invalid("expected only the remaining host, not this cluster"));
@@ -143,7 +146,8 @@ impl Addresses {
                 return Vec::new();
             };
             hosting.state = HostingState::Leaving;
-            let (record, is_planned) = (record.bytes().clone(), false);
+            let record = record.bytes().clone();
+            let is_planned = false;
             vec![Work::Leave { record, is_planned }]
         };
         let changed = databases.change_host_queuing(&record.address, &leave).await?;
@@ -157,6 +161,7 @@ impl Addresses {
 }
 
 fn invalid(problem: &'static str) -> Error {
-    let (field, error) = ("record", tim_federation::Error::Record(problem));
+    let field = "record";
+    let error = tim_federation::Error::Record(problem);
     NetworkError::Document { field, error }.into()
 }

@@ -26,8 +26,10 @@ impl Addresses {
     /// Runs before an operation that can begin a direct conversation. If only the contact's hosts have a log, it copies that.
     #[crate::boxed]
     pub(in crate::network) async fn copy_earlier_log(&self, host: &Host, peer: Address) -> Result<(), Error> {
-        let (databases, scope) = (&self.runtime.databases, Scope::Direct(peer));
-        let (address, own) = (host.record.address, self.require_network()?.id());
+        let databases = &self.runtime.databases;
+        let scope = Scope::Direct(peer);
+        let address = host.record.address;
+        let own = self.require_network()?.id();
         let logs = databases.signed_logs(&[scope.conversation(address).id()]).await?;
         if logs.iter().any(Option::is_some) {
             return Ok(());
@@ -60,7 +62,8 @@ impl Addresses {
     /// Stops acting for a hosted address in a conversation until its log is copied.
     #[crate::boxed]
     pub async fn copy_before_acting(&self, address: Address, scope: Scope) -> Result<(), Report> {
-        let (databases, members) = (&self.runtime.databases, Vec::new());
+        let databases = &self.runtime.databases;
+        let members = Vec::new();
         let copy = Work::Copy { scope, members };
         if !databases
             .find_hosting_tasks(&[copy.clone().of(address)])

@@ -69,7 +69,8 @@ impl Backlog {
     /// Returns the events for the request of a step.
     pub(super) fn select(&self, step: Step<u64>) -> Vec<Queued> {
         let range = step.after.map_or(0, |after| after + 1)..=step.until.unwrap_or(u64::MAX);
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         for one in self.events.iter().filter(|one| range.contains(&one.position)) {
             bytes += one.bytes;
             if batch.len() >= step.limit as usize
@@ -108,7 +109,8 @@ mod tests {
     /// Returns a backlog with events for the entries 11 to 13 of a conversation that has been read up to 15.
     fn three_events(bytes: usize) -> (Backlog, ConversationId) {
         let sender = AccountId::new("alice").unwrap();
-        let (mut backlog, conversation) = (Backlog::default(), placement::system_conversation(&sender));
+        let mut backlog = Backlog::default();
+        let conversation = placement::system_conversation(&sender);
         for seq in 11..=13 {
             let entry = Entry {
                 seq: Seq(seq),

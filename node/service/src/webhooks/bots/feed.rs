@@ -173,7 +173,8 @@ impl Feed {
     /// Reads what is due. It stays due after an error.
     #[crate::boxed]
     async fn read(&self, progress: &mut Progress) -> Result<(), Report> {
-        let (now, is_polled) = (clock::now(), !self.runtime.journal.is_active());
+        let now = clock::now();
+        let is_polled = !self.runtime.journal.is_active();
         progress.watch.collect();
         if progress.full_read_due <= now {
             progress.watch.make_all_due(true);
@@ -217,7 +218,8 @@ impl Feed {
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else {
             return Ok(Outcome::Empty);
         };
-        let (first, last) = (first.position, last.position);
+        let first = first.position;
+        let last = last.position;
         let count = u32::try_from(events.len()).unwrap_or(u32::MAX);
         Ok(match self.send(events).await {
             Ok(bytes) => {
@@ -252,7 +254,8 @@ impl Feed {
     /// Advances the cursors over what has been accepted, and queues the entries that follow those already read.
     #[crate::boxed]
     async fn read_entries(&self, progress: &mut Progress) -> Result<(), Report> {
-        let (databases, bot) = (&self.runtime.databases, &self.bot);
+        let databases = &self.runtime.databases;
+        let bot = &self.bot;
         let Progress {
             watch,
             backlog,

@@ -180,7 +180,8 @@ mod tests {
 
     #[test]
     fn only_new_and_invalidated_conversations_become_due() {
-        let (all, bot) = (Arc::<Watches>::default(), AccountId::new("bot").unwrap());
+        let all = Arc::<Watches>::default();
+        let bot = AccountId::new("bot").unwrap();
         let list = ["alice", "bob", "carol"].map(|name| {
             let peer = AccountId::new(name).unwrap();
             ListedConversation {

@@ -184,7 +184,8 @@ impl<'a> Options<'a> {
 
     fn tls_files(&self) -> TlsFiles {
         let file = |option| self.get(option).map(|(_, path)| PathBuf::from(path));
-        let (certificate, key) = (file("CLIENT_CERTIFICATE"), file("CLIENT_KEY"));
+        let certificate = file("CLIENT_CERTIFICATE");
+        let key = file("CLIENT_KEY");
         if certificate.is_some() != key.is_some() {
             self.environment.warn(
                 "no client certificate is sent unless both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and \

@@ -64,7 +64,8 @@ async fn exchange(
 #[async_trait::async_trait]
 impl HttpClient for HttpSender {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, BoxError> {
-        let (client, timeout) = (self.client.clone(), self.timeout);
+        let client = self.client.clone();
+        let timeout = self.timeout;
         let task = self.runtime.spawn(async move {
             match tokio::time::timeout(timeout, exchange(client, request)).await {
                 Ok(response) => response,

@@ -110,7 +110,8 @@ impl Collector {
         let shared = collector.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (collector, tls) = (shared.clone(), tls.clone());
+                let collector = shared.clone();
+                let tls = tls.clone();
                 tokio::spawn(async move {
                     match tls {
                         None => collector.serve(stream).await,

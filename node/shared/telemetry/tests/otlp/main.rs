@@ -80,7 +80,8 @@ async fn export(variables: &[(&str, &str)]) -> String {
 
 async fn all_signals_arrive_over_mutual_tls_with_headers_and_resource() {
     let authority = Identity::authority("authority", FAR_FUTURE);
-    let (server, client) = (authority.issue(HOST), authority.issue("client"));
+    let server = authority.issue(HOST);
+    let client = authority.issue("client");
     for (protocol, paths) in PROTOCOLS {
         let collector = Collector::start(Some(server.acceptor(Some(&authority)))).await;
         let log = export(&[
@@ -159,7 +160,8 @@ async fn tls_failures_are_logged_with_their_cause() {
 }
 
 async fn per_signal_variables_override_general_ones() {
-    let (general, logs) = (Collector::start(None).await, Collector::start(None).await);
+    let general = Collector::start(None).await;
+    let logs = Collector::start(None).await;
     export(&[
         (ENDPOINT, &general.url),
         ("OTEL_EXPORTER_OTLP_HEADERS", "tenant=general"),

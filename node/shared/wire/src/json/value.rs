@@ -110,7 +110,8 @@ impl JsonValue for Bytes {
         mut list: A,
         memory: &mut ElementMemory,
     ) -> Result<Option<Self>, A::Error> {
-        let (mut bytes, mut are_bytes) = (Vec::new(), true);
+        let mut bytes = Vec::new();
+        let mut are_bytes = true;
         while let Some(element) = list.next_element_seed(Lenient::<i64>::new(memory))? {
             charge::<u8, A::Error>(memory)?;
             match element.and_then(|number| u8::try_from(number).ok()) {

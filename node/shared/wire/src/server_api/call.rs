@@ -238,7 +238,8 @@ calls! {
 /// Decodes the struct in field 1, or returns an empty one if it is absent.
 fn only<T: WireStruct>(arguments: &Bytes) -> Result<T, DecodeError> {
     let mut reader = Reader::of_shared(arguments);
-    let (mut value, mut previous) = (None, 0);
+    let mut value = None;
+    let mut previous = 0;
     while let Some(field) = reader.field(previous)? {
         previous = field.id;
         if field.id == 1 && field.kind == Kind::Struct {

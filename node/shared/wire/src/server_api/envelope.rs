@@ -62,7 +62,8 @@ pub(super) struct Head {
 
 /// Reads a header. The name is returned as a position in the input.
 pub(super) fn head(reader: &mut Reader<'_>) -> Result<Head, ProtocolError> {
-    let (first, second) = (reader.byte()?, reader.byte()?);
+    let first = reader.byte()?;
+    let second = reader.byte()?;
     let kind = MessageKind::from_code(second >> KIND_SHIFT);
     let kind = kind.filter(|_| first == PROTOCOL && second & VERSION_MASK == VERSION);
     let kind = kind.ok_or(ProtocolError::Form { first, second })?;

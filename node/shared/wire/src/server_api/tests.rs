@@ -83,10 +83,8 @@ fn size_and_depth_limits_apply_before_the_bytes_arrive() {
 
 #[test]
 fn the_next_message_begins_behind_the_first() {
-    let (ping, list) = (
-        message(&Call::Ping, 1).to_bytes(),
-        message(&Call::SysBlockList, 2).to_bytes(),
-    );
+    let ping = message(&Call::Ping, 1).to_bytes();
+    let list = message(&Call::SysBlockList, 2).to_bytes();
     let both = [&ping[..], &list].concat();
     let mut scanner = Scanner::new(LIMIT);
     assert_eq!(scanner.scan(&both), Ok(Some(ping.len())));

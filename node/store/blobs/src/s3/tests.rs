@@ -35,7 +35,8 @@ impl Mock {
         let requests = Arc::clone(&mock.requests);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (mut stream, mut head) = (BufReader::new(stream), String::new());
+                let mut stream = BufReader::new(stream);
+                let mut head = String::new();
                 while stream.read_line(&mut head).await.unwrap() > 2 {}
                 let head = head.to_lowercase();
                 let length = header(&head, "content-length").map_or(0, |text| text.parse().unwrap());
@@ -165,7 +166,8 @@ fn platform(head: &str) -> String {
 #[tokio::test]
 async fn only_the_configured_source_of_credentials_is_used() {
     let mock = Mock::start(platform).await;
-    let (url, token) = (&mock.url, mock.file("jwt").display().to_string());
+    let url = &mock.url;
+    let token = mock.file("jwt").display().to_string();
     let variables = [
         ("AWS_ACCESS_KEY_ID", "ignored".to_owned()),
         ("AWS_ROLE_ARN", "arn:aws:iam::1:role/chat".to_owned()),
@@ -324,7 +326,8 @@ impl HttpService for Outage {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_background_transfer_outlasts_an_outage_of_minutes() {
-    let (mock, path) = (Mock::start(|_| String::new()).await, Path::from("file"));
+    let mock = Mock::start(|_| String::new()).await;
+    let path = Path::from("file");
     for (retries, succeeds) in [(Retries::Brief, false), (Retries::Persistent, true)] {
         let client = || {
             let end = Instant::now() + Duration::from_secs(200);
@@ -340,10 +343,8 @@ async fn only_a_background_transfer_outlasts_an_outage_of_minutes() {
 #[tokio::test]
 async fn closed_port_is_the_cause_in_the_report() {
     // Bound, so that nothing else can listen on it.
-    let (mock, socket) = (
-        Mock::start(|_| String::new()).await,
-        tokio::net::TcpSocket::new_v4().unwrap(),
-    );
+    let mock = Mock::start(|_| String::new()).await;
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let config = S3 {
         endpoint: format!("http://{}", socket.local_addr().unwrap()),

@@ -211,7 +211,8 @@ impl Writer<'_> {
                 )
                 .await?;
         }
-        let (database, newest) = (&transaction.database, self.settings.newest_key);
+        let database = &transaction.database;
+        let newest = self.settings.newest_key;
         let tag = database
             .keys()
             .seal

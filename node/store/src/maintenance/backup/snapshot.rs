@@ -77,7 +77,8 @@ pub async fn snapshot(store: &Store) -> Result<(Snapshot, Settings), Report> {
     for name in store.databases() {
         databases.extend(store.database(&name).as_ref().map(Database::with_own_connections));
     }
-    let (mut write_pause, mut reason) = (Duration::ZERO, String::new());
+    let mut write_pause = Duration::ZERO;
+    let mut reason = String::new();
     for limit in PAUSE_LIMITS_MS {
         match attempt(&databases, Duration::from_millis(limit), &mut write_pause).await {
             Ok(snapshot) => {
@@ -103,7 +104,8 @@ async fn attempt(
     limit: Duration,
     write_pause: &mut Duration,
 ) -> Result<Snapshot, Failure> {
-    let (mut sources, mut unusable) = (Vec::new(), None);
+    let mut sources = Vec::new();
+    let mut unusable = None;
     for found in join_all(databases.iter().map(Source::find)).await {
         match found {
             Ok(source) if source.ranges.is_empty() => {}
@@ -122,7 +124,8 @@ async fn attempt(
     {
         locks.push(first.lock(limit).await?);
     }
-    let (started, others) = (Instant::now(), &paused[locks.len()..]);
+    let started = Instant::now();
+    let others = &paused[locks.len()..];
     let begin = async {
         locks.extend(try_join_all(others.iter().map(|source| source.lock(limit))).await?);
         try_join_all(sources.iter().map(Source::begin)).await

@@ -200,7 +200,8 @@ pub(super) async fn compare_messages(
     imports: &mut [(&Prepared, &mut Found)],
     is_same: fn(&Bytes, &Bytes) -> bool,
 ) -> Result<(), StoreError> {
-    let (mut keys, mut wanted) = (KeyRows::new(), Vec::new());
+    let mut keys = KeyRows::new();
+    let mut wanted = Vec::new();
     for (place, (one, found)) in imports.iter_mut().enumerate() {
         let one: &Prepared = one;
         for (index, change) in one.import.changes.iter().enumerate() {

@@ -60,7 +60,8 @@ fn conversation_keys(imports: &[&Prepared], places: impl IntoIterator<Item = usi
 fn read_states(engine: Engine, rows: &[QueryResult], loaded: &mut [Loaded]) -> Result<Vec<usize>, DbErr> {
     let mut rooms = Vec::new();
     for [place, head, version, last_timestamp_ns, flags] in STATE_COLUMNS.read(engine, rows)? {
-        let (place, flags): (usize, i16) = (place.number()?, flags.number()?);
+        let place: usize = place.number()?;
+        let flags: i16 = flags.number()?;
         let relations = read::decode_relations(flags)?;
         if relations.is_none() {
             rooms.push(place);
@@ -90,7 +91,8 @@ pub(super) async fn load_imports(
     imports: &[&Prepared],
     options: ImportOptions,
 ) -> Result<Vec<Loaded>, StoreError> {
-    let (engine, access) = (transaction.engine(), options.access());
+    let engine = transaction.engine();
+    let access = options.access();
     // Servers lock in the order of the key rows.
     let lock = match (access, engine) {
         (Access::Read, _) | (_, Engine::Sqlite) => "",
@@ -144,7 +146,8 @@ async fn load_imported_annotations(
     imports: &[&Prepared],
     loaded: &mut [Loaded],
 ) -> Result<(), StoreError> {
-    let (mut keys, mut places) = (Vec::new(), BTreeMap::new());
+    let mut keys = Vec::new();
+    let mut places = BTreeMap::new();
     for (place, one) in imports.iter().enumerate() {
         for seq in loaded[place].0.annotations.keys() {
             keys.push((one.slot, one.key, seq.0.cast_signed()));
@@ -168,7 +171,8 @@ async fn load_imported_annotations(
 }
 
 fn imported_member_keys(transaction: &Transaction, imports: &[&Prepared], loaded: &[Loaded]) -> KeyRows {
-    let (mut keys, storage) = (KeyRows::new(), transaction.database.keys());
+    let mut keys = KeyRows::new();
+    let storage = transaction.database.keys();
     let system = storage.account(&AccountId::system());
     for (place, one) in imports.iter().enumerate() {
         if loaded[place].1.has_row {
@@ -187,7 +191,8 @@ async fn load_imported_messages(
     imports: &[&Prepared],
     loaded: &mut [Loaded],
 ) -> Result<(), StoreError> {
-    let (mut keys, mut wanted) = (KeyRows::new(), Vec::<(usize, MessageKey)>::new());
+    let mut keys = KeyRows::new();
+    let mut wanted = Vec::<(usize, MessageKey)>::new();
     for (place, one) in imports.iter().enumerate() {
         if loaded[place].0.state.head > Seq(0) {
             for key in one.import.changes.iter().flat_map(Change::keys) {
@@ -264,7 +269,8 @@ async fn load_readers(
             }
         }
     }
-    let (mut keys, wanted) = (KeyRows::new(), Vec::from_iter(wanted));
+    let mut keys = KeyRows::new();
+    let wanted = Vec::from_iter(wanted);
     for (index, (place, account)) in wanted.iter().enumerate() {
         imports[*place].key_row(&mut keys, index).bytes(account);
     }

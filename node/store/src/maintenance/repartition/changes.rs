@@ -99,7 +99,8 @@ impl Move<'_> {
 
     /// Writers queue at the fence meanwhile. The lock ends with the transaction, so a coordinator that fails cannot keep it.
     async fn drain_exclusively(&self, duration: Duration) -> Result<u64, StoreError> {
-        let (source, target) = (self.source()?, self.target()?);
+        let source = self.source()?;
+        let target = self.target()?;
         let drain = source.transact(Access::Write, async |transaction| {
             let fence = self.raised_source(transaction).await?;
             if self.has_moved(&fence) {

@@ -36,7 +36,8 @@ impl Move<'_> {
         }
         self.announce_copy(&fence).await?;
         let mut open = unfinished(&self.checkpoints().await?);
-        let (mut rows, mut visited) = (0, 0);
+        let mut rows = 0;
+        let mut visited = 0;
         for checkpoint in &mut open {
             rows = self.copy_table(checkpoint).await?;
             visited += 1;
@@ -60,7 +61,8 @@ impl Move<'_> {
 
     /// Advances a checkpoint, and returns the number of copied rows.
     async fn copy_table(&self, checkpoint: &mut Checkpoint) -> Result<u64, StoreError> {
-        let (table, from) = (checkpoint.table, checkpoint.position.clone());
+        let table = checkpoint.table;
+        let from = checkpoint.position.clone();
         // Only PostgreSQL inserts faster than it upserts.
         let inserts = &AtomicBool::new(self.target()?.engine() == Engine::Postgres);
         let copy = move |rows| self.copy_batch(table, rows, inserts).boxed();

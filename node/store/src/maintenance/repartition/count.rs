@@ -34,7 +34,8 @@ pub async fn estimate_range(
     from: Slot,
     until: Slot,
 ) -> Result<Estimate, StoreError> {
-    let (database, range) = (store.database(database)?, SlotRange { from, until });
+    let database = store.database(database)?;
+    let range = SlotRange { from, until };
     let mut total = Estimate::default();
     for table in MOVING {
         let (rows, row_bytes) = database

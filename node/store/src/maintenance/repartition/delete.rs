@@ -87,7 +87,8 @@ pub(super) async fn delete_batch(
     scan: Scan,
     position: &Position,
 ) -> Result<(u64, Option<Position>), StoreError> {
-    let (table, name) = (scan.table, scan.table.name);
+    let table = scan.table;
+    let name = scan.table.name;
     if let Some(span) = transaction.page_span(scan, position).await? {
         if span.rows > 0 {
             let text = format!("DELETE FROM {name} WHERE {}", span.condition);
@@ -103,7 +104,8 @@ async fn delete_in_key_order(
     scan: Scan,
     position: &Position,
 ) -> Result<(u64, Option<Position>), StoreError> {
-    let (table, name) = (scan.table, scan.table.name);
+    let table = scan.table;
+    let name = scan.table.name;
     let keys = transaction.scan_keys(scan, position, MAX_PIECE_ROWS).await?;
     let rows = keys.rows.len() as u64;
     if rows > 0 {

@@ -73,7 +73,8 @@ impl Move<'_> {
     /// Records the tables with which the verification begins.
     #[tim_macros::boxed]
     pub(super) async fn begin_verification(&self) -> Result<(), StoreError> {
-        let (source, (target, _)) = (self.source_tables().await?, self.target_tables().await?);
+        let source = self.source_tables().await?;
+        let (target, _) = self.target_tables().await?;
         self.save_verified(&Verified::new(self.plan.target_epoch, &target, &source))
             .await
     }

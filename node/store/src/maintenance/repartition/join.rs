@@ -23,7 +23,8 @@ impl Move<'_> {
     }
 
     async fn join_fences(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
-        let (plan, epoch) = (self.plan, self.plan.joined_epoch());
+        let plan = self.plan;
+        let epoch = self.plan.joined_epoch();
         // In ascending order, as writers take them.
         let lower = raise_at(transaction, Slot(plan.from.0.saturating_sub(1))).await?;
         let upper = raise_at(transaction, plan.from).await?;

@@ -123,13 +123,15 @@ fn with_homes(store: &Store, mut plan: Plan) -> Plan {
 
 /// Returns the configured databases that serve no range of `map`.
 fn outside(store: &Store, map: &PartitionMap) -> Vec<Database> {
-    let (all, used) = (store.databases(), map.databases());
+    let all = store.databases();
+    let used = map.databases();
     let others = all.iter().filter(|name| !used.contains(name));
     others.filter_map(|name| store.database(name).ok()).collect()
 }
 
 async fn snapshot(store: &Store, map: &PartitionMap) -> Result<Snapshot, StoreError> {
-    let (mut fences, mut unavailable) = (Vec::new(), Vec::new());
+    let mut fences = Vec::new();
+    let mut unavailable = Vec::new();
     for name in map.databases() {
         let read = store.database(name)?.fences().await?;
         fences.extend(read.into_iter().map(|fence| (name.clone(), fence)));

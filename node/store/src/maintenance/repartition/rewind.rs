@@ -196,7 +196,8 @@ fn idle(fence: &Fence) -> Fence {
 
 /// Cuts the slots of `newer` out of `stale`.
 fn superseded(stale: &Fence, holder: &DatabaseName, newer: &Fence) -> Vec<Fence> {
-    let (from, to) = (stale.from.max(newer.from), stale.to.min(newer.to));
+    let from = stale.from.max(newer.from);
+    let to = stale.to.min(newer.to);
     let part = |from: Slot, to: Slot| Fence {
         from,
         to,

@@ -112,7 +112,8 @@ impl Reader<'_> {
     /// Returns the next batch that has rows.
     #[tim_macros::boxed]
     async fn next(&mut self) -> Result<Option<Vec<Row>>, StoreError> {
-        let (scan, columns) = (self.scan, self.columns);
+        let scan = self.scan;
+        let columns = self.columns;
         while let Some(position) = &self.swept.next
             && (self.budget.batches == 0 || !self.budget.is_spent())
         {
@@ -126,7 +127,8 @@ impl Reader<'_> {
             });
             let batch = read.await?;
             if batch.restarted {
-                let (database, table) = (self.database.name().as_str(), scan.table.name);
+                let database = self.database.name().as_str();
+                let table = scan.table.name;
                 tracing::info!(database, table, "the table was rewritten; scanning it again");
                 self.swept.restarted = true;
                 self.swept.rows = 0;

@@ -79,8 +79,10 @@ pub(super) async fn trim(
     let bounds = Vec::from_iter(batch.iter().map(|one| (one.key, one.oldest)));
     let found = headers(transaction, "seq >= ? ORDER BY seq", &bounds).await?;
     let confirmed = confirmed_by_all(transaction, &batch, hosted).await?;
-    let (mut left, mut floors) = (Vec::new(), Vec::new());
-    let (mut keys, mut removed) = (KeyRows::new(), 0);
+    let mut left = Vec::new();
+    let mut floors = Vec::new();
+    let mut keys = KeyRows::new();
+    let mut removed = 0;
     for (index, headers) in found.into_iter().enumerate() {
         let mut candidate = batch[index];
         let (slot, conversation) = candidate.key;
@@ -125,7 +127,8 @@ async fn raise_floors(transaction: &mut Transaction, mut floors: Vec<Bound>) -> 
     while !floors.is_empty() {
         let found: Vec<Vec<i64>> =
             ranges(transaction, &ANNOTATION, "seq", "seq <= ? ORDER BY seq", &floors).await?;
-        let (mut keys, mut count) = (KeyRows::new(), 0);
+        let mut keys = KeyRows::new();
+        let mut count = 0;
         let (_, limit) = shape(floors.len());
         for (floor, positions) in std::mem::take(&mut floors).into_iter().zip(found) {
             let ((slot, conversation), _) = floor;
@@ -148,9 +151,11 @@ async fn trim_references(
     first: u64,
     up_to: u64,
 ) -> Result<(), StoreError> {
-    let (slot, conversation) = (candidate.key.0, &candidate.key.1);
+    let slot = candidate.key.0;
+    let conversation = &candidate.key.1;
     let ends_segment = first.next_multiple_of(SEGMENT) <= up_to;
-    let (first, up_to) = (first.cast_signed(), up_to.cast_signed());
+    let first = first.cast_signed();
+    let up_to = up_to.cast_signed();
     if ends_segment {
         let text = "DELETE FROM tim_segment_account WHERE conversation = ? AND last_seq <= ? AND version > 0";
         transaction

@@ -59,7 +59,8 @@ pub(super) async fn ranges<T: FromColumns>(
     bounds: &[Bound],
 ) -> Result<Vec<Vec<T>>, StoreError> {
     let (subqueries, limit) = shape(bounds.len());
-    let (mut texts, mut values) = (Vec::new(), Vec::new());
+    let mut texts = Vec::new();
+    let mut values = Vec::new();
     for index in 0..subqueries {
         texts.push(format!(
             "SELECT {}, {columns} FROM (SELECT {columns} FROM {} WHERE slot = ? AND conversation = ? AND {range} \
@@ -104,7 +105,8 @@ pub(super) async fn delete_exactly(
         .key()
         .iter()
         .map(|column| format!("t.{0} = k.{0}", column.name));
-    let (name, equal) = (table.name, Vec::from_iter(equal).join(" AND "));
+    let name = table.name;
+    let equal = Vec::from_iter(equal).join(" AND ");
     let text = match transaction.engine() {
         Engine::MySql => format!("DELETE t FROM {rows} STRAIGHT_JOIN {name} t ON {equal}"),
         Engine::Postgres => format!(

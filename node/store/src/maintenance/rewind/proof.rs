@@ -76,7 +76,8 @@ pub fn note_loss(database: &Database) {
 /// # Errors
 /// [`StoreError::ServerChanged`] if one is missing. Settling the database then declares the rewind.
 pub async fn check_earlier_receipts(database: &Database) -> Result<(), StoreError> {
-    let (seen, mark) = (&database.inner.timeline, database.high_water_mark());
+    let seen = &database.inner.timeline;
+    let mark = database.high_water_mark();
     let receipts = seen.receipts().unconfirmed(mark);
     if !require(database, &receipts).await? {
         return Err(database.server_changed());
@@ -175,10 +176,8 @@ async fn look_up(
     let ends: Option<(Option<u64>, Option<u64>)> =
         transaction.first(JOURNAL.select(), text, Vec::new()).await?;
     let (first, last) = ends.unwrap_or_default();
-    let (ids, now) = (
-        first.unwrap_or(0)..=last.unwrap_or(0),
-        transaction.database.inner.shared.now(),
-    );
+    let ids = first.unwrap_or(0)..=last.unwrap_or(0);
+    let now = transaction.database.inner.shared.now();
     let lost = receipts
         .iter()
         .filter(|receipt| receipt.must_be_within(&ids, now));

@@ -143,8 +143,10 @@ async fn accounts_of(
     row: &entity::Conversation,
     addressee: Addressee,
 ) -> Result<Option<Vec<ChangedConversation>>, StoreError> {
-    let (Slot(slot), key) = (row.slot.0, row.conversation.0);
-    let (slot, head) = (i64::from(slot), Seq(row.head.unsigned_abs()));
+    let Slot(slot) = row.slot.0;
+    let key = row.conversation.0;
+    let slot = i64::from(slot);
+    let head = Seq(row.head.unsigned_abs());
     let members = all_members(transaction, slot, &key).await?;
     let relations = read::decode_relations(row.relations);
     if !matches!(relations, Ok(None)) {
@@ -207,7 +209,8 @@ async fn accounts_of_chat(
         "SELECT {ENTRY_COLUMNS} FROM tim_message m WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? \
          ORDER BY seq LIMIT {ENTRIES_PER_QUERY}"
     );
-    let (mut named, mut after) = (BTreeSet::new(), 0_i64);
+    let mut named = BTreeSet::new();
+    let mut after = 0_i64;
     for _ in 0..ENTRIES_MAX / ENTRIES_PER_QUERY {
         let values = params![slot as i32, key, after];
         let rows = transaction.rows(MESSAGE.select(), &text, values).await?;
@@ -234,7 +237,8 @@ fn chat_among(
 ) -> Option<Vec<ChangedConversation>> {
     for one in named {
         if database.keys().conversation(&placement::system_conversation(one)) == *key {
-            let (account, listed) = (one.clone(), None);
+            let account = one.clone();
+            let listed = None;
             return Some(vec![ChangedConversation { account, listed }]);
         }
         for other in named.range(one..) {

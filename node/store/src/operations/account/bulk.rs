@@ -21,9 +21,11 @@ pub async fn create_deleted(
     database: &Database,
     accounts: &[(Account, Epoch)],
 ) -> Result<Vec<Admitted<()>>, StoreError> {
-    let (mut uses, mut rows) = (Vec::new(), Vec::new());
+    let mut uses = Vec::new();
+    let mut rows = Vec::new();
     for (Account { id, domain, .. }, epoch) in accounts {
-        let (slot, key) = (placement::slot(id.as_bytes()), database.keys().account(id));
+        let slot = placement::slot(id.as_bytes());
+        let key = database.keys().account(id);
         let tombstone = database.encrypt(tombstone_place(&[&key]), &(id, SentMessages::Kept, domain))?;
         uses.push((slot, *epoch));
         rows.push(entity::Account {
@@ -34,10 +36,12 @@ pub async fn create_deleted(
             version: 1,
         });
     }
-    let (uses, rows) = (&uses, &rows);
+    let uses = &uses;
+    let rows = &rows;
     database
         .transact(Access::Write, async |transaction| {
-            let (admitted, mut new) = (transaction.admit(uses, Access::Write).await?, Vec::new());
+            let admitted = transaction.admit(uses, Access::Write).await?;
+            let mut new = Vec::new();
             if transaction.rewind_epoch() > 0 {
                 transaction.check_absence_trusted()?;
             }
@@ -82,12 +86,14 @@ pub async fn create_many(
     database: &Database,
     accounts: &[(Account, Epoch)],
 ) -> Result<Vec<Admitted<()>>, StoreError> {
-    let (mut uses, mut rows) = (Vec::new(), Vec::new());
+    let mut uses = Vec::new();
+    let mut rows = Vec::new();
     for (account, epoch) in accounts {
         uses.push((placement::slot(account.id.as_bytes()), *epoch));
         rows.push(account_row::encode(database, account, None, 1)?);
     }
-    let (uses, rows) = (&uses, &rows);
+    let uses = &uses;
+    let rows = &rows;
     database
         .transact(Access::Write, async |transaction| {
             let admitted = transaction.admit(uses, Access::Write).await?;
@@ -104,7 +110,8 @@ pub async fn create_many(
                     }
                 }
             }
-            let (mut new, mut indexed) = (Vec::new(), Vec::new());
+            let mut new = Vec::new();
+            let mut indexed = Vec::new();
             for (((account, _), row), admitted) in accounts.iter().zip(rows).zip(&admitted) {
                 if admitted.is_ok() {
                     new.push(row.clone());

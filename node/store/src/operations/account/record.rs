@@ -87,7 +87,8 @@ pub async fn records(
     database
         .transact(Access::Read, async |transaction| {
             let admitted = transaction.admit(uses, Access::Read).await?;
-            let (mut records, mut vault_bytes) = (Vec::with_capacity(rows.len()), 0);
+            let mut records = Vec::with_capacity(rows.len());
+            let mut vault_bytes = 0;
             for (&(slot, key, _), admitted) in rows.iter().zip(admitted) {
                 if let Err(refused) = admitted {
                     records.push(Err(StoreError::FenceRefused {
@@ -201,7 +202,8 @@ pub(super) fn tombstone_and_domain(
         return Ok((None, None));
     }
     let plain = database.open_sealed(tombstone_place(&[key]), sealed)?;
-    let (mut fields, undecodable) = (Fields(&plain), |_| database.undecodable(&ACCOUNT));
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&ACCOUNT);
     let tombstone: Tombstone = fields.required().map_err(undecodable)?;
     let domain: Option<String> = fields.added().map_err(undecodable)?;
     Ok(((!tombstone.0.is_reserved()).then_some(tombstone), domain))
@@ -215,7 +217,8 @@ fn deleted_row(
 ) -> Result<entity::Account, StoreError> {
     let key = database.keys().account(&deletion.account);
     let keys = [&key];
-    let (place, named) = (tombstone_place(&keys), (&deletion.account, deletion.sent));
+    let place = tombstone_place(&keys);
+    let named = (&deletion.account, deletion.sent);
     let tombstone = match (local_writer(database), domain) {
         (None, None) => Vec::new(),
         (Some(_), None) => database.encrypt(place, &named)?,

@@ -61,10 +61,8 @@ pub(super) async fn erase_vote(transaction: &mut Transaction, id: &AccountId) ->
     {
         return Ok(());
     }
-    let (slot, key) = (
-        placement::slot(id.as_bytes()),
-        transaction.database.keys().account(id),
-    );
+    let slot = placement::slot(id.as_bytes());
+    let key = transaction.database.keys().account(id);
     if transaction.is_quiet(slot) {
         return transaction.delete_by_key::<entity::NameVote>((slot, key)).await;
     }
@@ -76,10 +74,8 @@ pub(super) async fn erase_vote(transaction: &mut Transaction, id: &AccountId) ->
 
 /// Returns the vote and its row's version, which is 0 without a row.
 async fn read_vote(transaction: &Transaction, id: &AccountId, lock: &str) -> Result<(Vote, i64), StoreError> {
-    let (slot, key) = (
-        placement::slot(id.as_bytes()),
-        transaction.database.keys().account(id),
-    );
+    let slot = placement::slot(id.as_bytes());
+    let key = transaction.database.keys().account(id);
     let Some(row) = transaction
         .find_with::<entity::NameVote>((slot, key), lock)
         .await?

@@ -104,7 +104,8 @@ impl Tentative {
     }
 
     fn message_keys<'a>(&self, one: &'a Prepared<'_>) -> impl Iterator<Item = MessageKeys> + use<'a> {
-        let (index, conversation) = (self.index as i32, KeyedId(one.conversation));
+        let index = self.index as i32;
+        let conversation = KeyedId(one.conversation);
         let messages = one.batch.submissions.iter().zip(&one.messages);
         messages.flat_map(move |(submission, message)| {
             let client_keys = [message.client_key].into_iter().chain(message.id_key.map(Some));
@@ -168,7 +169,8 @@ pub(super) async fn commit_cached(
         return commit_in(transaction, prepared, now).await;
     }
     let mut decided = vec![None; prepared.len()];
-    let (mut writes, mut states) = (Writes::default(), Vec::with_capacity(prepared.len()));
+    let mut writes = Writes::default();
+    let mut states = Vec::with_capacity(prepared.len());
     let cached = confirmed.len();
     for Tentative {
         index,
@@ -178,7 +180,8 @@ pub(super) async fn commit_cached(
         verdicts,
     } in confirmed
     {
-        let (database, one) = (&transaction.database, &prepared[index]);
+        let database = &transaction.database;
+        let one = &prepared[index];
         writes.add(database, one, &verdicts, &after, Some(&before))?;
         writes.announce(database, one, &verdicts, &after)?;
         let decision = (verdicts.as_slice(), &after);
@@ -222,7 +225,8 @@ async fn cached_states(
     transaction: &mut Transaction,
     prepared: &[Prepared<'_>],
 ) -> Result<Vec<Option<Cached>>, StoreError> {
-    let (mut states, mut keys) = (Vec::with_capacity(prepared.len()), KeyRows::new());
+    let mut states = Vec::with_capacity(prepared.len());
+    let mut keys = KeyRows::new();
     for (index, one) in prepared.iter().enumerate() {
         let submissions = || one.batch.submissions.iter();
         let cached = transaction
@@ -279,7 +283,8 @@ async fn move_heads(
         .database
         .planted_admission(crate::sql::planted::PlantedBug::SkipCommitFence, admitted);
     decisions.retain(|decision| admitted[decision.index].is_ok());
-    let (mut rows, mut keys) = (Vec::with_capacity(decisions.len()), Vec::new());
+    let mut rows = Vec::with_capacity(decisions.len());
+    let mut keys = Vec::new();
     for decision in &decisions {
         let one = &prepared[decision.index];
         rows.push(decision.row(one).into_cells());

@@ -60,7 +60,8 @@ impl EventWrites {
         let Some(replica) = &decided.state.replica else {
             return Ok(());
         };
-        let (id, version) = (&one.batch.conversation, signed(decided.state.version.0));
+        let id = &one.batch.conversation;
+        let version = signed(decided.state.version.0);
         let replica_version = version.max(decided.replica_version + 1);
         self.replicas.push(replica::row(
             database,

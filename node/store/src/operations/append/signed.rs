@@ -58,7 +58,8 @@ impl SignedWrites {
         additions: Additions,
         version: Version,
     ) -> Result<(), StoreError> {
-        let (conversation, version) = (one.conversation, signed(version.0));
+        let conversation = one.conversation;
+        let version = signed(version.0);
         let is_counting = database.features().enables(Feature::FederatedStorage);
         for (id, group, transfer) in additions.events {
             let delivery = additions.deliveries.get(&id).filter(|_| is_counting);
@@ -119,7 +120,9 @@ pub(super) async fn logged(
     loaded: &Loaded,
 ) -> Result<HashMap<usize, Logged>, StoreError> {
     let database = &transaction.database;
-    let (mut senders, mut events, mut groups) = (KeyRows::new(), KeyRows::new(), KeyRows::new());
+    let mut senders = KeyRows::new();
+    let mut events = KeyRows::new();
+    let mut groups = KeyRows::new();
     let is_stored = |(index, _): &(usize, &Prepared<'_>)| loaded.signed.contains(index);
     for (index, one) in prepared.iter().enumerate().filter(is_stored) {
         let add = |keys: &mut KeyRows, wanted: &RowKey| {

@@ -123,7 +123,8 @@ impl Writes {
     ) -> Result<(), StoreError> {
         let before = before.and_then(|before| before.room.as_ref());
         if let Some(room) = state.room.as_ref().filter(|room| before != Some(*room)) {
-            let (version, before) = (state.version.0 as i64, before.map(|before| &**before));
+            let version = state.version.0 as i64;
+            let before = before.map(|before| &**before);
             self.rooms
                 .push(room::row(database, one.slot, &one.conversation, room, version)?);
             self.indexed.extend(IndexRow::of_room(

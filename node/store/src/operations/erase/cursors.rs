@@ -30,7 +30,8 @@ pub async fn remove_cursors(
     let is_removed = &|row: &entity::Member| removed.iter().any(|class| i16::from(class.0) == row.class);
     database
         .transact(Access::Write, async |transaction| {
-            let (mut keys, mut results) = (KeyRows::new(), Vec::new());
+            let mut keys = KeyRows::new();
+            let mut results = Vec::new();
             let admitted = transaction.admit(uses, Access::Write).await?;
             for ((id, _), admitted) in conversations.iter().zip(admitted) {
                 let (slot, conversation) = database.key_of(id);

@@ -42,7 +42,8 @@ async fn room_details_in(
     let Some((state, true)) = conversation::lock(transaction, id).await? else {
         return Ok(None);
     };
-    let ((slot, key), mut keys) = (transaction.database.key_of(id), KeyRows::new());
+    let (slot, key) = transaction.database.key_of(id);
+    let mut keys = KeyRows::new();
     keys.row().number(0).number(slot.0.into()).bytes(&key);
     let room = room::find_by(transaction, keys, |_| key)
         .await?

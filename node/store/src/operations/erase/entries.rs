@@ -140,7 +140,8 @@ async fn entries_in(
         &format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? AND seq <= ? ORDER BY seq");
     let values = segment::key_values(key, &[behind.0, until.0]);
     let rows: Vec<entity::Message> = transaction.find_where(clauses, values).await?;
-    let (mut changed, mut erases_content) = (Vec::new(), false);
+    let mut changed = Vec::new();
+    let mut erases_content = false;
     for row in rows {
         let kind = EntryKind::from_code(row.kind);
         let change = |entry: &Entry| entry.without_account(&deletion.account, deletion.sent, is_room);

@@ -26,7 +26,8 @@ pub async fn hide_history(
             if let Some((state, false)) = conversation::lock(transaction, id).await? {
                 let mut member = RoomMember::non_member(account.clone());
                 member.windows.open(state.head);
-                let (slot, key) = (placement::slot(&id.0), database.keys().conversation(id));
+                let slot = placement::slot(&id.0);
+                let key = database.keys().conversation(id);
                 let row = room::member_row(database, slot, &key, &member, state.version.next().0 as i64)?;
                 transaction.upsert(vec![row]).await?;
             }

@@ -43,10 +43,8 @@ pub async fn reserve_lost(database: &Database, epoch: Epoch, account: &AccountId
                 let deletion = Task::lost(account).begun_at(0);
                 account::write_tombstone(transaction, &deletion, 1, None).await?;
             }
-            let (slot, key) = (
-                placement::slot(account.as_bytes()),
-                database.keys().account(account),
-            );
+            let slot = placement::slot(account.as_bytes());
+            let key = database.keys().account(account);
             deletion::write_task(transaction, (slot, &key), &Task::lost(account), stage, 1).await
         })
         .await

@@ -65,7 +65,8 @@ pub async fn remove_listing(
     conversation: &ConversationId,
 ) -> Result<Removal, StoreError> {
     let keys = database.keys();
-    let (owner, listed) = (&keys.account(account), &keys.conversation(conversation));
+    let owner = &keys.account(account);
+    let listed = &keys.conversation(conversation);
     database
         .transact(Access::Write, async |transaction| {
             if !transaction.may_remove(account.as_bytes(), epoch).await? {

@@ -169,10 +169,8 @@ async fn select_messages<T: FromColumns>(
     mids: &[Mid],
     columns: &str,
 ) -> Result<Vec<(Mid, T)>, StoreError> {
-    let (slot, key) = (
-        placement::slot(&conversation.0),
-        transaction.database.keys().conversation(conversation),
-    );
+    let slot = placement::slot(&conversation.0);
+    let key = transaction.database.keys().conversation(conversation);
     let mut keys = KeyRows::new();
     for (index, &mid) in (0..).zip(mids) {
         if let Some(seq) = place_of_mid(transaction, conversation, mid).await?
@@ -236,9 +234,11 @@ async fn annotate(
     shape: PageShape,
     mut prefetched: Prefetched,
 ) -> Result<AnnotatedPage, StoreError> {
-    let ((conversation, epoch), (entries, is_cut)) = (of, page);
+    let (conversation, epoch) = of;
+    let (entries, is_cut) = page;
     let keys = Vec::from_iter(entries.iter().map(|entry| ((conversation, entry.seq), epoch)));
-    let (mut found, mut bytes) = (Vec::<Annotated>::new(), 0);
+    let mut found = Vec::<Annotated>::new();
+    let mut bytes = 0;
     while found.len() < keys.len() && bytes < ANNOTATION_BYTES_MAX {
         let done = found.len();
         let next = annotation::read_in(

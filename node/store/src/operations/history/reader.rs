@@ -43,10 +43,8 @@ pub async fn reader(
     conversation: &ConversationId,
     account: &AccountId,
 ) -> Result<HistoryReader, StoreError> {
-    let (key, account) = (
-        database.keys().conversation(conversation),
-        database.keys().account(account),
-    );
+    let key = database.keys().conversation(conversation);
+    let account = database.keys().account(account);
     database
         .read(async |transaction| {
             transaction

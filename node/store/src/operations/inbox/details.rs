@@ -211,7 +211,8 @@ async fn details_in<P: Send + Sync>(
             target.query.to_mut().summary.trimmed = hidden;
         }
     }
-    let (states, memberships) = (rows.states, rows.memberships);
+    let states = rows.states;
+    let memberships = rows.memberships;
     let replicas = replica::find_many(transaction, &replicated(&targets)).await?;
     let markers = inbox_markers(transaction, &targets, &replicas, erasures).await?;
     let mut recents = Vec::with_capacity(targets.len());
@@ -237,7 +238,8 @@ async fn details_in<P: Send + Sync>(
         .collect();
     for (index, (recent, membership)) in recents.into_iter().zip(memberships).enumerate() {
         let [own, peer] = &with_imported(&recent, states[index]);
-        let (key, replica) = (&recent.target.key, replicas.get(&index));
+        let key = &recent.target.key;
+        let replica = replicas.get(&index);
         let if_late = replica.filter(|_| recent.scan.may_have_late_message());
         let invitation = invitations.remove(&index);
         let preview_ns = recent.preview.as_ref().map_or(0, |preview| preview.timestamp_ns);
@@ -286,7 +288,8 @@ async fn joins_of_hidden<P: Send + Sync>(
     recents: &[Recent<'_, P>],
     memberships: &[Option<(Room, RoomMember)>],
 ) -> Result<Vec<i64>, StoreError> {
-    let (mut timestamps, mut joins) = (vec![0; recents.len()], Vec::new());
+    let mut timestamps = vec![0; recents.len()];
+    let mut joins = Vec::new();
     for (index, (recent, membership)) in recents.iter().zip(memberships).enumerate() {
         let Some((_, member)) = membership.as_ref().filter(|_| recent.scan.is_hidden()) else {
             continue;
@@ -309,7 +312,8 @@ async fn inbox_timestamps<P: Send + Sync>(
     recents: &[Recent<'_, P>],
     memberships: &[Option<(Room, RoomMember)>],
 ) -> Result<Vec<i64>, StoreError> {
-    let (mut timestamps, mut beginnings) = (Vec::new(), Vec::new());
+    let mut timestamps = Vec::new();
+    let mut beginnings = Vec::new();
     for (index, (recent, membership)) in recents.iter().zip(memberships).enumerate() {
         let summary = &recent.target.query.summary;
         let window = membership

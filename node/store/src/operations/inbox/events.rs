@@ -23,7 +23,8 @@ pub(super) async fn count_events<P: Send + Sync>(
     transaction: &Transaction,
     recent: &mut Recent<'_, P>,
 ) -> Result<(usize, bool), StoreError> {
-    let (mut until, mut bytes) = (recent.target.query.summary.head, 0);
+    let mut until = recent.target.query.summary.head;
+    let mut bytes = 0;
     transaction.order_by_index().await?;
     for round in 1..=PAGES_MAX {
         let limit = 4_u32.saturating_pow(round).min(MAX_UNREAD);

@@ -73,7 +73,8 @@ pub struct InboxList {
 impl InboxList {
     fn new(stored: Option<u64>, mut conversations: Vec<(InboxKey, ListedConversation)>) -> Self {
         conversations.sort_unstable_by_key(|(key, _)| (key.slot, key.row));
-        let (mut rows, mut names) = (Vec::with_capacity(conversations.len()), String::new());
+        let mut rows = Vec::with_capacity(conversations.len());
+        let mut names = String::new();
         for (key, listed) in &conversations {
             let (is_room, name) = match &listed.what {
                 Listed::Direct(peer) => (false, peer.as_str()),
@@ -119,7 +120,8 @@ impl InboxList {
         &self,
         is_wanted: &mut dyn FnMut(&InboxKey) -> bool,
     ) -> Vec<(InboxKey, ListedConversation)> {
-        let (mut selected, mut names) = (Vec::new(), &*self.names);
+        let mut selected = Vec::new();
+        let mut names = &*self.names;
         for &Row {
             conversation,
             row,
@@ -214,10 +216,12 @@ fn decrypt_list(
     Unpacked { rows, bytes }: Unpacked<2, 2>,
     known: &[(InboxKey, ListedConversation)],
 ) -> Result<InboxList, StoreError> {
-    let (owner, error) = (database.keys().account(account), |error| database.error(error));
+    let owner = database.keys().account(account);
+    let error = |error| database.error(error);
     let known: HashMap<RowKey, _> = known.iter().map(|one| (one.0.row, one)).collect();
     let [stored, sealed] = bytes;
-    let (mut keys, mut sealed) = (&stored[..], &sealed[..]);
+    let mut keys = &stored[..];
+    let mut sealed = &sealed[..];
     let mut conversations = Vec::with_capacity(rows.len());
     for [listed, length] in rows {
         let row = take_key(&mut keys).map_err(error)?;

@@ -129,7 +129,8 @@ impl<'a, P> Recent<'a, P> {
 
     /// Makes an entry the preview, unless that is a later one.
     fn offer(&mut self, entry: &Entry) {
-        let (seq, timestamp_ns) = (entry.seq, entry.timestamp_ns);
+        let seq = entry.seq;
+        let timestamp_ns = entry.timestamp_ns;
         if self
             .preview
             .as_ref()
@@ -159,10 +160,13 @@ pub(super) struct Found {
 }
 
 fn unpack(Unpacked { rows, bytes }: Unpacked<5, 2>) -> Result<Vec<Found>, DbErr> {
-    let (mut keys, mut sealed) = (&bytes[0][..], &bytes[1][..]);
+    let mut keys = &bytes[0][..];
+    let mut sealed = &bytes[1][..];
     let mut found = Vec::with_capacity(rows.len());
     for [index, seq, code, timestamp_ns, length] in rows {
-        let (index, seq, key) = (narrow(index)?, Seq(narrow(seq)?), take_key(&mut keys)?);
+        let index = narrow(index)?;
+        let seq = Seq(narrow(seq)?);
+        let key = take_key(&mut keys)?;
         let row = if length <= SMALL_BYTES as i64 {
             Some(StoredEntry {
                 seq,
@@ -214,7 +218,8 @@ pub(super) async fn scan_recent<P: Send + Sync>(
         batched_round(transaction, recents, width).await?;
         skip_imported(transaction, recents).await?;
     }
-    let (mut bytes, mut finished) = (0, 0);
+    let mut bytes = 0;
+    let mut finished = 0;
     while finished < recents.len() && bytes < BYTES_MAX {
         bytes += Box::pin(finish_alone(transaction, &mut recents[finished])).await?;
         finished += 1;
@@ -228,7 +233,8 @@ async fn skip_imported<P: Send + Sync>(
     transaction: &Transaction,
     recents: &mut [Recent<'_, P>],
 ) -> Result<(), StoreError> {
-    let (mut keys, mut conversations) = (KeyRows::new(), BTreeMap::new());
+    let mut keys = KeyRows::new();
+    let mut conversations = BTreeMap::new();
     for (index, recent) in recents.iter_mut().enumerate() {
         if recent.scan.needs_imported() {
             recent.scan.skip_imported(Runs::default());
@@ -253,7 +259,8 @@ async fn find_requests<P: Send + Sync>(
 ) -> Result<(), StoreError> {
     let mut ranges: Vec<Range> = Vec::new();
     for (index, recent) in recents.iter().enumerate() {
-        let (query, head) = (&recent.target.query, recent.target.query.summary.head);
+        let query = &recent.target.query;
+        let head = recent.target.query.summary.head;
         if query.has_open_request {
             ranges.push((
                 index,
@@ -347,7 +354,8 @@ async fn look_up<P: Send + Sync>(
     ranges: &[Range],
     kinds: &[EntryKind],
 ) -> Result<Vec<Found>, StoreError> {
-    let (mut found, mut missing) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut missing = Vec::new();
     for &(index, (after, until)) in ranges {
         let is_wanted = |found: &&Found| {
             after < found.seq

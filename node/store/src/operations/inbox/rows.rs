@@ -35,7 +35,8 @@ pub(super) async fn inbox_rows(
     targets: &[Target<'_>],
 ) -> Result<MemberRows, StoreError> {
     let database = &transaction.database;
-    let (mut keys, mut accounts) = (KeyRows::new(), Vec::with_capacity(targets.len()));
+    let mut keys = KeyRows::new();
+    let mut accounts = Vec::with_capacity(targets.len());
     for (index, target) in targets.iter().enumerate() {
         let own = database.keys().account(&target.query.account);
         let peer = target

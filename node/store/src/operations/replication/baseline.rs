@@ -101,10 +101,8 @@ async fn registers_in(
     id: &ConversationId,
     after: Option<RowKey>,
 ) -> Result<RegisterPage, StoreError> {
-    let (slot, key) = (
-        placement::slot(&id.0),
-        transaction.database.keys().conversation(id),
-    );
+    let slot = placement::slot(&id.0);
+    let key = transaction.database.keys().conversation(id);
     let Some(stored) = replica::find(transaction, slot, &key).await? else {
         return Ok(RegisterPage::default());
     };
@@ -201,10 +199,8 @@ async fn first_parts(
     transaction: &Transaction,
     id: &ConversationId,
 ) -> Result<Option<(Vec<Submission>, BaselineCursor)>, StoreError> {
-    let (slot, key) = (
-        placement::slot(&id.0),
-        transaction.database.keys().conversation(id),
-    );
+    let slot = placement::slot(&id.0);
+    let key = transaction.database.keys().conversation(id);
     let stored = replica::find(transaction, slot, &key).await?;
     let Some(stored) = stored.filter(|stored| !stored.replica.floor.is_empty()) else {
         return Ok(None);

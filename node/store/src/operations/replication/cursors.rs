@@ -72,7 +72,8 @@ pub async fn merge_cursors(
             translate_cursors(transaction, cursors).await
         })
         .await?;
-    let (mut indexes, mut advances) = (Vec::new(), Vec::new());
+    let mut indexes = Vec::new();
+    let mut advances = Vec::new();
     for (index, ((ForeignCursor { id, .. }, epoch), translated)) in
         cursors.iter().zip(&translated).enumerate()
     {

@@ -64,7 +64,8 @@ pub(super) async fn record_of(
          ORDER BY e.seq DESC LIMIT {MAX_DEPENDENCIES}"
     );
     let values = params![log.slot, log.key, seq];
-    let (event, mut deps) = (known.event, Vec::new());
+    let event = known.event;
+    let mut deps = Vec::new();
     // A local event descends from the whole log before it, and any event from the earlier ones of its origin.
     let is_local = transaction.database.own_origin() == Some(event.mid.origin());
     for KnownEvent { event: earlier, .. } in transaction.query(EVENT.select(), &text, values).await? {

@@ -143,7 +143,8 @@ async fn add_accounts(
     range: SlotRange,
 ) -> Result<(), StoreError> {
     for account in account::digests(transaction, range.from, range.until).await? {
-        let (slot, key) = (account.slot, account.key);
+        let slot = account.slot;
+        let key = account.key;
         // An account that was deleted before replication began cannot be sent, so no peer must wait for it.
         let versions = account
             .id
@@ -228,7 +229,8 @@ async fn add_registers(
             table.name
         )
     };
-    let (mut rooms, mut indexes) = (HashMap::new(), HashMap::new());
+    let mut rooms = HashMap::new();
+    let mut indexes = HashMap::new();
     let text = select("sealed", &ROOM);
     for (Slot(_), key, sealed) in transaction.query(ROOM.select(), &text, range.values()).await? {
         let room = room::decode(database, &key, sealed);
@@ -274,7 +276,8 @@ async fn has_arrived(transaction: &Transaction, kind: Kind, digest: &Digest) -> 
         return Ok(true);
     }
     if kind != Kind::Conversations {
-        let (from, until) = (digest.slot, Slot(digest.slot.0 + 1));
+        let from = digest.slot;
+        let until = Slot(digest.slot.0 + 1);
         let page = page_in(transaction, kind, SlotRange { from, until }).await?;
         return Ok(page.digests.iter().any(|own| own.has_reached(digest)));
     }

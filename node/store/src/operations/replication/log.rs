@@ -274,7 +274,9 @@ async fn within_bytes<'a>(
 ) -> Result<Vec<(Selected<'a>, QueryResult)>, StoreError> {
     let order = |((index, _, seq), _): &(Selected<'_>, QueryResult)| (*index, *seq);
     rows.sort_by_key(order);
-    let (mut kept, mut large, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut kept = Vec::new();
+    let mut large = Vec::new();
+    let mut bytes = 0;
     for (selected, row) in rows {
         let (_, Length(length)): (Skip<(usize, StoredEntry)>, _) = transaction.database.decode(&row)?;
         if bytes > 0 && bytes + length > max_bytes {
@@ -332,7 +334,8 @@ fn content_source(transaction: &Transaction, inline_bytes: usize) -> (&'static s
     if transaction.database.is_federated() {
         let length = "LENGTH(m.header) + LENGTH(m.body)";
         let inline = |column| format!("CASE WHEN {length} <= {inline_bytes} THEN m.{column} END");
-        let (header, body) = (inline("header"), inline("body"));
+        let header = inline("header");
+        let body = inline("body");
         return (
             SIGNED_EVENT.name,
             format!("m.event, m.message, {header}, {body}, m.erased, {length}"),

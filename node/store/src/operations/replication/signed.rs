@@ -47,7 +47,8 @@ async fn signed_logs_in(
         .iter()
         .map(|log| log.as_ref().map(|log| log.key).unwrap_or_default())
         .collect();
-    let (mut states, mut rooms) = (Vec::with_capacity(logs.len()), KeyRows::new());
+    let mut states = Vec::with_capacity(logs.len());
+    let mut rooms = KeyRows::new();
     for (index, log) in logs.into_iter().enumerate() {
         states.push(match log {
             Err(refusal) => Err(refusal),

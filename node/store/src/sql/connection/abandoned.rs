@@ -123,7 +123,8 @@ mod tests {
 
     #[test]
     fn session_counts_until_a_check_misses_it_and_only_a_late_commit_is_a_stall() {
-        let (mut abandoned, hour) = (Abandoned::default(), Duration::from_secs(3_600));
+        let mut abandoned = Abandoned::default();
+        let hour = Duration::from_secs(3_600);
         let stall =
             |abandoned: &Abandoned, limit| abandoned.stalled_commit(limit).map(|error| error.to_string());
         abandoned.add(1, None);

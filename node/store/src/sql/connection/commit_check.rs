@@ -83,10 +83,8 @@ async fn finds_all(
     let counts = searches
         .iter()
         .map(|search| format!("(SELECT COUNT(*) FROM ({}) AS tags)", search.literal()));
-    let (begin, end) = (
-        connector.begin_text(connection, Isolation::Session),
-        connection.end_text("ROLLBACK"),
-    );
+    let begin = connector.begin_text(connection, Isolation::Session);
+    let end = connection.end_text("ROLLBACK");
     let text = format!(
         "{begin}; SELECT CONCAT({}); {end}",
         Vec::from_iter(counts).join(" + ")

@@ -161,7 +161,8 @@ impl Connector {
         let hosts = &self.server.hosts;
         let first = self.preferred.load(Ordering::Relaxed);
         let compared = *self.compared.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut failures, mut writable) = (Vec::new(), Vec::new());
+        let mut failures = Vec::new();
+        let mut writable = Vec::new();
         let mut read_only = None;
         for index in (first..hosts.len()).chain(0..first) {
             let opened = within(self.limits.connect, self.open(&hosts[index])).await;
@@ -397,15 +398,18 @@ impl Connector {
         galera::catch_up(driver)
             .await
             .map_err(DriverError::of_handshake)?;
-        let (lock, statement) = (LOCK_LIMIT.as_secs(), self.limits.statement);
+        let lock = LOCK_LIMIT.as_secs();
+        let statement = self.limits.statement;
         let (kind, timeouts) = if version.contains("MariaDB") {
-            let (idle, seconds) = (IDLE_TRANSACTION_LIMIT.as_secs(), statement.as_secs_f64());
+            let idle = IDLE_TRANSACTION_LIMIT.as_secs();
+            let seconds = statement.as_secs_f64();
             (
                 Timeouts::MariaDb,
                 format!("idle_transaction_timeout = {idle}, max_statement_time = {seconds}"),
             )
         } else {
-            let (idle, millis) = (IDLE_CONNECTION_LIMIT.as_secs(), statement.as_millis());
+            let idle = IDLE_CONNECTION_LIMIT.as_secs();
+            let millis = statement.as_millis();
             (
                 Timeouts::MySql,
                 format!("wait_timeout = {idle}, max_execution_time = {millis}"),

@@ -52,7 +52,8 @@ fn shared_options(url: &Url, server: &mut Server) -> Result<MySqlConnectOptions,
     }
     let mut has_ca = false;
     for parameter in &url.parameters {
-        let (key, value) = (parameter.key(), parameter.value.as_str());
+        let key = parameter.key();
+        let value = parameter.value.as_str();
         if matches!(key.as_str(), "sslca" | "sslcert" | "sslkey") {
             server.needs_file(value);
         }

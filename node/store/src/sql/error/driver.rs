@@ -192,7 +192,8 @@ impl DriverError {
     }
 
     fn of_database(error: &dyn DatabaseError) -> Self {
-        let (source, message) = (error.as_error(), error.message());
+        let source = error.as_error();
+        let message = error.message();
         if let Some(error) = source.downcast_ref::<PgDatabaseError>() {
             let code = error.code();
             let fault = postgres_fault(code);

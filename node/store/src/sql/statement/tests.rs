@@ -104,7 +104,8 @@ proptest! {
             vec![Cell::Number(1), Cell::bytes(&of.0), Cell::Number(of.2.into()), Cell::Number(of.3)]
         };
         let order = (one.0, one.2, one.3).cmp(&(other.0, other.2, other.3));
-        let (first, second) = (message(one), message(other));
+        let first = message(one);
+        let second = message(other);
         prop_assert_eq!(MESSAGE.row_key(&first).cmp(&MESSAGE.row_key(&second)), order);
         prop_assert_eq!(MESSAGE.parse_row_key(&MESSAGE.row_key(&first)), Some(first[1..].to_vec()));
         let member = [Cell::Number(1), Cell::bytes(&one.0), Cell::bytes(&one.1), Cell::Number(one.2.into())];

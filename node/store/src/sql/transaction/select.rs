@@ -61,7 +61,8 @@ impl Transaction {
         values: Vec<Value>,
     ) -> Result<Vec<M>, StoreError> {
         let table = M::table();
-        let (columns, name) = (table.column_list(), table.name);
+        let columns = table.column_list();
+        let name = table.name;
         let text = format!("SELECT {columns} FROM {name} WHERE {clauses}");
         let rows = self.rows(table.select(), &text, values).await?;
         self.database.models(self.database.decode_rows(table, &rows)?)

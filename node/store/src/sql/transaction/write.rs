@@ -91,7 +91,8 @@ impl Transaction {
         self.use_active_key(table, &mut rows);
         let (terms, mut values) = equalities(table.columns, rows[0].clone());
         let (key, set) = terms.split_at(table.key_columns);
-        let (key, set) = (key.join(" AND "), set.join(", "));
+        let key = key.join(" AND ");
+        let set = set.join(", ");
         let text = format!("UPDATE {} SET {set} WHERE {key} AND version = ?", table.name);
         values.rotate_left(table.key_columns);
         values.push(param(expected));

@@ -268,7 +268,8 @@ fn numeric(bytes: &[u8]) -> Option<String> {
     let [_count, weight, sign, scale, digits @ ..] = words.as_slice() else {
         return None;
     };
-    let (weight, scale) = (i32::from(weight.cast_signed()), usize::from(*scale));
+    let weight = i32::from(weight.cast_signed());
+    let scale = usize::from(*scale);
     let digit = |power: i32| {
         let index = usize::try_from(weight - power).ok();
         index.and_then(|index| digits.get(index)).copied().unwrap_or(0)

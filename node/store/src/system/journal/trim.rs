@@ -44,7 +44,8 @@ pub async fn trim(database: &Database, trimmer: &mut JournalTrimmer, now: Moment
         return Ok(());
     }
     samples.drain(..expired - 1);
-    let (kept, mut from) = (samples[0].1, 0);
+    let kept = samples[0].1;
+    let mut from = 0;
     for _ in 0..BATCHES_MAX {
         from = database
             .transact(Access::Write, async |transaction| {

@@ -198,7 +198,8 @@ async fn swap_bootstrap(
             if bootstrap_record_in(transaction).await?.as_ref() == expected.or(Some(&inserted)) {
                 update_bootstrap_row(transaction, GROUP_ROW, node, *raft_id).await?;
                 if wanted.generation > 0 {
-                    let (row, generation) = (GENERATION_ROW, wanted.generation);
+                    let row = GENERATION_ROW;
+                    let generation = wanted.generation;
                     insert_bootstrap_row(transaction, row, node, generation).await?;
                     update_bootstrap_row(transaction, row, node, generation).await?;
                 }

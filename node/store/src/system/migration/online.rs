@@ -225,12 +225,14 @@ pub async fn migrate(
 impl Runner<'_> {
     #[tim_macros::boxed]
     async fn run(&self) -> Result<(), StoreError> {
-        let (database, migration) = (self.database.name(), self.step.name);
+        let database = self.database.name();
+        let migration = self.step.name;
         tracing::info!(%database, migration, level = self.step.level.0, "online migration pending");
         while self.database.features().level() < self.step.level {
             tokio::time::sleep(self.pace.poll()).await;
         }
-        let (started, mut logged) = (Instant::now(), Instant::now());
+        let started = Instant::now();
+        let mut logged = Instant::now();
         let mut batches = backfill::Batches::new(self.pace);
         self.database
             .transact(Access::Write, async |transaction| {

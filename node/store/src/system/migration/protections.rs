@@ -51,10 +51,8 @@ pub async fn keep_protections(database: &Database) -> Result<(), StoreError> {
                 write_rule_row(transaction, number.cast_signed(), &[]).await?;
             }
             for number in recorded - wanted {
-                let (text, values) = (
-                    "DELETE FROM tim_account_rule WHERE id = ?",
-                    params![number.cast_signed()],
-                );
+                let text = "DELETE FROM tim_account_rule WHERE id = ?";
+                let values = params![number.cast_signed()];
                 transaction.run(summary("DELETE", TABLE), text, values).await?;
             }
             Ok(())

@@ -60,10 +60,12 @@ async fn on_server(kind: Kind) {
 }
 
 async fn compare(steps: &str, today: &str) {
-    let (steps, today) = (open(steps), open(today));
+    let steps = open(steps);
+    let today = open(today);
     prepare(steps).await.unwrap();
     create(&today).await;
-    let (steps, today) = (parts(&steps).await, parts(&today).await);
+    let steps = parts(&steps).await;
+    let today = parts(&today).await;
     let missing: Vec<&Part> = today.difference(&steps).collect();
     let extra: Vec<&Part> = steps.difference(&today).collect();
     assert!(

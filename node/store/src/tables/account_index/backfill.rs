@@ -141,7 +141,8 @@ async fn index_slots_in(transaction: &mut Transaction, epoch: Epoch, from: Slot)
     let rows: Vec<entity::AccountIndex> = transaction
         .find_where("slot >= ? AND slot < ?", range.values())
         .await?;
-    let (mut stored, mut changed) = (BTreeMap::new(), Vec::new());
+    let mut stored = BTreeMap::new();
+    let mut changed = Vec::new();
     for row in rows {
         let row = IndexRow::decode(&row);
         stored.insert(row.subject, row);

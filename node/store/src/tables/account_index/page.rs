@@ -77,7 +77,8 @@ pub(super) fn page_query(
         ),
         Filter::Pending => ("pending", 1_i16.into(), " AND pending > 0"),
     };
-    let (slot, key) = (param(after.slot), param(after.key));
+    let slot = param(after.slot);
+    let key = param(after.key);
     let following = format!("WHERE {column} = ? AND slot >= ? AND (slot > ? OR subject > ?)");
     let values = vec![value.clone(), slot.clone(), slot.clone(), key.clone()];
     let (rows, values) = match database.engine() {

@@ -186,12 +186,11 @@ async fn unsettle_rooms_in(
             .iter()
             .map(|(room, epoch)| (placement::slot(&room.0), *epoch)),
     );
-    let (admitted, mut keys) = (transaction.admit(&uses, Access::Write).await?, Vec::new());
+    let admitted = transaction.admit(&uses, Access::Write).await?;
+    let mut keys = Vec::new();
     for ((room, _), admitted) in rooms.iter().zip(&admitted) {
-        let (slot, key) = (
-            placement::slot(&room.0),
-            transaction.database.keys().conversation(room),
-        );
+        let slot = placement::slot(&room.0);
+        let key = transaction.database.keys().conversation(room);
         keys.extend(admitted.is_ok().then_some((slot, key)));
     }
     let stored = transaction.lock_all::<entity::AccountIndex>(&keys).await?;

@@ -135,7 +135,8 @@ pub(crate) async fn read_in(
     least: usize,
     prefetched: Prefetched,
 ) -> Result<Vec<Admitted<Option<Annotated>>>, StoreError> {
-    let (mut messages, mut uses) = (Vec::new(), Vec::new());
+    let mut messages = Vec::new();
+    let mut uses = Vec::new();
     for ((id, seq), epoch) in wanted {
         let slot = placement::slot(&id.0);
         uses.push((slot, *epoch));
@@ -199,7 +200,8 @@ async fn add_annotations(
     max_bytes: usize,
     least: usize,
 ) -> Result<(), StoreError> {
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     while count < messages.len() && (count < least || bytes <= max_bytes) {
         let message = &mut messages[count];
         let sealed = match rows.remove(&count) {
@@ -242,7 +244,8 @@ async fn add_edits(
 ) -> Result<(), StoreError> {
     let rows = transaction.fetch(edit_query(transaction, messages)).await?;
     let mut rows: HashMap<usize, Option<StoredEntry>> = HashMap::from_iter(rows);
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     while count < messages.len() && (count < least || bytes <= max_bytes) {
         let message = &mut messages[count];
         if let (Some(row), Some(seq)) = (rows.remove(&count), message.annotated.annotations.latest_edit()) {

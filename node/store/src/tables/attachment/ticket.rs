@@ -21,7 +21,8 @@ fn place<'a>(salt: &'a [&'a RowKey]) -> Place<'a> {
 
 /// Encrypts and authenticates claims. Returns `None` if they cannot be encoded.
 pub fn issue_ticket(store: &Store, claims: &impl Serialize) -> Option<Vec<u8>> {
-    let (salt, plain): (RowKey, _) = (rand::random(), postcard::to_stdvec(claims).ok()?);
+    let salt: RowKey = rand::random();
+    let plain = postcard::to_stdvec(claims).ok()?;
     let keys = &store.shared.keys.seal;
     let generation = store.shared.ticket_key.load(Ordering::Relaxed);
     let sealed = keys

@@ -85,7 +85,8 @@ async fn count_entries(
     values.push(param(after));
     let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ?");
     let piece = transaction.find_piece(&condition, "seq", values).await?;
-    let (mut bytes, mut silent) = (0, BTreeSet::new());
+    let mut bytes = 0;
+    let mut silent = BTreeSet::new();
     for row in &piece.rows {
         let entry = counted_entry(&transaction.database, &key, row);
         if let Some(entry) = entry.filter(|entry| entry.sender == *account) {
@@ -141,7 +142,8 @@ async fn count_signed(
     values.push(param(after.map_or_else(Vec::new, |key| key.to_vec())));
     let condition = "slot = ? AND conversation = ? AND event > ?";
     let piece = transaction.find_piece(condition, "event", values).await?;
-    let (address, mut bytes) = (Address::of(account), 0);
+    let address = Address::of(account);
+    let mut bytes = 0;
     for row in &piece.rows {
         if let Ok(event) = signed_event::decode(&transaction.database, row)
             && let Body::Present(body) = &event.transfer.body

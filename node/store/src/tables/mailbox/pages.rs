@@ -72,7 +72,8 @@ async fn read_in(
     transaction: &mut Transaction,
     reads: &[(MailboxRead, Epoch)],
 ) -> Result<Vec<Admitted<Result<Page, Refusal>>>, StoreError> {
-    let (mut locations, mut uses) = (Vec::new(), Vec::new());
+    let mut locations = Vec::new();
+    let mut uses = Vec::new();
     for ((id, _), epoch) in reads {
         let at = locate(&transaction.database, id);
         locations.push(at);

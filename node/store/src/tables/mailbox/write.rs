@@ -89,7 +89,8 @@ async fn change_in(
         started_seconds: context.started_seconds.max(transaction.rewind_epoch()),
         ..*context
     };
-    let (mut locations, mut uses) = (Vec::new(), Vec::new());
+    let mut locations = Vec::new();
+    let mut uses = Vec::new();
     for ((id, _), epoch) in changes {
         let at = locate(&transaction.database, id);
         locations.push(at);
@@ -140,7 +141,10 @@ async fn write_mailboxes(
     held: BTreeMap<Location, Held>,
     today: u32,
 ) -> Result<Vec<Subject>, StoreError> {
-    let (mut new, mut existing, mut removed, mut changed) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut new = Vec::new();
+    let mut existing = Vec::new();
+    let mut removed = Vec::new();
+    let mut changed = Vec::new();
     for (at, held) in held {
         let Some(mut after) = held.after else { continue };
         if !held.effects.dropped.is_empty() || after.has_garbage {
@@ -185,7 +189,8 @@ async fn drop_mailbox_entries(
     };
     let text = format!("SELECT seq, size FROM tim_mailbox_entry WHERE {ONE_LOG} AND seq > ? AND seq <= ?");
     for span in &effects.dropped {
-        let (origin, values) = (span.origin, values(span.origin, &[span.after, span.through]));
+        let origin = span.origin;
+        let values = values(span.origin, &[span.after, span.through]);
         let sizes: Vec<(u64, i32)> = transaction.query(MAILBOX_ENTRY.select(), &text, values).await?;
         for (seq, size) in sizes {
             mailbox.note_deleted(Stamp { seq, origin }, size.unsigned_abs().into());

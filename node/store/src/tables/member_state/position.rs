@@ -28,7 +28,8 @@ pub(crate) async fn read_position(
     let Some((replica, after)) = replica.and_then(|replica| Some((replica, gap(state, replica)?))) else {
         return Ok(state.read);
     };
-    let (mut text, mut values) = ("AND e.mid > ? AND e.mid <= ?".to_owned(), vec![after, state.read]);
+    let mut text = "AND e.mid > ? AND e.mid <= ?".to_owned();
+    let mut values = vec![after, state.read];
     for limit in state.seen.origins() {
         text.push_str(" AND ((e.mid & 255) <> ? OR e.mid > ?)");
         values.extend([Mid(limit.origin().0.into()), limit]);

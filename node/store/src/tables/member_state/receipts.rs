@@ -71,7 +71,8 @@ async fn receipts_in(
         member = Standing::MEMBER.to_byte(),
     );
     let keys = database.keys();
-    let (conversation, n_rows) = (keys.conversation(id), ROWS_MIN.max(limit + 1));
+    let conversation = keys.conversation(id);
+    let n_rows = ROWS_MIN.max(limit + 1);
     // The empty key precedes all others.
     let mut after = after.map_or_else(Vec::new, |account| keys.account(account).to_vec());
     let mut page = ReceiptPage::default();
@@ -79,7 +80,8 @@ async fn receipts_in(
         Some(_) => replica::find(transaction, placement::slot(&id.0), &conversation).await?,
         None => None,
     };
-    let (replica, mut lookups) = (replica.as_ref().map(|stored| &stored.replica), 0);
+    let replica = replica.as_ref().map(|stored| &stored.replica);
+    let mut lookups = 0;
     loop {
         let mut values = transaction.conversation_key(id);
         values.extend(params![after.clone(), n_rows as i64]);

@@ -225,7 +225,8 @@ async fn apply_in(
                 continue;
             }
         };
-        let (replica, newest) = (replicas.get(&index), newest.get(&index).copied());
+        let replica = replicas.get(&index);
+        let newest = newest.get(&index).copied();
         let arrived = arrived(&transaction.database, replica, newest);
         let mut outcome = admitted.map(|()| item.update.apply(*state, newest, arrived));
         if let Ok(MemberStateOutcome::Applied {
@@ -301,10 +302,12 @@ fn update_queries(
 ) -> [Option<Query>; 2] {
     let mut order: Vec<usize> = (0..items.len()).filter(|index| is_read(*index)).collect();
     order.sort_unstable_by_key(|index| (items[*index].wanted.slot, items[*index].wanted.keys));
-    let (mut states, mut conversations) = (KeyRows::new(), KeyRows::new());
+    let mut states = KeyRows::new();
+    let mut conversations = KeyRows::new();
     for index in order {
         let wanted = &items[index].wanted;
-        let (slot, [conversation, account]) = (i64::from(wanted.slot.0), &wanted.keys);
+        let slot = i64::from(wanted.slot.0);
+        let [conversation, account] = &wanted.keys;
         let row = states.row().number(index as i64).number(slot);
         row.bytes(conversation).bytes(account);
         let row = conversations.row().number(index as i64).number(slot);
@@ -338,7 +341,9 @@ async fn write_rows(
     changed: Vec<(&Item<'_>, Held)>,
     informed: Option<DataCenterNumber>,
 ) -> Result<(), StoreError> {
-    let (mut new, mut existing, mut subjects) = (Vec::new(), Vec::new(), Vec::new());
+    let mut new = Vec::new();
+    let mut existing = Vec::new();
+    let mut subjects = Vec::new();
     for (item, (state, version)) in changed {
         let rows = if version == 0 { &mut new } else { &mut existing };
         let owner = (item.id, &item.wanted.keys);

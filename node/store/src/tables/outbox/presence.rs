@@ -103,7 +103,8 @@ async fn put_presence(
     online: bool,
 ) -> Result<Vec<Admitted<bool>>, StoreError> {
     let (admitted, found) = find_markers(transaction, changes).await?;
-    let (mut held, mut events) = (Vec::new(), Vec::new());
+    let mut held = Vec::new();
+    let mut events = Vec::new();
     let mut answers = Vec::with_capacity(changes.len());
     for (place, (changes, admitted)) in changes.iter().zip(admitted).enumerate() {
         let found = found.get(&place);

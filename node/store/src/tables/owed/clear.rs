@@ -42,7 +42,8 @@ pub async fn settle(
     let keys: Vec<OwedKey> = settled.iter().map(key).collect();
     let now_ns = wall_ns();
     change_owed(database, &keys, &|row, index| {
-        let (settled, first) = (&settled[index], row.first_seq);
+        let settled = &settled[index];
+        let first = row.first_seq;
         let through = signed(settled.through.0);
         if first < signed(settled.from.0) {
             return;
@@ -137,7 +138,8 @@ pub(super) async fn change_owed_in(
             change(row, index);
         }
     }
-    let (mut deleted, mut updated) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut updated = Vec::new();
     for (row, old) in after.into_values().zip(before.into_values()) {
         // A repartition copies states, not deletions.
         if is_cleared(&row) && transaction.is_quiet(row.slot.0) {

@@ -61,7 +61,9 @@ impl OwedWrites {
         subject: &Subject,
         peers: impl IntoIterator<Item = (impl Into<OwedPeer>, Seq, Seq)>,
     ) -> Result<(), StoreError> {
-        let (slot, key, now_ns) = (subject.slot(), subject_key(database, subject), wall_ns());
+        let slot = subject.slot();
+        let key = subject_key(database, subject);
+        let now_ns = wall_ns();
         for (peer, first, last) in peers {
             let recipient: OwedPeer = peer.into();
             let peer = peer_key(database, recipient);

@@ -65,7 +65,8 @@ pub async fn route(database: &Database, routed: &[Routed]) -> Result<(), StoreEr
 pub async fn clusters(database: &Database) -> Result<Vec<ClusterId>, StoreError> {
     let text = "SELECT subject, peer, sealed FROM tim_owed WHERE peer > ? \
                 ORDER BY peer, kind, since_ns, subject LIMIT 1";
-    let (mut clusters, mut after) = (Vec::new(), ROUTER);
+    let mut clusters = Vec::new();
+    let mut after = ROUTER;
     loop {
         let rows = database
             .transact(Access::Read, async |transaction| {
@@ -99,10 +100,8 @@ pub async fn peers(
     let text = &format!(
         "SELECT subject, peer, sealed FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}"
     );
-    let (slot, key) = (
-        placement::slot(&conversation.0),
-        database.keys().conversation(conversation),
-    );
+    let slot = placement::slot(&conversation.0);
+    let key = database.keys().conversation(conversation);
     let rows = database
         .transact(Access::Read, async |transaction| {
             transaction
@@ -177,7 +176,8 @@ fn advance_routed(row: &mut entity::Owed, listed: &Owed, now_ns: i64) {
         return clear_row(row);
     }
     row.since_ns = now_ns;
-    let (first, last) = (signed(listed.first.0), signed(listed.last.0));
+    let first = signed(listed.first.0);
+    let last = signed(listed.last.0);
     let has_grown = row.first_seq == first && row.last_seq > last;
     if has_grown && matches!(listed.subject, Subject::Conversation(_)) {
         row.first_seq = last + 1;

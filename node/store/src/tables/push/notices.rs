@@ -89,7 +89,8 @@ impl NoticeWrites {
         let Some(members_max) = members_max.filter(|_| database.features().enables(Feature::Privacy)) else {
             return Ok(());
         };
-        let (conversation, room) = (batch.conversation, state.room.as_deref());
+        let conversation = batch.conversation;
+        let room = state.room.as_deref();
         let mut senders: BTreeMap<&AccountId, (Audience, Seq, Seq)> = BTreeMap::new();
         for (verdict, submission) in verdicts.iter().zip(&batch.submissions) {
             if let Verdict::Store { entry, .. } = verdict
@@ -211,7 +212,8 @@ async fn settle_notices_in(
         keys.extend(transaction.writable_fence(queued.slot).map(|_| queued.key()));
     }
     let mut rows = transaction.lock_all::<entity::Outbox>(&keys).await?;
-    let (mut deleted, mut written) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut written = Vec::new();
     for (queued, checked) in notices {
         let Some(mut row) = rows.remove(&queued.key()).filter(|row| !row.sent.0) else {
             continue;

@@ -45,10 +45,8 @@ async fn invitations_of(
     id: &ConversationId,
     invitees: Vec<RoomMember>,
 ) -> Result<Vec<Invitation>, StoreError> {
-    let (conversation, slot) = (
-        transaction.database.keys().conversation(id),
-        placement::slot(&id.0),
-    );
+    let conversation = transaction.database.keys().conversation(id);
+    let slot = placement::slot(&id.0);
     let mut keys = KeyRows::new();
     for (place, invitee) in invitees.iter().enumerate() {
         keys.row()

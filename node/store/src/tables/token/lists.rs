@@ -136,7 +136,8 @@ fn unpack<T: Item>(database: &Database, row: Option<&(TokenRow, i64)>) -> Result
 
 async fn item_rows<T: Item>(transaction: &Transaction, id: &[u8]) -> Result<Rows<T>, StoreError> {
     let (slot, list) = token_key(&transaction.database, id);
-    let (name, item) = (T::TABLE.name, T::TABLE.columns[2].name);
+    let name = T::TABLE.name;
+    let item = T::TABLE.columns[2].name;
     let text = format!("SELECT {item}, sealed, version FROM {name} WHERE slot = ? AND list = ?");
     let values = params![slot, list];
     let mut rows = Rows::new();
@@ -166,7 +167,8 @@ async fn write_items<T: Item>(
         Ok::<_, StoreError>(vec![slot, list, key, sealed, version])
     };
     let last_rank = rows.values().filter_map(|row| Some(row.1.as_ref()?.0)).max();
-    let (mut written, mut deleted) = (Vec::new(), Vec::new());
+    let mut written = Vec::new();
+    let mut deleted = Vec::new();
     for (new_rank, item) in (last_rank.unwrap_or(0) + 1..).zip(items) {
         let key = transaction.database.keys().token(&[id, T::ID(item)].concat());
         let (version, stored) = rows.remove(&key).unwrap_or_default();

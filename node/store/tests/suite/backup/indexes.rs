@@ -59,7 +59,8 @@ async fn small_postgres_gets_one_writer_small_sorts_and_no_obsolete_index() {
     }]);
     let (batches, mut settings) = tokens(4).await;
     settings.level = FeatureLevel::SUPPORTED;
-    let (restore, map) = (databases.restore("place"), databases.even());
+    let restore = databases.restore("place");
+    let map = databases.even();
     let writer = claim(&restore, &map, &settings).await;
     let messages = [(6, u64::MAX)].into();
     writer.begin("interrupted", &messages).await.unwrap();

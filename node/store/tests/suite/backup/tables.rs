@@ -194,8 +194,10 @@ async fn row_level_security_on_postgres_fails_a_backup_and_a_rotation() {
 }
 
 async fn table_that_changes_after_its_verification_fails_the_restore(engine: Engine) {
-    let (backup, databases) = (tokens(4).await, Databases::new(engine, 1).await);
-    let (restore, map) = (databases.restore("place"), databases.even());
+    let backup = tokens(4).await;
+    let databases = Databases::new(engine, 1).await;
+    let restore = databases.restore("place");
+    let map = databases.even();
     let writer = claim(&restore, &map, &backup.1).await;
     let mut changes = vec![("DELETE FROM tim_token", "SELECT 1", "tim_token was emptied")];
     if engine == Engine::Postgres {

@@ -145,10 +145,8 @@ impl Cluster {
 
     /// Makes a local user and a user of another cluster friends.
     pub(crate) async fn befriend(&self, own: &User, other: &Self, theirs: &User) -> Conversation {
-        let (request, answer) = (
-            Request::direct(own, theirs.address),
-            Request::direct(theirs, own.address),
-        );
+        let request = Request::direct(own, theirs.address);
+        let answer = Request::direct(theirs, own.address);
         self.send(&request, Operation::AddFriend, b"").await;
         self.ship(other, request.chat, &[own, theirs]).await;
         other.send(&answer, Operation::AddFriend, b"").await;

@@ -28,7 +28,8 @@ async fn raise_level(cluster: &Cluster) {
 }
 
 pub(crate) async fn usage(database: &Database, payer: Payer) -> u64 {
-    let (mut from, mut usage) = (Slot(0), StorageUsage::default());
+    let mut from = Slot(0);
+    let mut usage = StorageUsage::default();
     while from.0 < SLOT_COUNT {
         let page = remote_usage::page(database, EPOCH, from).await.unwrap();
         page.usage
@@ -65,12 +66,12 @@ fn holders(conversation: Conversation, both: [&User; 2]) -> Holders {
 async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine: Engine) {
     let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
     let (alice, bob) = users();
-    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
-    let (database, from_bob) = (&alpha.site.database, Request::direct(&bob, alice.address));
-    let (own, relayed) = (
-        Payer::account(beta.id, bob.address),
-        Payer::conversation(gamma.id, chat.id()),
-    );
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
+    let database = &alpha.site.database;
+    let from_bob = Request::direct(&bob, alice.address);
+    let own = Payer::account(beta.id, bob.address);
+    let relayed = Payer::conversation(gamma.id, chat.id());
     let large = [7; 20_000];
     let before_upgrade = beta.send(&from_bob, Operation::Message, &large).await.mid();
     beta.ship(&alpha, chat, &both).await;
@@ -119,10 +120,8 @@ async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine:
     assert_eq!(expire(database, overdue_ns).await, 5);
     is_right(0).await;
 
-    let (records, before) = (
-        [RemoteRecord::Participant(chat.id(), bob.address)],
-        usage(database, own).await,
-    );
+    let records = [RemoteRecord::Participant(chat.id(), bob.address)];
+    let before = usage(database, own).await;
     for bytes in [100, 100, 30] {
         remote_usage::set_charges(database, EPOCH, &records, own, bytes)
             .await
@@ -148,11 +147,10 @@ async fn expired_events_are_relayed_with_proofs_that_erase_nothing_else(engine: 
     let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
     let (alice, bob) = users();
     raise_level(&alpha).await;
-    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
-    let (from_alice, from_bob) = (
-        Request::direct(&alice, bob.address),
-        Request::direct(&bob, alice.address),
-    );
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
+    let from_alice = Request::direct(&alice, bob.address);
+    let from_bob = Request::direct(&bob, alice.address);
     let mid = alpha.send(&from_alice, Operation::Message, b"own").await.mid();
     alpha.ship(&beta, chat, &both).await;
     beta.send(&from_bob, Operation::React(mid), b"reaction").await;
@@ -167,7 +165,9 @@ async fn expired_events_are_relayed_with_proofs_that_erase_nothing_else(engine: 
     assert_eq!(alpha.site.texts(chat.id()).await, ["kept"]);
 
     let holders = holders(chat, both);
-    let (identity, mut proven, mut erasers) = (database.federation().unwrap(), Vec::new(), Vec::new());
+    let identity = database.federation().unwrap();
+    let mut proven = Vec::new();
+    let mut erasers = Vec::new();
     for event in alpha.log(chat).await {
         let encoded = event.transfer().encode();
         let event = verify(&identity.prove_expiry(&encoded, &holders).unwrap_or(encoded));
@@ -197,12 +197,11 @@ async fn expired_event_erases_no_other_of_its_group() {
     let ([alpha, beta, gamma], _fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
     raise_level(&alpha).await;
-    let (chat, both) = (alpha.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
     beta.ship(&gamma, chat, &both).await;
-    let (from_alice, from_bob) = (
-        Request::direct(&alice, bob.address),
-        Request::direct(&bob, alice.address),
-    );
+    let from_alice = Request::direct(&alice, bob.address);
+    let from_bob = Request::direct(&bob, alice.address);
     let to_both_hosts = Request {
         client_id: Some(1),
         ..from_bob
@@ -246,11 +245,14 @@ async fn expired_event_erases_no_other_of_its_group() {
 async fn older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
     let ([older, beta, _], fresh) = clusters(engine).await;
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (newer, (alice, bob)) = (Cluster::open(&empty, ALPHA).await, users());
+    let newer = Cluster::open(&empty, ALPHA).await;
+    let (alice, bob) = users();
     raise_level(&newer).await;
-    let (chat, both) = (older.befriend(&alice, &beta, &bob).await, [&alice, &bob]);
+    let chat = older.befriend(&alice, &beta, &bob).await;
+    let both = [&alice, &bob];
     beta.ship(&newer, chat, &both).await;
-    let (id, from_bob) = (chat.id(), Request::direct(&bob, alice.address));
+    let id = chat.id();
+    let from_bob = Request::direct(&bob, alice.address);
     let send = async |operation, body: &[u8]| {
         let entry = beta.send(&from_bob, operation, body).await;
         let events = [verify(&beta.site.log(id, entry.seq.0).await[0].body)];
@@ -260,7 +262,8 @@ async fn older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
         }
         entry.mid()
     };
-    let (database, payer) = (&older.site.database, Payer::account(beta.id, bob.address));
+    let database = &older.site.database;
+    let payer = Payer::account(beta.id, bob.address);
     let usages = async || {
         (
             usage(database, payer).await,
@@ -322,7 +325,8 @@ async fn retention_waits_for_exactly_the_hosted_addresses() {
     let ([alpha, beta, _], _fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
     raise_level(&alpha).await;
-    let (chat, database) = (alpha.befriend(&alice, &beta, &bob).await, &alpha.site.database);
+    let chat = alpha.befriend(&alice, &beta, &bob).await;
+    let database = &alpha.site.database;
     for _ in 0..3 {
         let request = Request::direct(&alice, bob.address);
         alpha.send(&request, Operation::Message, b"text").await;

@@ -19,7 +19,8 @@ pub(crate) fn address(number: usize) -> Address {
 
 /// Returns a cluster whose user has sent several friend requests to each of many addresses.
 pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
-    let (own, alice) = (Cluster::open(fresh, 1).await, user(11, 1, &[1]));
+    let own = Cluster::open(fresh, 1).await;
+    let alice = user(11, 1, &[1]);
     let batch = |number| {
         let request = Request::direct(&alice, address(number));
         let submissions = (0..EVENTS).map(|_| request.submission(Operation::AddFriend, b"", 1));
@@ -37,12 +38,11 @@ pub(crate) async fn fill(fresh: &Fresh) -> Cluster {
 
 pub(crate) async fn chat(own: &Cluster) {
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (other, alice, bob) = (
-        Cluster::open(&empty, 2).await,
-        user(11, 1, &[1]),
-        user(12, 1, &[2]),
-    );
-    let (chat, both) = (own.befriend(&alice, &other, &bob).await, [&alice, &bob]);
+    let other = Cluster::open(&empty, 2).await;
+    let alice = user(11, 1, &[1]);
+    let bob = user(12, 1, &[2]);
+    let chat = own.befriend(&alice, &other, &bob).await;
+    let both = [&alice, &bob];
     let request = Request::direct(&alice, bob.address);
     let mid = own.send(&request, Operation::Message, b"text").await.mid();
     own.ship(&other, chat, &both).await;

@@ -170,7 +170,8 @@ async fn reserve_copy(database: &Database, number: usize) -> Attachment {
 async fn fill(database: &Database) {
     let mut advances = Vec::new();
     for number in 0..PAIRS {
-        let (chat, peer) = (chat(number), ClusterId(address(number).0));
+        let chat = chat(number);
+        let peer = ClusterId(address(number).0);
         let create = mailbox::Operation::Create {
             key: [1; 32],
             last_day: None,
@@ -278,16 +279,19 @@ async fn copy_attachments(database: &Database) {
 
 /// Receives, expires and removes a conversation.
 async fn expire(own: &Cluster) {
-    let (empty, database) = (Fresh::new(Engine::Sqlite).await, &own.site.database);
+    let empty = Fresh::new(Engine::Sqlite).await;
+    let database = &own.site.database;
     let other = Cluster::open(&empty, 2).await;
-    let (alice, bob) = (user(11, 1, &[1]), user(12, 1, &[2]));
+    let alice = user(11, 1, &[1]);
+    let bob = user(12, 1, &[2]);
     let chat = own.befriend(&alice, &other, &bob).await;
     let request = Request::direct(&bob, alice.address);
     let mid = other.send(&request, Operation::Message, b"expired").await.mid();
     other.send(&request, Operation::Edit(mid), b"expired").await;
     other.send(&request, Operation::Message, b"kept").await;
     other.ship(own, chat, &[&alice, &bob]).await;
-    let (mut retention, later_ns) = (Retention::default(), now_ns() + 2 * OWED_FOR_NS);
+    let mut retention = Retention::default();
+    let later_ns = now_ns() + 2 * OWED_FOR_NS;
     retention.direct.entries_max = Some(1);
     retention.direct.undelivered_ns = Some(1);
     let mut behind = None;

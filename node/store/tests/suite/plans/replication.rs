@@ -44,7 +44,9 @@ pub(crate) async fn fill(fresh: &Fresh) -> Site {
 }
 
 pub(crate) async fn replicate(site: &Site) {
-    let (database, pair, peer) = (&site.database, pair(0), DataCenterNumber(2));
+    let database = &site.database;
+    let pair = pair(0);
+    let peer = DataCenterNumber(2);
     let fresh = Fresh::new(Engine::Sqlite).await;
     let west = Site::open(&fresh, 2).await.replicating(&[1]);
     assert!(west.receive(site.log(pair.id, 1).await).await);
@@ -77,7 +79,8 @@ pub(crate) async fn replicate(site: &Site) {
         OwedOrder::Newest,
         OwedOrder::Oldest(Some(owed[PAIRS / 2].position())),
     ] {
-        let (kind, limit) = (OwedKind::Conversation, 20);
+        let kind = OwedKind::Conversation;
+        let limit = 20;
         owed::list(
             database,
             OwedQuery {
@@ -99,7 +102,8 @@ pub(crate) async fn replicate(site: &Site) {
         .await
         .unwrap()
         .remove(0);
-    let (id, position) = (cursor(&pair), position.unwrap().unwrap());
+    let id = cursor(&pair);
+    let position = position.unwrap().unwrap();
     replication::merge_cursors(database, peer, &[(ForeignCursor { id, position }, EPOCH)])
         .await
         .unwrap();

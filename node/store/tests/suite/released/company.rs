@@ -92,7 +92,8 @@ impl Released {
             ("dan", Origin::User),
             ("fay", Origin::Derived),
         ] {
-            let (id, key) = (self.id(name), identity("oid", &format!("oid-{name}")).key());
+            let id = self.id(name);
+            let key = identity("oid", &format!("oid-{name}")).key();
             let (database, epoch) = self.place(id.as_bytes());
             let access = account::device_access(&database, epoch, &id)
                 .await

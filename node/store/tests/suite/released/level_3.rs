@@ -75,7 +75,8 @@ impl Released {
             "RoomPassed/ivan RoomPassed/kim RoomMessage/ivan RoomReaction/judy Tombstone/kim RoomReaction/kim"
         );
         check_room(&state.room.unwrap(), &self.id("ivan"), &self.id("judy"));
-        let (agenda, draft) = (with_text(&entries, "agenda"), with_text(&entries, "draft"));
+        let agenda = with_text(&entries, "agenda");
+        let draft = with_text(&entries, "draft");
         assert!(contains(&agenda.body, "tim.mentions") && contains(&agenda.body, &self.facts["judy"]));
         assert_eq!(self.read_pins(ROOM).await, [agenda.mid()]);
         self.read_reactions(agenda.seq, &entries).await;
@@ -141,10 +142,8 @@ impl Released {
             self.outline(&entries),
             "FriendRequest/ivan FriendAccepted/judy Message/ivan Unannounced/ivan Message/ivan"
         );
-        let (whole, part) = (
-            with_text(&entries, "streamed whole"),
-            with_text(&entries, "streamed in part"),
-        );
+        let whole = with_text(&entries, "streamed whole");
+        let part = with_text(&entries, "streamed in part");
         assert_eq!((whole.client_id, part.client_id), (Some(-1), Some(-2)));
         assert!(contains(&part.body, "tim.incomplete") && !contains(&whole.body, "tim.incomplete"));
         assert_eq!(self.read_pins(DIRECT).await, [whole.mid()]);
@@ -155,10 +154,8 @@ impl Released {
     }
 
     async fn read_uploads(&mut self) {
-        let (partial, complete) = (
-            self.attachment("partial.txt").await,
-            self.attachment("notes.txt").await,
-        );
+        let partial = self.attachment("partial.txt").await;
+        let complete = self.attachment("notes.txt").await;
         let AttachmentState::Partial(parts) = &partial.state else {
             panic!("{partial:?} is not partial")
         };
@@ -214,7 +211,8 @@ pub(super) fn check_room(room: &Room, ivan: &AccountId, judy: &AccountId) {
         (ivan, std::slice::from_ref(judy), 3)
     );
     assert_eq!(room.profile.label.as_deref(), Some("weekly"));
-    let (settings, locks) = (room.settings, room.settings.locks);
+    let settings = room.settings;
+    let locks = room.settings.locks;
     assert_eq!(
         [settings.announcement, settings.closed, settings.history_hidden],
         [true, true, false]

@@ -73,7 +73,8 @@ impl Released {
     async fn read_reports(&mut self) {
         let open = self.reports(false, None).await;
         self.count("tim_report", open.len());
-        let (report, evidence) = (&open[0].report, open[0].report.message.as_ref().unwrap());
+        let report = &open[0].report;
+        let evidence = open[0].report.message.as_ref().unwrap();
         assert_eq!(
             (&report.reporter, &report.account),
             (&self.id("ann"), &Some(self.id("ben")))
@@ -181,10 +182,8 @@ impl Released {
     }
 
     async fn read_rewinds(&mut self) {
-        let (d1, last) = (
-            database_name("d1"),
-            self.facts["rewind_epoch"].parse::<u64>().unwrap(),
-        );
+        let d1 = database_name("d1");
+        let last = self.facts["rewind_epoch"].parse::<u64>().unwrap();
         for database in &self.databases {
             let ledger = database.timeline().unwrap().ledger;
             // On PostgreSQL, loading the dump has added one.
@@ -280,7 +279,8 @@ impl Released {
     }
 
     async fn erasure_marker(&self, name: &str) -> u64 {
-        let (conversation, account) = (self.conversation(name), self.id("ann"));
+        let conversation = self.conversation(name);
+        let account = self.id("ann");
         let (database, epoch) = self.place(&conversation.0);
         let keys = [(inbox::key(&database, conversation), epoch)];
         let mut summaries = inbox::summaries(&database, &account, &keys).await.unwrap();

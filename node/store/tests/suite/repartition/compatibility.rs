@@ -62,9 +62,11 @@ async fn assert_each_addition_refused(split: &Split, store: &Store, side: &Fresh
 
 async fn unknown_schema_is_refused_at_every_stage_and_unrelated_tables_are_not(engine: Engine) {
     let split = Split::new(engine, engine).await;
-    let (store, pairs) = (split.node().await, pairs(4));
+    let store = split.node().await;
+    let pairs = pairs(4);
     fill(&store, &pairs).await;
-    let (source, target) = (&split.source, &split.target);
+    let source = &split.source;
+    let target = &split.target;
     source.sql("CREATE TABLE timetable (slot INT)").await;
     source.sql("CREATE TABLE tim_staff (id INT)").await;
     source

@@ -63,7 +63,8 @@ impl Coordination {
 
     /// Starts a repartition of the upper half.
     pub(super) fn start(&mut self, kind: Kind, target: &str, rollback_window_seconds: u32) {
-        let (map, homes) = (self.map(), HomePlacement::PerConversation);
+        let map = self.map();
+        let homes = HomePlacement::PerConversation;
         let range = map.range_of(HALF);
         let plan = Plan {
             operation: OperationId(format!("operation-{}", map.version())),
@@ -123,7 +124,8 @@ impl Coordination {
             ..Config::default()
         });
         let running = self.state.running().unwrap().clone();
-        let (operation, settings) = (running.progress.plan.operation.clone(), running.settings);
+        let operation = running.progress.plan.operation.clone();
+        let settings = running.settings;
         let stays_switched = !settings.rollback && settings.rollback_window_seconds > 0;
         let mut waiting = VecDeque::from([Event::Lead {
             term,

@@ -139,7 +139,8 @@ async fn change_record_is_removed_only_for_the_copied_version(engine: Engine) {
     // Holding the fence keeps the step from removing change records, but not from copying.
     let mut raw = lock_fences(&split.source, engine).await;
     let drain = {
-        let (store, plan) = (store.clone(), split.plan.clone());
+        let store = store.clone();
+        let plan = split.plan.clone();
         tokio::spawn(async move { repartition::run_step(&store, &plan, Term(1), &Step::DrainChanges).await })
     };
     until("the rows are copied", || async {
@@ -174,7 +175,8 @@ async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     raw.run("BEGIN").await;
     raw.run("SELECT slot FROM tim_conversation FOR UPDATE").await;
     let append = {
-        let (database, pair) = (database.clone(), pair.clone());
+        let database = database.clone();
+        let pair = pair.clone();
         tokio::spawn(async move {
             append::commit(
                 &database,
@@ -195,7 +197,8 @@ async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     };
     until("the append waits", || waiters(&split.source, waiting, "1")).await;
     let mark = {
-        let (store, plan) = (store.clone(), split.plan.clone());
+        let store = store.clone();
+        let plan = split.plan.clone();
         tokio::spawn(async move { repartition::run_step(&store, &plan, Term(1), &Step::MarkSource).await })
     };
     until("the raise waits, too", || async {

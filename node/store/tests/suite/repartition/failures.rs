@@ -107,7 +107,8 @@ async fn foreign_data_in_the_target_is_refused_and_kept(engine: Engine) {
 
 async fn abandoned_copy_is_replaced_but_a_running_one_is_not(engine: Engine) {
     let mut split = Split::new(engine, engine).await;
-    let (store, filled) = (split.node().await, pairs(4));
+    let store = split.node().await;
+    let filled = pairs(4);
     fill(&store, &filled).await;
     split.copied(&store).await;
     let other = Plan {
@@ -132,7 +133,8 @@ async fn abandoned_copy_is_replaced_but_a_running_one_is_not(engine: Engine) {
 
 async fn corrupt_copy_is_repaired(engine: Engine) {
     let split = Split::new(engine, engine).await;
-    let (store, filled) = (split.node().await, pairs(6));
+    let store = split.node().await;
+    let filled = pairs(6);
     fill(&store, &filled).await;
     split.copied(&store).await;
     for damage in [
@@ -156,7 +158,8 @@ async fn corrupt_source_row_stops_the_move(engine: Engine) {
     const REPORTED: &str = "TIM-R128 database d0: corrupt row in tim_message (decryption failed) at slot=";
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
-    let (source, pair) = (store.database(&database_name("d0")).unwrap(), moving_pair());
+    let source = store.database(&database_name("d0")).unwrap();
+    let pair = moving_pair();
     pair.befriend(&source).await;
     split.copied(&store).await;
 
@@ -205,7 +208,8 @@ async fn undecodable_row_is_named() {
 
 async fn slow_target_times_out_and_the_copy_resumes(engine: Engine) {
     let split = Split::new(engine, engine).await;
-    let (store, filled) = (split.node().await, pairs(4));
+    let store = split.node().await;
+    let filled = pairs(4);
     fill(&store, &filled).await;
     prepare_and_mark(&split, &store).await;
     let (impatient, _) = node_with(crate::support::CLUSTER, KEY, "d0", &split.source.dsn);
@@ -256,7 +260,8 @@ async fn fail_as_full(fresh: &Fresh) {
 
 async fn copy_pauses_at_a_full_or_unreachable_server(engine: Engine) {
     let split = Split::new(Engine::Sqlite, engine).await;
-    let (store, filled) = (split.node().await, pairs(4));
+    let store = split.node().await;
+    let filled = pairs(4);
     let proxy = Proxy::start(split.target.port()).unwrap();
     let proxied = split.target.dsn_through(proxy.port());
     store.configure([(database_name("d1"), proxied)]).unwrap();
@@ -306,7 +311,8 @@ async fn small_volume_process() {
     let mut split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
     split.target.dsn = format!("sqlite:{volume}/d1.db");
     let store = split.node().await;
-    let (source, pair) = (store.database(&database_name("d0")).unwrap(), moving_pair());
+    let source = store.database(&database_name("d0")).unwrap();
+    let pair = moving_pair();
     pair.befriend(&source).await;
     let messages = (0..20).map(|_| pair.message(&[b'x'; 100_000])).collect();
     append::commit(&source, &[pair.batch(2, messages)], NOW_NS)

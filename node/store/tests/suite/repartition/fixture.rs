@@ -167,7 +167,8 @@ pub(super) async fn fences(store: &Store, database: &str) -> Vec<Fence> {
 
 /// Returns the number of identical rows in each piece, or `None` at the first difference.
 pub(super) async fn verify(store: &Store, plan: &Plan) -> Result<Option<Vec<u64>>, StoreError> {
-    let (mut cursor, mut pieces) = (Some(Vec::new()), Vec::new());
+    let mut cursor = Some(Vec::new());
+    let mut pieces = Vec::new();
     while let Some(after) = cursor {
         let done = repartition::run_step(store, plan, Term(1), &Step::Verify { after }).await?;
         let Done::Verified { equal, rows, next } = done else {
@@ -312,7 +313,8 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
         };
         cursor::advance(&database, &[advance]).await.unwrap();
         let mut room = Room::named(&format!("room-{number}"));
-        let (one, other) = (pair.one.as_str(), pair.other.as_str());
+        let one = pair.one.as_str();
+        let other = pair.other.as_str();
         room.ask(&database, one, one, RoomOperation::Create)
             .await
             .unwrap();

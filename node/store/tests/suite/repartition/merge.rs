@@ -39,10 +39,8 @@ fn lower_and_upper(prefix: &str) -> [Pair; 2] {
 }
 
 async fn run_sequence(engines: [Engine; 3]) {
-    let (split, third) = (
-        Split::new(engines[0], engines[1]).await,
-        Fresh::new(engines[2]).await,
-    );
+    let split = Split::new(engines[0], engines[1]).await;
+    let third = Fresh::new(engines[2]).await;
     let node = async || {
         let store = split.node().await;
         store.configure([(database_name("d2"), &third.dsn)]).unwrap();
@@ -51,7 +49,8 @@ async fn run_sequence(engines: [Engine; 3]) {
         }
         store
     };
-    let (store, filled) = (node().await, pairs(4));
+    let store = node().await;
+    let filled = pairs(4);
     fill(&store, &filled).await;
     let mut writers = Writers::paused();
     for pair in lower_and_upper("writer") {

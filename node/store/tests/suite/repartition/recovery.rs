@@ -73,7 +73,9 @@ async fn split_completes_from_a_stale_or_missing_record() {
         (true, Some(Phase::Copying)),
     ] {
         let split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
-        let (store, plan, filled) = (split.node().await, &split.plan, pairs(4));
+        let store = split.node().await;
+        let plan = &split.plan;
+        let filled = pairs(4);
         fill(&store, &filled).await;
         split.copied(&store).await;
         let mut map = whole("d0");
@@ -123,7 +125,8 @@ async fn split_that_was_being_undone_is_cleaned_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn later_split_replaces_a_stale_one_and_the_map_never_goes_back() {
     let split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
-    let (store, plan) = (split.node().await, &split.plan);
+    let store = split.node().await;
+    let plan = &split.plan;
     split.copied(&store).await;
     let earlier = Plan {
         operation: OperationId("cancelled".to_owned()),
@@ -202,7 +205,8 @@ async fn rollback_and_merge_survive_losing_the_control_state() {
 
 async fn full_rollback_and_merge_survive_losing_the_control_state(engine: Engine) {
     let split = Split::new(engine, engine).await;
-    let (store, filled) = (split.node().await, pairs(4));
+    let store = split.node().await;
+    let filled = pairs(4);
     fill(&store, &filled).await;
     let mut coordination = Coordination::new(&store);
 

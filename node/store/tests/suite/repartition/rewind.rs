@@ -31,7 +31,8 @@ struct Copied {
 impl Copied {
     async fn new(engine: Engine) -> Self {
         let split = Split::new(engine, engine).await;
-        let (store, pairs) = (split.node().await, pairs(6));
+        let store = split.node().await;
+        let pairs = pairs(6);
         Box::pin(fill(&store, &pairs)).await;
         split.copied(&store).await;
         let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
@@ -78,7 +79,8 @@ async fn clean(database: &Database) {
 
 async fn rewind_aborts_a_copy_which_can_then_be_repeated(engine: Engine) {
     let copied = Box::pin(Copied::new(engine)).await;
-    let (split, store) = (&copied.split, &copied.store);
+    let split = &copied.split;
+    let store = &copied.store;
     split.step(store, Step::Close { attempt: 1 }).await;
     assert_eq!(repartition::leftovers(&copied.target).await.unwrap(), []);
     rewind(&split.source, &copied.source).await;
@@ -116,14 +118,17 @@ async fn rewind_aborts_a_copy_which_can_then_be_repeated(engine: Engine) {
 async fn source_takes_the_range_back_unless_it_has_been_cleaned(engine: Engine) {
     for is_cleaned in [false, true] {
         let copied = Box::pin(Copied::new(engine)).await;
-        let (split, store, source) = (&copied.split, &copied.store, &copied.source);
+        let split = &copied.split;
+        let store = &copied.store;
+        let source = &copied.source;
         copied.cut_over().await;
         if is_cleaned {
             split.step(store, Step::CleanSource).await;
         }
         split.target.sql("DELETE FROM tim_fence").await;
         rewind(&split.target, &copied.target).await;
-        let (moved, renew) = (fences(store, "d0").await.remove(1), FenceRepair::Renew(Epoch(3)));
+        let moved = fences(store, "d0").await.remove(1);
+        let renew = FenceRepair::Renew(Epoch(3));
         // Its conversations would keep their key epochs.
         assert_server_changed(repartition::repair_fence(source, &moved, &renew).await);
 
@@ -155,7 +160,9 @@ async fn source_takes_the_range_back_unless_it_has_been_cleaned(engine: Engine) 
 
 async fn source_that_missed_the_cutover_gives_the_range_up(engine: Engine) {
     let copied = Box::pin(Copied::new(engine)).await;
-    let (split, store, source) = (&copied.split, &copied.store, &copied.source);
+    let split = &copied.split;
+    let store = &copied.store;
+    let source = &copied.source;
     copied.cut_over().await;
     for statement in [
         "DELETE FROM tim_fence WHERE from_slot > 0",
@@ -187,7 +194,8 @@ async fn source_that_missed_the_cutover_gives_the_range_up(engine: Engine) {
     );
 
     // Its rows are older than the cutover, so it never serves them again.
-    let (moved, renew) = (fences(store, "d0").await.remove(1), FenceRepair::Renew(Epoch(3)));
+    let moved = fences(store, "d0").await.remove(1);
+    let renew = FenceRepair::Renew(Epoch(3));
     assert!(!repartition::repair_fence(source, &moved, &renew).await.unwrap());
     clean(source).await;
     assert_eq!(upper_rows(&split.source).await, 0);

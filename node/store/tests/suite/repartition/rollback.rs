@@ -40,7 +40,8 @@ impl Window {
         split.plan.direction = Direction::Reversible {
             source_homes: HomePlacement::PerConversation,
         };
-        let (store, pairs) = (split.node().await, pairs(8));
+        let store = split.node().await;
+        let pairs = pairs(8);
         fill(&store, &pairs).await;
         let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
         Self {
@@ -112,8 +113,11 @@ async fn waiting_events(database: &Database) -> u64 {
 
 async fn rollback_returns_every_write_and_deletion(engine: Engine) {
     let window = Window::filled(engine).await;
-    let (source, target, store) = (&window.source, &window.target, &window.store);
-    let (pair, deletion) = (window.moved_pair(), window.deletion());
+    let source = &window.source;
+    let target = &window.target;
+    let store = &window.store;
+    let pair = window.moved_pair();
+    let deletion = window.deletion();
     window.open().await;
     let unsent = waiting_events(source).await;
 
@@ -207,7 +211,8 @@ async fn rollback_returns_every_write_and_deletion(engine: Engine) {
 
 async fn closed_window_refuses_a_rollback_and_allows_cleanup(engine: Engine) {
     let window = Window::filled(engine).await;
-    let (store, pair) = (&window.store, window.moved_pair());
+    let store = &window.store;
+    let pair = window.moved_pair();
     window.open().await;
     send_at(&window.target, SWITCHED, pair).await.unwrap();
     window.try_reverse(2, Step::Close { attempt: 2 }).await.unwrap();
@@ -257,7 +262,9 @@ async fn closed_window_refuses_a_rollback_and_allows_cleanup(engine: Engine) {
 
 async fn retained_rows_are_not_processed(engine: Engine) {
     let window = Window::filled(engine).await;
-    let (source, target, deletion) = (&window.source, &window.target, window.deletion());
+    let source = &window.source;
+    let target = &window.target;
+    let deletion = window.deletion();
     account::begin_deletion(source, EPOCH, &deletion, false)
         .await
         .unwrap()
@@ -280,12 +287,12 @@ async fn retained_rows_are_not_processed(engine: Engine) {
 
 async fn replicated_and_owed_rows_move_and_return(engine: Engine) {
     let window = Window::filled(engine).await;
-    let (split, store, pair) = (&window.split, &window.store, window.moved_pair());
+    let split = &window.split;
+    let store = &window.store;
+    let pair = window.moved_pair();
     let source = Site::of(store, "d0", EPOCH, 1).replicating(&[2, 3]);
-    let (target, returned) = (
-        Site::of(store, "d1", SWITCHED, 1),
-        Site::of(store, "d0", RETURNED, 1),
-    );
+    let target = Site::of(store, "d1", SWITCHED, 1);
+    let returned = Site::of(store, "d0", RETURNED, 1);
     let first = source.send(pair.message(b"before")).await.seq.0;
     split.copied(store).await;
 

@@ -49,14 +49,16 @@ async fn large_skewed_tables_are_estimated(engine: Engine) {
         Engine::Postgres => format!("LPAD({number}::text, {length}, '0')::bytea"),
         Engine::MariaDb => format!("LPAD({number}, {length}, '0')"),
     };
-    let (key, body) = (blob("n", 16), blob("n", 1_000));
+    let key = blob("n", 16);
+    let body = blob("n", 1_000);
     let digits: Vec<String> = (0..10).map(|digit| format!("SELECT {digit} AS d")).collect();
     let digits = digits.join(" UNION ALL ");
     // 10,000 conversations of 3 messages in the first two strata, and one of 10,000 messages in the last bucket.
     let messages = "INSERT INTO tim_message (slot, conversation, lane, seq, message, kind, timestamp_ns, sealed, version)";
     let conversations =
         "INSERT INTO tim_conversation (slot, conversation, head, last_timestamp_ns, relations, version)";
-    let (large, id) = (blob("99999", 16), blob("d", 16));
+    let large = blob("99999", 16);
+    let id = blob("d", 16);
     for statement in [
         format!("CREATE TABLE digits AS {digits}"),
         "CREATE TABLE numbers AS SELECT a.d + 10 * b.d + 100 * c.d + 1000 * e.d AS n \

@@ -105,7 +105,8 @@ async fn checkpoint_of_a_release_that_copied_in_key_order_is_continued(engine: E
 
 async fn throttle_notices_the_writes_of_another_node(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (database, other) = (fresh.node().await, fresh.node().await);
+    let database = fresh.node().await;
+    let other = fresh.node().await;
     let throttle = tokio::sync::Mutex::new(Throttle::default());
     let streams = async || {
         let mut throttle = throttle.lock().await;
@@ -219,7 +220,8 @@ mod pages_of_postgres {
         // The cleanup begins before the rotation, or after the two steps that activate its key.
         for steps_before in [0, 2] {
             let split = Split::new(Engine::Postgres, Engine::Postgres).await;
-            let (store, pair) = (split.node().await, moving_pair());
+            let store = split.node().await;
+            let pair = moving_pair();
             let source = store.database(&database_name("d0")).unwrap();
             pair.befriend(&source).await;
             for version in 2..14 {
@@ -288,7 +290,8 @@ mod pages_of_postgres {
         add_rows(&split.source, 3_000).await;
         let separator = if split.source.dsn.contains('?') { '&' } else { '?' };
         split.source.dsn += &format!("{separator}options=-crole%3D{role}");
-        let (store, rows) = (split.node().await, upper_rows(&split.source).await);
+        let store = split.node().await;
+        let rows = upper_rows(&split.source).await;
         split.copied(&store).await;
         assert!(split.is_equal(&store).await);
         split.finish(&store).await;
@@ -344,7 +347,8 @@ mod pages_of_postgres {
     #[tokio::test]
     #[ignore = "needs a database server"]
     async fn ten_times_the_rows_cost_at_most_twelve_times_the_pages() {
-        let (small, large) = (costs(2_500).await, costs(25_000).await);
+        let small = costs(2_500).await;
+        let large = costs(25_000).await;
         println!("{small:?} {large:?}");
         assert!(small.iter().zip(large).all(|(small, large)| large <= 12 * small));
         assert!(large[0] < 25_000 / 40, "the copy reads pages, not rows");

@@ -54,7 +54,8 @@ async fn events_are_owed_to_every_peer_but_their_origin(engine: Engine) {
 async fn owed_rows_are_paged_counted_and_dropped_with_constant_statements(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let site = Site::open(&fresh, 1).await.replicating(&[2, 3]);
-    let (database, peer) = (&site.database, DataCenterNumber(2));
+    let database = &site.database;
+    let peer = DataCenterNumber(2);
     let mut statements = Vec::new();
     for pairs in [0..1, 1..2, 2..66] {
         let request = |number| {
@@ -79,7 +80,8 @@ async fn owed_rows_are_paged_counted_and_dropped_with_constant_statements(engine
     assert_eq!(statements[1], statements[2]);
 
     let list = async |order| {
-        let (kind, limit) = (OwedKind::Conversation, 25);
+        let kind = OwedKind::Conversation;
+        let limit = 25;
         owed::list(
             database,
             OwedQuery {
@@ -114,7 +116,8 @@ async fn owed_rows_are_paged_counted_and_dropped_with_constant_statements(engine
 async fn settling_beside_appends_loses_no_entry(engine: Engine) {
     const MESSAGES: u64 = 30;
     let two = Two::new(engine, &[], &[]).await;
-    let (east, is_writing) = (&two.east, Cell::new(true));
+    let east = &two.east;
+    let is_writing = Cell::new(true);
     let write = async {
         for _ in 0..MESSAGES {
             east.send(two.pair.message(b"text")).await;

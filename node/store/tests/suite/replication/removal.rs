@@ -32,7 +32,8 @@ async fn keep_newest(site: &Site, entries: u64) -> u64 {
 
 /// Returns the number of parts on each page.
 async fn send_baseline(from: &Site, to: &Site, conversation: &ConversationId) -> Vec<usize> {
-    let (mut after, mut pages) = (None, Vec::new());
+    let mut after = None;
+    let mut pages = Vec::new();
     loop {
         let page = replication::baseline(&from.database, EPOCH, conversation, after.as_ref())
             .await
@@ -48,7 +49,9 @@ async fn send_baseline(from: &Site, to: &Site, conversation: &ConversationId) ->
 
 async fn retention_waits_for_peers_and_a_baseline_replaces_trimmed_events(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (east, west, pair) = (&two.east, &two.west, Pair::new("carol", "dave"));
+    let east = &two.east;
+    let west = &two.west;
+    let pair = Pair::new("carol", "dave");
     east.send(submission(
         &pair,
         &pair.one,
@@ -105,7 +108,9 @@ async fn retention_waits_for_peers_and_a_baseline_replaces_trimmed_events(engine
 
 async fn cursor_does_not_wait_for_an_event_older_than_an_expired_one(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (east, west, pair) = (&two.east, &two.west, &two.pair);
+    let east = &two.east;
+    let west = &two.west;
+    let pair = &two.pair;
     east.send(pair.message(b"never shipped")).await;
     west.send(pair.message(b"expired")).await;
     west.send(pair.message(b"kept")).await;
@@ -124,7 +129,9 @@ async fn cursor_does_not_wait_for_an_event_older_than_an_expired_one(engine: Eng
 
 async fn room_baseline_carries_every_member(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (east, west, room) = (&two.east, &two.west, Room::named("room"));
+    let east = &two.east;
+    let west = &two.west;
+    let room = Room::named("room");
     east.send(in_room(&room, "alice", "alice", RoomOperation::Create))
         .await;
     let pull = |number| in_room(&room, "alice", &format!("member-{number}"), RoomOperation::Pull);
@@ -144,8 +151,11 @@ async fn room_baseline_carries_every_member(engine: Engine) {
 
 async fn deleted_account_leaves_events_and_replicas(engine: Engine) {
     let two = Two::new(engine, &[], &[]).await;
-    let (east, west, room) = (&two.east, &two.west, Room::named("room"));
-    let (pair, database) = (Pair::new("mallory", "bob"), &two.east.database);
+    let east = &two.east;
+    let west = &two.west;
+    let room = Room::named("room");
+    let pair = Pair::new("mallory", "bob");
+    let database = &two.east.database;
     for (sender, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
         east.send(submission(&pair, sender, peer, Operation::AddFriend, b""))
             .await;

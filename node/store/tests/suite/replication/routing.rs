@@ -25,10 +25,12 @@ async fn entries(site: &Site, peer: OwedPeer) -> Vec<(u64, u64)> {
 
 async fn routing_replaces_only_what_was_listed(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let (site, pair) = (Site::open(&fresh, 1).await, Pair::new("alice", "bob"));
+    let site = Site::open(&fresh, 1).await;
+    let pair = Pair::new("alice", "bob");
     pair.befriend(&site.database).await;
     let site = site.replicating(&[]);
-    let (database, [one, other]) = (&site.database, [1, 2].map(|byte| ClusterId([byte; 32])));
+    let database = &site.database;
+    let [one, other] = [1, 2].map(|byte| ClusterId([byte; 32]));
     let mark = async |subject, resend| {
         let marked = owed::mark(database, OwedPeer::Router, &[subject], resend).await;
         marked.unwrap();

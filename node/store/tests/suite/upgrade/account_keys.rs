@@ -34,7 +34,8 @@ pub(super) async fn fill(fresh: &Fresh) {
 }
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
-    let (database, owner) = (Site::open(fresh, 1).await.database, account("key owner"));
+    let database = Site::open(fresh, 1).await.database;
+    let owner = account("key owner");
     let keys = account::keys(&database, EPOCH, &owner).await.unwrap().unwrap();
     assert_eq!(Ok(keys.version), update().apply(None));
     assert_eq!((keys.record, keys.vault), (update().record, update().vault));

@@ -43,10 +43,8 @@ fn peer() -> Peer {
 
 pub(super) async fn fill(fresh: &Fresh) {
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (own, other) = (
-        Cluster::open(fresh, OWN).await,
-        Cluster::open(&empty, OTHER).await,
-    );
+    let own = Cluster::open(fresh, OWN).await;
+    let other = Cluster::open(&empty, OTHER).await;
     let (alice, bob) = users();
     own.befriend(&alice, &other, &bob).await;
     let request = Request::direct(&alice, bob.address);
@@ -63,10 +61,8 @@ pub(super) async fn fill(fresh: &Fresh) {
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (own, other) = (
-        Cluster::open(fresh, OWN).await,
-        Cluster::open(&empty, OTHER).await,
-    );
+    let own = Cluster::open(fresh, OWN).await;
+    let other = Cluster::open(&empty, OTHER).await;
     let (alice, bob) = users();
     let chat = Conversation::Direct(alice.address, bob.address);
     own.send(&Request::direct(&alice, bob.address), Operation::Message, b"new")

@@ -105,7 +105,9 @@ fn task() -> Task {
 pub(super) async fn fill(fresh: &Fresh) {
     fill_federated(fresh).await;
     let site = Site::open(fresh, 1).await.replicating(&[3]);
-    let (database, pair, room) = (&site.database, pair(), Room::named("announcements"));
+    let database = &site.database;
+    let pair = pair();
+    let room = Room::named("announcements");
     pair.befriend(database).await;
     let mid = site.send(pair.message(b"cleared")).await.mid();
     site.send(reaction(&pair, &pair.other, mid, b"yes")).await;
@@ -135,7 +137,8 @@ pub(super) async fn fill(fresh: &Fresh) {
     }
     account::create(database, EPOCH, &person("ivan")).await.unwrap();
     let issue = |list: &mut DeviceList, used: &BTreeSet<DeviceClass>| {
-        let (reserved, online) = (used, used);
+        let reserved = used;
+        let online = used;
         let identity = Identity::explicit("phone", DeviceClass(1), None).unwrap();
         list.register(
             &identity,
@@ -165,11 +168,10 @@ pub(super) async fn fill(fresh: &Fresh) {
 
 async fn fill_federated(fresh: &Fresh) {
     let empty = Fresh::new(Engine::Sqlite).await;
-    let (own, other) = (
-        Cluster::open(fresh, OWN).await,
-        Cluster::open(&empty, OTHER).await,
-    );
-    let ((alice, bob), database) = (users(), &own.site.database);
+    let own = Cluster::open(fresh, OWN).await;
+    let other = Cluster::open(&empty, OTHER).await;
+    let (alice, bob) = users();
+    let database = &own.site.database;
     let chat = own.befriend(&alice, &other, &bob).await;
     let request = Request::direct(&bob, alice.address);
     let mid = other.send(&request, Operation::Message, b"expired").await.mid();
@@ -180,10 +182,8 @@ async fn fill_federated(fresh: &Fresh) {
     remote_usage::count_older_events(database, EPOCH, &chat.id(), &[], None)
         .await
         .unwrap();
-    let (records, payer) = (
-        [RemoteRecord::Participant(chat.id(), bob.address)],
-        Payer::conversation(other.id, chat.id()),
-    );
+    let records = [RemoteRecord::Participant(chat.id(), bob.address)];
+    let payer = Payer::conversation(other.id, chat.id());
     remote_usage::set_charges(database, EPOCH, &records, payer, 9)
         .await
         .unwrap();
@@ -195,7 +195,9 @@ async fn fill_federated(fresh: &Fresh) {
 pub(super) async fn is_as_filled(fresh: &Fresh) {
     is_federated_as_filled(fresh).await;
     let site = Site::open(fresh, 1).await.replicating(&[3]);
-    let (database, pair, room) = (&site.database, pair(), Room::named("announcements"));
+    let database = &site.database;
+    let pair = pair();
+    let room = Room::named("announcements");
     assert_eq!(
         annotations_of(database, EPOCH, pair.id, 3).await.trim(),
         "judy:yes"
@@ -229,12 +231,12 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
 }
 
 async fn is_federated_as_filled(fresh: &Fresh) {
-    let ((alice, bob), own) = (users(), Cluster::open(fresh, OWN).await);
-    let (chat, other) = (
-        Conversation::Direct(alice.address, bob.address),
-        cluster_id(OTHER),
-    );
-    let (database, log) = (&own.site.database, own.log(chat).await);
+    let (alice, bob) = users();
+    let own = Cluster::open(fresh, OWN).await;
+    let chat = Conversation::Direct(alice.address, bob.address);
+    let other = cluster_id(OTHER);
+    let database = &own.site.database;
+    let log = own.log(chat).await;
     let bodies = Vec::from_iter(log[2..].iter().map(|event| &event.transfer().body));
     assert!(matches!(
         bodies[..],

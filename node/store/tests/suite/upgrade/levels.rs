@@ -19,7 +19,8 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
             .unwrap_or_else(|error| panic!("{}: {error}: {HOW_TO_FILL}", path.display()));
         let (schema, rows) = text.split_once('\n').unwrap();
         let schema: usize = schema.trim_start_matches("-- schema ").parse().unwrap();
-        let (fresh, steps) = (Fresh::new(engine).await, steps());
+        let fresh = Fresh::new(engine).await;
+        let steps = steps();
         leave_filled(&fresh, &steps[..schema]).await;
         let mut raw = Raw::open(&fresh).await;
         for table in TABLES

@@ -10,7 +10,8 @@ const OPEN: MailboxId = MailboxId([1; 32]);
 const DELETED: MailboxId = MailboxId([2; 32]);
 
 pub(super) async fn fill(database: &Database) {
-    let (at, today) = ((database, EPOCH), CONTEXT.today);
+    let at = (database, EPOCH);
+    let today = CONTEXT.today;
     let first = change(at, OPEN, today, [INVITATION, accept(2)]).await.unwrap();
     let later = [put(vec![7]), Operation::Trim(first)];
     change(at, OPEN, today, later).await.unwrap();
@@ -19,7 +20,8 @@ pub(super) async fn fill(database: &Database) {
 }
 
 pub(super) async fn is_as_filled(database: &Database) {
-    let (at, today) = ((database, EPOCH), CONTEXT.today);
+    let at = (database, EPOCH);
+    let today = CONTEXT.today;
     change(at, OPEN, today, [put(vec![7]), accept(2)]).await.unwrap();
     let rival = change(at, OPEN, today, [accept(3)]).await;
     assert_eq!(rival, Err(Refusal::InvitationUsed));

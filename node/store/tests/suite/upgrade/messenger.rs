@@ -18,7 +18,8 @@ fn pair() -> Pair {
 
 pub(super) async fn fill(fresh: &Fresh) {
     let site = Site::open(fresh, 1).await.replicating(&[PEER]);
-    let (pair, room) = (pair(), Room::named("moderated"));
+    let pair = pair();
+    let room = Room::named("moderated");
     pair.befriend(&site.database).await;
     let mid = site.send(pair.message(b"original")).await.mid();
     site.send(edit(&pair, mid, b"edited")).await;
@@ -39,7 +40,8 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     let site = Site::open(fresh, 1).await.replicating(&[PEER]);
     let empty = Fresh::new(Engine::Sqlite).await;
     let peer = Site::open(&empty, PEER).await.replicating(&[1]);
-    let (pair, room) = (pair(), Room::named("moderated"));
+    let pair = pair();
+    let room = Room::named("moderated");
     let heidi = id(pair.id, &pair.other);
     let owed = site.owed(PEER, OwedKind::MemberState).await;
     assert!(matches!(&owed[..], [owed] if owed.subject == Subject::MemberState(heidi.clone())));
@@ -62,10 +64,8 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
             annotations_of(&site.database, EPOCH, pair.id, 3).await,
             "edited heidi:yes"
         );
-        let (state, newest) = (
-            state(site, &heidi).await.unwrap(),
-            site.history(site.newest(pair.id)).await[0].0,
-        );
+        let state = state(site, &heidi).await.unwrap();
+        let newest = site.history(site.newest(pair.id)).await[0].0;
         assert_eq!(
             (state.read, state.pinned.is_set, state.muted.is_set),
             (newest, true, false)

@@ -12,7 +12,8 @@ fn pair() -> Pair {
 }
 
 pub(super) async fn fill(fresh: &Fresh) {
-    let (database, pair) = (with_push(fresh, "d0", FeatureLevel(2)).await, pair());
+    let database = with_push(fresh, "d0", FeatureLevel(2)).await;
+    let pair = pair();
     pair.befriend(&database).await;
     pair.send(&database, 2).await.unwrap();
     let device = register(&database, pair.other.as_str(), DeviceClass(1))
@@ -22,7 +23,8 @@ pub(super) async fn fill(fresh: &Fresh) {
 }
 
 pub(super) async fn is_as_filled(fresh: &Fresh) {
-    let (database, pair) = (fresh.node().await, pair());
+    let database = fresh.node().await;
+    let pair = pair();
     let mut notices = push::notices(&database, NOW_MS, NOW_MS, 10, &Default::default())
         .await
         .unwrap();

@@ -26,12 +26,11 @@ fn cursor() -> CursorId {
 /// Leaves a direct conversation with a floor, a room, and rows of each owed kind. Call it first, because it applies retention.
 pub(super) async fn fill(fresh: &Fresh) {
     let site = Site::open(fresh, 1).await.replicating(&[2]);
-    let (base, level) = (
-        StoredLevel::at(FeatureLevel::BASE),
-        StoredLevel::at(FeatureLevel(2)),
-    );
+    let base = StoredLevel::at(FeatureLevel::BASE);
+    let level = StoredLevel::at(FeatureLevel(2));
     assert!(level::replace(&site.database, base, level).await.unwrap());
-    let (pair, room) = (pair(), Room::named("replicated"));
+    let pair = pair();
+    let room = Room::named("replicated");
     for (sender, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
         site.send(submission(&pair, sender, peer, Operation::AddFriend, b""))
             .await;
@@ -77,7 +76,8 @@ pub(super) async fn is_as_filled(fresh: &Fresh) {
     let site = Site::open(fresh, 1).await.replicating(&[2]);
     let empty = Fresh::new(Engine::Sqlite).await;
     let peer = Site::open(&empty, 2).await.replicating(&[1]);
-    let (pair, room) = (pair(), Room::named("replicated"));
+    let pair = pair();
+    let room = Room::named("replicated");
     assert_eq!(site.owed_entries(2).await, [(2, 5), (1, 2)]);
     let accounts = site.owed(2, OwedKind::Account).await;
     assert!(matches!(&accounts[..], [owed] if matches!(owed.subject, Subject::Account { .. })));

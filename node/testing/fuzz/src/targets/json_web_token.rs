@@ -30,7 +30,8 @@ pub(super) fn check(input: &[u8]) {
     if let Ok(claims) = serde_json::from_str::<Value>(&mutated_text(CLAIMS, input))
         && let Some(name) = name(&signed(&claims))
     {
-        let (audience, chat) = (&claims["aud"], json!("chat"));
+        let audience = &claims["aud"];
+        let chat = json!("chat");
         assert!(*audience == chat || audience.as_array().is_some_and(|all| all.contains(&chat)));
         assert_eq!(claims["iss"], "id");
         assert!(claims["exp"].as_f64().is_some_and(|end| end > NOW as f64));

@@ -364,7 +364,8 @@ impl World {
             return;
         };
         if !std::mem::replace(&mut running.answered, true) {
-            let (asker, request) = (running.asker, running.request);
+            let asker = running.asker;
+            let request = running.request;
             self.answer_batch(asker, request, result, MILLISECOND);
         }
     }

@@ -112,7 +112,8 @@ impl Story {
     }
 
     fn note_if_overtaken(&mut self, index: FactIndex, by: FactIndex) {
-        let (fact, other) = (&self.facts[index], &self.facts[by]);
+        let fact = &self.facts[index];
+        let other = &self.facts[by];
         let is_higher = index != by && other.origin == fact.origin && other.event.mid >= fact.event.mid;
         if other.is_trimmed && is_higher && !other.past.contains(&index) {
             self.overtaken.insert(index);
@@ -269,7 +270,8 @@ impl Checker {
                 format!("{site} stored {event:?}, which no data centre created"),
             );
         };
-        let (fact, stored) = (&story.facts[index], &log.witness.0);
+        let fact = &story.facts[index];
+        let stored = &log.witness.0;
         let missing = fact
             .past
             .difference(stored)

@@ -56,7 +56,8 @@ impl Clients {
             .filter_map(|name| AccountId::new(name).ok())
             .collect();
         let pairs = PAIRS.iter().map(|(one, other)| {
-            let (one, other) = (&accounts[*one], &accounts[*other]);
+            let one = &accounts[*one];
+            let other = &accounts[*other];
             (
                 direct_conversation(one, other),
                 Chat::Direct(one.clone(), other.clone()),
@@ -131,7 +132,8 @@ impl World {
 
     pub(super) fn chat_before_replication(&mut self) {
         let [alice, bob, carol] = [0, 1, 2].map(|index| self.clients.accounts[index].clone());
-        let (direct, (room, chat)) = (self.clients.chats[0].0, self.clients.chats[PAIRS.len()].clone());
+        let direct = self.clients.chats[0].0;
+        let (room, chat) = self.clients.chats[PAIRS.len()].clone();
         let mut submissions = vec![
             self.submission(direct, (&alice, &bob), Operation::AddFriend),
             self.submission(direct, (&bob, &alice), Operation::AddFriend),
@@ -310,7 +312,8 @@ impl World {
     }
 
     fn creation(&mut self, id: RoomId, founder: &AccountId) -> Submission {
-        let (conversation, private) = (room_conversation(&id), id.as_str() == "private");
+        let conversation = room_conversation(&id);
+        let private = id.as_str() == "private";
         let profile = RoomProfile::default();
         Submission {
             body: RoomCreation { id, private, profile }.to_body(),
@@ -323,8 +326,10 @@ impl World {
     }
 
     fn room_operation(&mut self, site: SiteIndex, id: RoomId) -> Submission {
-        let (conversation, is_mirror) = (room_conversation(&id), id.as_str() == "mirror");
-        let (mut sender, mut peer) = (self.any_account(), self.any_account());
+        let conversation = room_conversation(&id);
+        let is_mirror = id.as_str() == "mirror";
+        let mut sender = self.any_account();
+        let mut peer = self.any_account();
         let log = self.sites[site].database.logs.get(&conversation);
         let room = log.and_then(|log| log.state.room.clone());
         if room.is_none() && (is_mirror || !std::mem::replace(&mut self.clients.has_private_room, true)) {

@@ -49,18 +49,21 @@ impl World {
             }
         }
         for _ in 0..self.random.random_range(0..20) {
-            let (at, site) = (self.instant(), self.random.random_range(0..count));
+            let at = self.instant();
+            let site = self.random.random_range(0..count);
             self.after(at, Step::Fault(Fault::Crash(site)));
         }
         if self.random.random_bool(0.4) {
-            let (at, site) = (self.instant(), self.random.random_range(0..count));
+            let at = self.instant();
+            let site = self.random.random_range(0..count);
             self.after(at, Step::Fault(Fault::DeleteAccount(site)));
         }
         // The first data centre is never lost, its links always heal, and it is the source of a join.
         let stays_cut = (count >= 3 && self.random.random_bool(0.3)).then_some((1, 2));
         self.plan_cuts(stays_cut);
         if self.random.random_bool(0.25) {
-            let (at, site) = (self.instant(), self.random.random_range(1..count));
+            let at = self.instant();
+            let site = self.random.random_range(1..count);
             self.after(at, Step::Fault(Fault::Lose(site)));
             let retired = self.random.random_range(at..=self.setup.calm);
             self.after(retired, Step::Fault(Fault::Retire(site)));
@@ -81,7 +84,8 @@ impl World {
     fn plan_cuts(&mut self, stays_cut: Option<(SiteIndex, SiteIndex)>) {
         let count = self.sites.len();
         for _ in 0..self.random.random_range(0..6) {
-            let (at, site) = (self.instant(), self.random.random_range(0..count));
+            let at = self.instant();
+            let site = self.random.random_range(0..count);
             let until = self.setup.calm.min(at + self.random.random_range(0..6 * SECOND));
             let is_isolated = self.random.random();
             for peer in (0..count).filter(|peer| *peer != site) {
@@ -104,7 +108,8 @@ impl World {
     fn plan_restores(&mut self) {
         for _ in 0..self.random.random_range(0..3) {
             let site = self.random.random_range(0..self.sites.len());
-            let (one, other) = (self.instant(), self.instant());
+            let one = self.instant();
+            let other = self.instant();
             self.after(one.min(other), Step::Fault(Fault::Backup(site)));
             let fault = if self.random.random() {
                 Fault::Restore(site)

@@ -48,7 +48,8 @@ pub(super) struct Call {
 impl World {
     /// Starts or replaces the shipper from `from` to `to`.
     pub(super) fn start_gateway(&mut self, from: SiteIndex, to: SiteIndex) {
-        let (mutations, now) = (self.options.core_mutations(), self.moment());
+        let mutations = self.options.core_mutations();
+        let now = self.moment();
         let gateway = Gateway {
             shipper: Shipper::new(self.setup.shipping, number(from), number(to), mutations, now),
             position: None,
@@ -80,7 +81,8 @@ impl World {
     }
 
     pub(super) fn ship(&mut self, link: Link, event: Event) {
-        let (now, moment) = (self.now, self.moment());
+        let now = self.now;
+        let moment = self.moment();
         let Some(gateway) = self.gateway(link) else {
             return;
         };

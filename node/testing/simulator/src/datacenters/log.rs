@@ -61,7 +61,8 @@ impl Log {
         let members: Vec<_> = accounts
             .filter_map(|one| self.members.get(&one).cloned())
             .collect();
-        let (known, targets) = (self.known(submissions), self.targets(submissions, &events));
+        let known = self.known(submissions);
+        let targets = self.targets(submissions, &events);
         let annotations: Vec<_> = (targets.iter().chain(&known))
             .filter_map(|entry| Some((entry.seq, self.annotations.get(&entry.seq)?.clone())))
             .collect();
@@ -330,7 +331,8 @@ impl Log {
             .filter_map(|head| self.seq_of(*head))
             .max()
             .unwrap_or_default();
-        let (mut walk, cursor) = (CursorWalk::new(heads, newest), self.cursor(account));
+        let mut walk = CursorWalk::new(heads, newest);
+        let cursor = self.cursor(account);
         let records = self.records.range(..=newest).rev();
         let _ = records
             .take_while(|(seq, _)| **seq > cursor)

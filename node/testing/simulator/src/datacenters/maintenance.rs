@@ -68,7 +68,8 @@ impl World {
                 };
                 Some((id.clone(), *cursor, position))
             });
-            let (cursors, deleted): (Vec<_>, _) = (cursors.collect(), database.deleted.clone());
+            let cursors: Vec<_> = cursors.collect();
+            let deleted = database.deleted.clone();
             if !cursors.is_empty() {
                 self.transmit(site, peer, Step::Notify(site, peer, Notice::Cursors(cursors)));
             }
@@ -183,7 +184,8 @@ impl World {
                 if self.random.random_bool(0.3) {
                     continue;
                 }
-                let (system, restate) = (AccountId::system(), Operation::Room(RoomOperation::Restate));
+                let system = AccountId::system();
+                let restate = Operation::Room(RoomOperation::Restate);
                 let submission = self.submission(*conversation, (&system, &system), restate);
                 self.commit(site, &[Arc::new(submission)]);
                 self.coverage.successions += 1;

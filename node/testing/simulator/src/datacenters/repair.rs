@@ -193,7 +193,8 @@ impl World {
         for id in self.differing_registers(site, peer) {
             let [own, theirs] = [site, peer].map(|site| &self.sites[site].database.logs[&id]);
             if own.heads().iter().all(|head| theirs.has(*head)) {
-                let (parts, is_room) = (own.registers().into_iter(), own.state.room.is_some());
+                let parts = own.registers().into_iter();
+                let is_room = own.state.room.is_some();
                 let parts =
                     parts.map(|part| part.into_submission(id, is_room, MessageKey(self.random.random())));
                 let mut events: Vec<_> = parts.collect();

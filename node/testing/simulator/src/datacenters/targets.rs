@@ -118,11 +118,10 @@ pub fn measure() -> Measurements {
         logins: LOGINS,
         pause,
     };
-    let (quiet, busy) = (gossip(100 * MILLISECOND).run(), gossip(5 * MILLISECOND).run());
-    let (quiet_name, busy_name) = (
-        "coordinate known everywhere, 5 % loss, 10 logins/s",
-        "coordinate known everywhere, 5 % loss, 200 logins/s",
-    );
+    let quiet = gossip(100 * MILLISECOND).run();
+    let busy = gossip(5 * MILLISECOND).run();
+    let quiet_name = "coordinate known everywhere, 5 % loss, 10 logins/s";
+    let busy_name = "coordinate known everywhere, 5 % loss, 200 logins/s";
     Measurements {
         latencies: vec![
             Latency::of(quiet_name, &quiet, 50.0, 300),
@@ -222,7 +221,8 @@ impl Gossip {
             queue.push(random.random_range(0..100 * MILLISECOND), (site, event));
         }
         // For each login its time, and the data centres that do not know it yet.
-        let (mut waiting, mut at) = (BTreeMap::new(), SECOND);
+        let mut waiting = BTreeMap::new();
+        let mut at = SECOND;
         for id in (0..self.logins).map(SessionId) {
             at += random.random_range(0..2 * self.pause);
             waiting.insert(id, (at, self.sites - 1));
@@ -230,10 +230,8 @@ impl Gossip {
         }
         let mut samples = Vec::new();
         while let Some((now, (site, event))) = queue.pop().filter(|(now, _)| *now < at + 10 * SECOND) {
-            let (is_timer, is_login) = (
-                matches!(event, Event::Timer { .. }),
-                matches!(event, Event::Changed(_)),
-            );
+            let is_timer = matches!(event, Event::Timer { .. });
+            let is_login = matches!(event, Event::Changed(_));
             let mut effects = Vec::new();
             machines[site].handle(Moment(now / MILLISECOND), event, &mut effects);
             if let Some(deadline) = machines[site].deadline().filter(|_| is_timer) {

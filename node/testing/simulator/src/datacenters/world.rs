@@ -329,7 +329,8 @@ fn describe(site: SiteIndex, submission: &Submission, verdict: &Verdict) -> Stri
         Verdict::Known(entry) => format!("known {}", entry.seq),
         Verdict::Refuse(refusal) => format!("{refusal:?}"),
     };
-    let (conversation, operation) = (submission.conversation, submission.operation);
+    let conversation = submission.conversation;
+    let operation = submission.operation;
     let replicated = submission
         .replicated
         .as_ref()

@@ -72,7 +72,8 @@ impl World {
         admitted: &Admitted,
         expected: Expected,
     ) {
-        let (header, void) = (event.header(), admitted.void);
+        let header = event.header();
+        let void = admitted.void;
         let what = |fault: &'static str| move || format!("cluster {at}: {fault}: {void:?} {header:?}");
         self.check_holder(at, chat, "stored");
         match expected {
@@ -119,7 +120,8 @@ impl World {
         let (Scope::Direct(recipient), true) = (header.scope, is_request && at != LIAR) else {
             return;
         };
-        let (cluster, peer) = (&self.clusters[at], self.clusters[from].id);
+        let cluster = &self.clusters[at];
+        let peer = self.clusters[from].id;
         let is_copy = cluster
             .records
             .get(&recipient)

@@ -33,7 +33,8 @@ impl Signer for Key {
     }
 
     fn sign(&self, message: &[u8]) -> [u8; 64] {
-        let (mut hasher, mut signature) = (DefaultHasher::new(), [0; 64]);
+        let mut hasher = DefaultHasher::new();
+        let mut signature = [0; 64];
         (self.0, message).hash(&mut hasher);
         signature[..8].copy_from_slice(&hasher.finish().to_le_bytes());
         signature

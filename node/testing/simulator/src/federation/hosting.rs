@@ -174,7 +174,8 @@ impl World {
 
     /// Returns the header of an event without effect that follows the log of the cluster `after`.
     pub(super) fn silent_header(&self, origin: usize, after: usize, chat: Chat, sender: Address) -> Header {
-        let (id, log) = (self.clusters[origin].id, &self.replica(after, chat).log);
+        let id = self.clusters[origin].id;
+        let log = &self.replica(after, chat).log;
         Header {
             origin: id,
             sender,

@@ -61,7 +61,8 @@ impl Draft {
 
 impl World {
     pub(super) fn lie(&mut self) -> Option<()> {
-        let (chat, to) = (self.any_chat(), self.random.random_range(0..LIAR));
+        let chat = self.any_chat();
+        let to = self.random.random_range(0..LIAR);
         let participants = self.participants(chat);
         let (hosted, victims): (Vec<Address>, Vec<Address>) = participants
             .iter()
@@ -150,7 +151,8 @@ impl World {
         chat: Chat,
         victim: Address,
     ) -> Option<Expected> {
-        let (sender, silent) = (draft.header.sender, EntryKind::Unannounced);
+        let sender = draft.header.sender;
+        let silent = EntryKind::Unannounced;
         let is_founder = matches!(chat.conversation, Conversation::Room(name) if name.founder == sender);
         Some(Expected::Void(match self.random.random_range(0..7) {
             0 => {
@@ -198,7 +200,8 @@ impl World {
     }
 
     fn shift_time(&mut self, draft: &mut Draft, to: usize, chat: Chat) -> Option<Expected> {
-        let (now_ns, number) = (self.clock_ns(LIAR), draft.header.origin.number());
+        let now_ns = self.clock_ns(LIAR);
+        let number = draft.header.origin.number();
         match self.random.random_range(0..6) {
             0 => draft.header.mid = Mid::next(now_ns + 3_600_000_000_000, 0, number),
             1 => draft.revoke(EventRef {
@@ -223,7 +226,8 @@ impl World {
 
     /// Posts to a room that was never created, and sometimes floods the victim with requests from new addresses.
     fn open_conversations(&mut self, victim: Address) -> Option<()> {
-        let (founder, to) = (self.users[ACCOMPLICE], self.hosts_of(&victim)[0]);
+        let founder = self.users[ACCOMPLICE];
+        let to = self.hosts_of(&victim)[0];
         let room = Chat::new(Conversation::Room(RoomName {
             founder,
             suffix: [0; 5],
@@ -250,7 +254,8 @@ impl World {
 
     /// Races a new message to the other clusters without its body, with a proof that is unauthorised or for another message.
     pub(super) fn maybe_censor(&mut self, chat: Chat, message: &Event) -> Option<()> {
-        let (accomplice, author) = (self.users[ACCOMPLICE], message.header().sender);
+        let accomplice = self.users[ACCOMPLICE];
+        let author = message.header().sender;
         (self.random.random_bool(0.3) && self.liar_record(&author).is_none()).then_some(())?;
         let choice = self.random.random_range(0..3);
         let own = self.draft(LIAR, chat, accomplice);
@@ -310,7 +315,8 @@ impl World {
     fn inject(&mut self, clusters: &[usize], chat: Chat, transfer: &Transfer, expected: Expected) {
         let bytes = transfer.encode();
         for to in clusters.iter().copied() {
-            let (from, events) = (LIAR, vec![(bytes.clone(), expected)]);
+            let from = LIAR;
+            let events = vec![(bytes.clone(), expected)];
             self.queue.push(
                 self.now_us,
                 Message::Events(Shipment {

@@ -200,7 +200,9 @@ impl World {
     fn store(&mut self, at: usize, chat: Chat, event: &Event, admitted: Admitted, expected: Expected) {
         self.check_admission(at, chat, event, &admitted, expected);
         let before = admitted.void.map(|_| self.effects(at, chat));
-        let (now_ns, participants, header) = (self.clock_ns(at), self.participants(chat), event.header());
+        let now_ns = self.clock_ns(at);
+        let participants = self.participants(chat);
+        let header = event.header();
         let cluster = &mut self.clusters[at];
         admitted.record.iter().for_each(|record| cluster.learn(record));
         let replica = cluster.replicas.entry(chat.id).or_default();

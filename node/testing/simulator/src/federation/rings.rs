@@ -30,7 +30,8 @@ pub struct Spread {
 /// Sends one event from each working cluster in each of `rooms` rooms.
 #[must_use]
 pub fn measure(rooms: u64, dropping_percent: usize) -> Spread {
-    let (mut latencies, mut max_neighbours) = (Vec::new(), 0);
+    let mut latencies = Vec::new();
+    let mut max_neighbours = 0;
     let working = CLUSTERS - CLUSTERS * dropping_percent / 100;
     for seed in 0..rooms {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -70,7 +71,8 @@ enum Step {
 }
 
 fn spread(neighbours: &[Vec<usize>], origin: usize, random: &mut ChaCha8Rng) -> Vec<u64> {
-    let (mut arrivals, mut queue) = (vec![u64::MAX; neighbours.len()], Queue::default());
+    let mut arrivals = vec![u64::MAX; neighbours.len()];
+    let mut queue = Queue::default();
     queue.push(0, (origin, Step::Arrive));
     for cluster in 0..neighbours.len() {
         queue.push(random.random_range(0..SWEEP_INTERVAL_MS), (cluster, Step::Sweep));

@@ -117,10 +117,8 @@ impl World {
         (sender, name): (Address, RoomName),
         target: Mid,
     ) -> Request {
-        let (other, content) = (
-            self.users[self.random.random_range(1..=ACCOMPLICE)],
-            self.ciphertext(),
-        );
+        let other = self.users[self.random.random_range(1..=ACCOMPLICE)];
+        let content = self.ciphertext();
         let (operation, peer, body) = match (self.random.random_range(0..24), sender == name.founder) {
             (_, true) if self.replica(host, chat).events.is_empty() => {
                 let creation = RoomCreation {
@@ -158,7 +156,8 @@ impl World {
     /// Lets the node's commit decide and sign the request.
     fn submit(&mut self, host: usize, chat: Chat, request: &Request, client_id: i64) -> Option<Event> {
         let key = MessageKey(self.random.random());
-        let (origin, replica) = (self.clusters[host].id, self.replica(host, chat));
+        let origin = self.clusters[host].id;
+        let replica = self.replica(host, chat);
         let mut submission = Submission {
             key,
             conversation: chat.id,

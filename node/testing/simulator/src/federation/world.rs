@@ -115,7 +115,8 @@ impl World {
     }
 
     fn tick(&mut self) {
-        let (cluster, chat) = (self.random.random_range(0..=LIAR), self.any_chat());
+        let cluster = self.random.random_range(0..=LIAR);
+        let chat = self.any_chat();
         match self.random.random_range(0..100) {
             0..55 => _ = self.act(chat),
             55..75 => _ = self.lie(),

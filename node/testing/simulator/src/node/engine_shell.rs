@@ -32,7 +32,8 @@ impl From<Shard> for Worker {
 impl World {
     /// Queues an input. Each shard handles its inputs in order, and occasionally falls behind the others.
     pub(crate) fn post(&mut self, node: NodeIndex, input: Input) {
-        let (count, boot) = (self.nodes[node].workers.len(), self.nodes[node].boot);
+        let count = self.nodes[node].workers.len();
+        let boot = self.nodes[node].boot;
         for shard in input.shard(count).map_or(0..count, |shard| shard..shard + 1) {
             let delay = if count > 1 && self.chance(0.01) {
                 self.between(MILLISECOND, 20 * MILLISECOND)
@@ -64,7 +65,8 @@ impl World {
         if !self.is_awake(node, boot, again) {
             return;
         }
-        let (now, mut effects) = (self.moment(), Vec::new());
+        let now = self.moment();
+        let mut effects = Vec::new();
         let worker = &mut self.nodes[node].workers[shard];
         if matches!(*input, Input::Timer) {
             worker.timer.take_if(|at| *at <= now);
@@ -74,10 +76,8 @@ impl World {
             && worker.timer.is_none_or(|at| at > deadline)
         {
             worker.timer = Some(deadline);
-            let (at, input) = (
-                (deadline.0 * MILLISECOND).max(self.now + 1),
-                Box::new(Input::Timer),
-            );
+            let at = (deadline.0 * MILLISECOND).max(self.now + 1);
+            let input = Box::new(Input::Timer);
             self.queue.push(
                 at,
                 Event::Engine {
@@ -104,7 +104,8 @@ impl World {
                 self.ask_database(node, self.database_index(&database), statement);
             }
             Effect::RunBatch(request, database, batches) => {
-                let (database, boot) = (self.database_index(&database), self.nodes[node].boot);
+                let database = self.database_index(&database);
+                let boot = self.nodes[node].boot;
                 let asker = Requester { node, boot };
                 let event = DatabaseEvent::Begin {
                     asker,

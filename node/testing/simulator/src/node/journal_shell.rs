@@ -58,7 +58,8 @@ impl World {
         database: DatabaseIndex,
         page: Option<(Query, Vec<Row>)>,
     ) {
-        let (now, held) = (self.moment(), &mut self.nodes[node]);
+        let now = self.moment();
+        let held = &mut self.nodes[node];
         if let Some((query, rows)) = page {
             match held.journals[database].reader.accept(now, &query, 0, rows) {
                 None => return self.read_journal(node, database),

@@ -93,7 +93,8 @@ impl World {
 
     fn log_in(&mut self, node: NodeIndex, session: SessionId, client: ClientIndex) {
         let now = self.moment();
-        let (member, class) = (self.clients[client].member, self.clients[client].device);
+        let member = self.clients[client].member;
+        let class = self.clients[client].device;
         let account = self.accounts[member.account].clone();
         let mutations = self.options.core_mutations();
         let config = session::Config {
@@ -153,8 +154,10 @@ impl World {
         let Some(held) = self.nodes[node].sessions.get(&session) else {
             return;
         };
-        let (sender, peer) = (held.account.clone(), self.accounts[said.peer].clone());
-        let (class, held_account) = (self.clients[held.client].device, held.member.account);
+        let sender = held.account.clone();
+        let peer = self.accounts[said.peer].clone();
+        let class = self.clients[held.client].device;
+        let held_account = held.member.account;
         let conversation = self.conversation_said(held_account, &said);
         // Clients stand in for administrators. The client that triggers a system operation is not its sender.
         let sender = match said.operation {
@@ -254,7 +257,8 @@ impl World {
     }
 
     pub(crate) fn session_event(&mut self, node: NodeIndex, session: SessionId, event: session::Event) {
-        let (now, is_journaled) = (self.moment(), self.nodes[node].is_journaled);
+        let now = self.moment();
+        let is_journaled = self.nodes[node].is_journaled;
         let Some(held) = self.nodes[node].sessions.get_mut(&session) else {
             return;
         };
@@ -443,7 +447,8 @@ impl World {
         };
         running.remaining -= 1;
         running.complete &= positions.is_some();
-        let (session, mut found) = (running.session, positions.unwrap_or_default());
+        let session = running.session;
+        let mut found = positions.unwrap_or_default();
         found.retain(|(one, _)| {
             running
                 .caught_up
@@ -485,7 +490,8 @@ impl World {
         };
         running.is_new = found.is_new;
         running.remaining = by_database.iter().filter(|listed| !listed.is_empty()).count();
-        let (member, is_new) = (running.member, running.is_new);
+        let member = running.member;
+        let is_new = running.is_new;
         for (database, conversations) in by_database.into_iter().enumerate() {
             if !conversations.is_empty() {
                 self.ask_database(

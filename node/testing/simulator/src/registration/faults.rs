@@ -36,7 +36,8 @@ impl World {
 
     /// Divides the data centres into two sides.
     pub(super) fn partition(&mut self) {
-        let (count, sides) = (self.sites.len(), self.random.random::<u8>());
+        let count = self.sites.len();
+        let sides = self.random.random::<u8>();
         let pairs = (0..count).flat_map(|from| (0..count).map(move |to| (from, to)));
         self.cuts = pairs
             .filter(|(from, to)| (sides >> from) & 1 != (sides >> to) & 1)

@@ -56,7 +56,8 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(options: Options) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(options.seed);
-        let (count, calm) = (random.random_range(2..=5), options.calm() / MILLISECOND);
+        let count = random.random_range(2..=5);
+        let calm = options.calm() / MILLISECOND;
         let site = |_| Site {
             life: Life::Active,
             upgraded_at: random.random_range(0..=calm / 8),
@@ -265,7 +266,8 @@ impl World {
         let Some(attempt) = self.sites[proposer].attempts.get(&person) else {
             return;
         };
-        let (name, request) = (attempt.name, attempt.proposal.request().clone());
+        let name = attempt.name;
+        let request = attempt.proposal.request().clone();
         for voter in attempt.proposal.voters().into_iter().map(index) {
             let request = request.clone();
             self.transmit(Event::Request(Call {
@@ -314,7 +316,8 @@ impl World {
     }
 
     fn receive(&mut self, call: &Call, reply: Option<Reply>) {
-        let (site, person) = (call.proposer, call.person);
+        let site = call.proposer;
+        let person = call.person;
         let reply = reply.filter(|_| self.reaches(call.voter, site));
         let attempts = &mut self.sites[site].attempts;
         attempts.retain(|_, attempt| self.now < attempt.deadline);

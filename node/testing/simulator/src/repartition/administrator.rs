@@ -42,7 +42,8 @@ impl World {
     fn random_plan(&mut self, map: &PartitionMap) -> Plan {
         let ranges = map.ranges();
         let range = &ranges[self.random_choice(ranges.len() as u64) as usize];
-        let (until, below) = (map.end_of(range.from), map.range_below(range.from));
+        let until = map.end_of(range.from);
+        let below = map.range_below(range.from);
         let count = self.databases.len();
         let other =
             (self.database_index(&range.database) + self.between(1, count as u64 - 1) as usize) % count;

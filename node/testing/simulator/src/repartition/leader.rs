@@ -76,7 +76,8 @@ impl World {
             abandon_target_ms: 2_000,
             ..Config::default()
         };
-        let (leader, term) = (self.repartitions.leaders.len(), self.repartitions.term);
+        let leader = self.repartitions.leaders.len();
+        let term = self.repartitions.term;
         self.repartitions.leaders.push(Leader {
             node,
             boot,
@@ -114,13 +115,16 @@ impl World {
         if !self.is_awake(node, boot, again) {
             return;
         }
-        let (now, mut effects) = (self.moment(), Vec::new());
+        let now = self.moment();
+        let mut effects = Vec::new();
         let held = &mut self.repartitions.leaders[leader];
         let before = held.coordinator.deadline();
         held.coordinator.handle(now, event, &mut effects);
-        let (term, operation) = (held.term, held.operation.clone());
+        let term = held.term;
+        let operation = held.operation.clone();
         if let Some(due) = held.coordinator.deadline().filter(|due| Some(*due) != before) {
-            let (after, event) = (due.since_ms(now) * MILLISECOND, Event::Timer);
+            let after = due.since_ms(now) * MILLISECOND;
+            let event = Event::Timer;
             self.repartition_later(after, RepartitionEvent::Notify { leader, event });
         }
         for effect in effects {
@@ -197,7 +201,8 @@ impl World {
         if needs_node && !self.is_awake(node, boot, again) {
             return;
         }
-        let (plan, step) = (&running.plan, running.step.clone());
+        let plan = &running.plan;
+        let step = running.step.clone();
         let mut moving = Move {
             source: self.database_index(&plan.source),
             target: self.database_index(&plan.target),

@@ -56,7 +56,8 @@ impl Move<'_> {
 
     /// Returns whether a database that the step needs is down.
     pub(super) fn is_unreachable(&self, step: &Step) -> bool {
-        let (source, target) = (self.databases[self.source].down, self.databases[self.target].down);
+        let source = self.databases[self.source].down;
+        let target = self.databases[self.target].down;
         match step {
             Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::UnmarkSource => source,
             Step::PrepareTarget | Step::Join => target,
@@ -66,7 +67,8 @@ impl Move<'_> {
 
     /// Returns whether a transaction holds a fence that the step must lock.
     pub(super) fn is_blocked(&self, step: &Step) -> bool {
-        let (from, target) = (self.plan.from, &self.databases[self.target]);
+        let from = self.plan.from;
+        let target = &self.databases[self.target];
         match step {
             _ if self.has(Mutation::FenceWithoutLock) => false,
             Step::MarkSource
@@ -124,7 +126,8 @@ impl Move<'_> {
 
     /// Returns the result of a step whose source is not marked, or `None` if it is.
     fn unless_marked(&mut self) -> Result<Option<Done>, StepError> {
-        let (plan, marks_late) = (self.plan, self.has(Mutation::LateReverseMark));
+        let plan = self.plan;
+        let marks_late = self.has(Mutation::LateReverseMark);
         let fence = self.fence(self.source)?;
         let ours = fence.serves() && fence.belongs_to(plan) && fence.epoch == plan.source_epoch;
         fence.marked |= ours && marks_late && plan.is_reverse();
@@ -288,10 +291,13 @@ impl Move<'_> {
 
     /// Compares the next chunk. The verification cursor is the number of chunks already compared.
     fn verify(&mut self, chunks: usize) -> Outcome {
-        let (mut equal, mut rows, mut next) = (true, 0, None);
+        let mut equal = true;
+        let mut rows = 0;
+        let mut next = None;
         if !self.has_moved()? {
             self.check_accepts_copies()?;
-            let (source, target) = (&self.databases[self.source], &self.databases[self.target]);
+            let source = &self.databases[self.source];
+            let target = &self.databases[self.target];
             for key in self.keys.iter().skip(chunks * CHUNK).take(CHUNK) {
                 equal &= source.changes.contains_key(key) || source.read(*key) == target.read(*key);
                 rows += 1;
@@ -318,7 +324,8 @@ impl Move<'_> {
     }
 
     fn move_source(&mut self, attempt: u32) -> Outcome {
-        let (plan, drained) = (self.plan, self.changes().is_empty());
+        let plan = self.plan;
+        let drained = self.changes().is_empty();
         let fence = self.fence(self.source)?;
         if fence.has_moved(plan) {
             return Ok(Done::Moved(true));
@@ -364,7 +371,8 @@ impl Move<'_> {
     }
 
     fn join(&mut self) -> Outcome {
-        let (plan, term) = (self.plan, self.term);
+        let plan = self.plan;
+        let term = self.term;
         let upper = self.fence(self.target)?.clone();
         if upper.epoch >= plan.joined_epoch() {
             return Ok(Done::Ok);

@@ -50,7 +50,9 @@ pub(super) struct Node {
 impl Cluster {
     pub(super) fn new_node(&mut self, node: usize) -> Node {
         self.post(0, node, Input::Level(FeatureLevel::SUPPORTED));
-        let (config, now, seed) = (engine::Config::default(), Moment(self.now), self.random.random());
+        let config = engine::Config::default();
+        let now = Moment(self.now);
+        let seed = self.random.random();
         let databases = self.map.databases().into_iter();
         Node {
             is_down: false,
@@ -79,11 +81,9 @@ impl Cluster {
     }
 
     pub(super) fn log_in(&mut self, number: usize) {
-        let (node, session, account) = (
-            self.node_of(number),
-            SessionId(number as u64),
-            self.accounts[number].clone(),
-        );
+        let node = self.node_of(number);
+        let session = SessionId(number as u64);
+        let account = self.accounts[number].clone();
         let config = session::Config {
             check_ms: CHECK_MS,
             offline_wait_ms: 0,
@@ -124,7 +124,9 @@ impl Cluster {
     }
 
     fn engine_input(&mut self, node: usize, input: Input) {
-        let (now, held, mut effects) = (Moment(self.now), &mut self.nodes[node], Vec::new());
+        let now = Moment(self.now);
+        let held = &mut self.nodes[node];
+        let mut effects = Vec::new();
         held.timer
             .take_if(|at| *at <= now && matches!(input, Input::Timer));
         held.shard.handle(now, input, &mut effects);
@@ -255,7 +257,8 @@ impl Cluster {
     }
 
     fn tick(&mut self, node: usize) {
-        let (now, held) = (self.now, &self.nodes[node]);
+        let now = self.now;
+        let held = &self.nodes[node];
         let polled = held.readers.iter().filter(|(_, (_, due))| *due <= now);
         let polled = Vec::from_iter(polled.map(|(name, _)| name.clone()));
         let due = held
@@ -272,7 +275,8 @@ impl Cluster {
     }
 
     fn read_journal(&mut self, node: usize, database: &DatabaseName) {
-        let (now, held) = (Moment(self.now), &mut self.nodes[node]);
+        let now = Moment(self.now);
+        let held = &mut self.nodes[node];
         let journal = self.databases.journals.entry(database.clone()).or_default();
         let (reader, due) = held.readers.get_mut(database).unwrap();
         *due = self.now + POLL_MS;
@@ -292,7 +296,8 @@ impl Cluster {
     }
 
     fn join_cycle(&mut self, node: usize, session: SessionId, conversation: ConversationId) {
-        let (now, held) = (Moment(self.now), &mut self.nodes[node]);
+        let now = Moment(self.now);
+        let held = &mut self.nodes[node];
         held.cycle.count(now, session.0);
         held.waiting.push((session, conversation));
         if held.waiting.len() == 1 {
@@ -302,10 +307,8 @@ impl Cluster {
     }
 
     fn run_cycle(&mut self, node: usize) {
-        let (map, waiting) = (
-            Arc::clone(&self.map),
-            std::mem::take(&mut self.nodes[node].waiting),
-        );
+        let map = Arc::clone(&self.map);
+        let waiting = std::mem::take(&mut self.nodes[node].waiting);
         let database_of = |conversation: &ConversationId| &map.range_of_id(&conversation.0).database;
         let request = self.nodes[node].index.cache_version(&map, 0);
         let listed = waiting
@@ -314,7 +317,8 @@ impl Cluster {
         for database in BTreeSet::from_iter(listed.map(database_of)) {
             self.read_journal(node, database);
         }
-        let (held, mut synced) = (&mut self.nodes[node], BTreeSet::new());
+        let held = &mut self.nodes[node];
+        let mut synced = BTreeSet::new();
         for (session, _) in &waiting {
             let (_, cache_version) = held.sessions.get_mut(session).unwrap();
             let since = std::mem::replace(cache_version, held.index.cache_version(&map, 0));

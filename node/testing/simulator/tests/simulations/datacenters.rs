@@ -98,7 +98,8 @@ thousands! {
 #[test]
 #[ignore = "slow"]
 fn full_data_centers_with_the_same_seed_have_the_same_trace() {
-    let (one, again) = (simulate(7, None), simulate(7, None));
+    let one = simulate(7, None);
+    let again = simulate(7, None);
     assert_eq!((one.trace_hash, one.events), (again.trace_hash, again.events));
     assert_ne!(one.trace_hash, simulate(8, None).trace_hash);
 }

@@ -7,7 +7,8 @@ use tim_simulator::federation::{rings, run};
 
 #[allow(clippy::print_stdout, reason = "shows the coverage")]
 fn assert_invariants(seeds: RangeInclusive<u64>) {
-    let (mut coverage, mut broken) = (BTreeMap::<_, u64>::new(), Vec::new());
+    let mut coverage = BTreeMap::<_, u64>::new();
+    let mut broken = Vec::new();
     for seed in seeds {
         let report = run(seed, None);
         broken.extend(

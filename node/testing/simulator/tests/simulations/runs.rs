@@ -13,7 +13,8 @@ fn short(seed: u64) -> Report {
 #[ignore = "slow"]
 fn full_the_same_seed_gives_the_same_trace() {
     for seed in 1..=5 {
-        let (one, again) = (short(seed), short(seed));
+        let one = short(seed);
+        let again = short(seed);
         assert_eq!(
             (one.trace_hash, one.events),
             (again.trace_hash, again.events),

@@ -41,7 +41,8 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
 #[test]
 #[ignore = "slow"]
 fn full_a_stream_of_the_same_seed_has_the_same_trace() {
-    let (one, again) = (stream(7, None), stream(7, None));
+    let one = stream(7, None);
+    let again = stream(7, None);
     assert_eq!((one.trace_hash, one.events), (again.trace_hash, again.events));
     assert_ne!(one.trace_hash, stream(8, None).trace_hash);
 }

@@ -123,7 +123,8 @@ async fn an_administrator_gives_a_jwt_account_to_a_recreated_user() {
 async fn an_exported_account_keeps_its_person() {
     let provider = Provider::start().await;
     let entry = provider.entry("staff", BY_EMAIL);
-    let (it, copy) = (start(1, &entry).await, start(1, &entry).await);
+    let it = start(1, &entry).await;
+    let copy = start(1, &entry).await;
     set_address(&provider, "old@example.org");
     let account = account_of(&it, &provider, "alice").await;
     copy.import_all(&it.export_tenant("&version=3").await).await;

@@ -11,7 +11,9 @@ const NAMES: [&str; 5] = ["alice", "bob", "late", "returner", "asker"];
 
 /// Returns the records in version 3, and the sum of all warnings.
 async fn export(it: &Administered) -> (Vec<Value>, u64) {
-    let (mut records, mut warnings, mut after) = (Vec::<Value>::new(), 0, String::new());
+    let mut records = Vec::<Value>::new();
+    let mut warnings = 0;
+    let mut after = String::new();
     loop {
         let path = format!("/tenants/export?domain={DOMAIN}&version=3{after}");
         let page = it.must("GET", &path, Value::Null).await;
@@ -63,10 +65,8 @@ async fn chat(it: &Administered) -> String {
     for name in NAMES {
         it.register(name).await;
     }
-    let (mut alice, mut bob) = (
-        it.cluster.login(0, "alice").await,
-        it.cluster.login(0, "bob").await,
-    );
+    let mut alice = it.cluster.login(0, "alice").await;
+    let mut bob = it.cluster.login(0, "bob").await;
     befriend((&mut alice, &id("alice")), (&mut bob, &id("bob"))).await;
     bob.close().await;
     let mut numbers = Vec::new();
@@ -127,7 +127,8 @@ async fn chat(it: &Administered) -> String {
 
 #[tim_macros::scenario]
 async fn move_keeps_what_each_account_sees_and_has_not_received() {
-    let (old, new) = (start(&["d0", "d1"]).await, start(&["d0"]).await);
+    let old = start(&["d0", "d1"]).await;
+    let new = start(&["d0"]).await;
     let room = Box::pin(chat(&old)).await;
     // It waits for Alice's devices too, until her cursor is stored.
     eventually("only Bob's application message is left out", async || {

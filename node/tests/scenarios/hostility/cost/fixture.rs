@@ -91,7 +91,8 @@ impl Fixture {
     }
 
     async fn send_messages(&mut self, owner: &mut Raw, scale: Scale) {
-        let (peer, reader) = (self.expand("$peer", 0), self.expand("$reader", 0));
+        let peer = self.expand("$peer", 0);
+        let reader = self.expand("$reader", 0);
         let text = "x".repeat(scale.message_bytes);
         let room = owner.new_room(PRIVATE, &[&peer]).await;
         self.add("room", &room);
@@ -193,11 +194,10 @@ impl Fixture {
 }
 
 async fn call(admin: &Administered, method: &str, path: &str, body: &str) -> Outcome {
-    let (bearer, path) = (format!("Bearer {}", admin.admin), format!("/api/v1{path}"));
-    let (port, headers) = (
-        admin.cluster.nodes[0].admin_port,
-        [("Authorization", bearer.as_str())],
-    );
+    let bearer = format!("Bearer {}", admin.admin);
+    let path = format!("/api/v1{path}");
+    let port = admin.cluster.nodes[0].admin_port;
+    let headers = [("Authorization", bearer.as_str())];
     let response = http::request_with(port, (method, &path), &headers, body.as_bytes()).await;
     let (code, response) = response.unwrap();
     // A page is not parsed, which would count as the node's memory.

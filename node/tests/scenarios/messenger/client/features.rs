@@ -75,7 +75,9 @@ async fn streams_search_forwarding_and_invitations_work_against_a_node() {
 }
 
 async fn streams_pins_and_forward_pages(alice: &Device, bob: &mut Device) {
-    let (to_alice, to_bob, mut growing) = (alice.chat(), bob.chat(), GrowingMessages::default());
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
+    let mut growing = GrowingMessages::default();
     let client = bob.client().clone();
     let mut shown = async |bob: &mut Device| {
         bob.event(|event| {
@@ -130,7 +132,8 @@ async fn stops_and_aborts(alice: &Device, bob: &mut Device) {
         .await
         .unwrap();
     writer.write("dropped").await.unwrap();
-    let (id, since) = (Some(writer.id()), tokio::time::Instant::now());
+    let id = Some(writer.id());
+    let since = tokio::time::Instant::now();
     drop(writer);
     bob.message_where(|message| message.id == id).await;
     assert!(
@@ -204,8 +207,10 @@ async fn encrypted_room(alice: &mut Device, bob: &Device, carol: &mut Device) ->
 
 /// One file goes from plain to plain, to encrypted, to encrypted, and to plain.
 async fn forwarding(alice: &Device, bob: &Device, room: &Chat) {
-    let (to_alice, to_bob) = (alice.chat(), bob.chat());
-    let (name, size) = ("文".repeat(90) + ".pdf", FILE.len() as u64);
+    let to_alice = alice.chat();
+    let to_bob = bob.chat();
+    let name = "文".repeat(90) + ".pdf";
+    let size = FILE.len() as u64;
     let file = Box::pin(
         alice
             .client()
@@ -230,7 +235,8 @@ async fn forwarding(alice: &Device, bob: &Device, room: &Chat) {
     let refused = Box::pin(alice.encryption.forward_as_plaintext(&decrypted, room)).await;
     assert!(matches!(refused, Err(Error::Encrypted)), "{refused:?}");
     let forwarded = Box::pin(alice.encryption.forward_as_plaintext(&decrypted, &to_bob)).await;
-    let (mid, mut content) = (forwarded.unwrap().mid.unwrap(), Vec::new());
+    let mid = forwarded.unwrap().mid.unwrap();
+    let mut content = Vec::new();
     let file = Box::pin(bob.client().download(&to_alice, mid, .., &mut content)).await;
     assert!(content == FILE);
     assert_eq!(file.unwrap().name, "文".repeat(83) + ".pdf");
@@ -244,7 +250,8 @@ async fn search_clear_and_hide(alice: &Device, bob: &Device, room: &Chat) {
     let sent = alice.client().send_text(bob.client().node(), "last needle").await;
     let mid = sent.unwrap().mid.unwrap();
     let found = async |chat: Option<&Chat>| {
-        let (mut search, mut found) = (Search::new("NEEDLE", chat), Vec::new());
+        let mut search = Search::new("NEEDLE", chat);
+        let mut found = Vec::new();
         while !search.is_finished() {
             found.extend(Box::pin(bob.encryption.search(&mut search, 2)).await.unwrap());
         }

@@ -18,7 +18,8 @@ pub(super) async fn run(history: &[Step]) -> Checked {
         "",
     ))
     .await;
-    let (mut model, mut rooms) = (Model::default(), BTreeMap::new());
+    let mut model = Model::default();
+    let mut rooms = BTreeMap::new();
     for (index, &step) in history.iter().enumerate() {
         if model.allows(step) {
             model.apply(step);
@@ -119,10 +120,8 @@ async fn check_lists(it: &Administered, model: &Model, step: Step) -> Checked {
     };
     for list in lists {
         for tenant in [None].into_iter().chain(DOMAINS.map(Some)) {
-            let (mut found, wanted) = (
-                Vec::from_iter(it.whole_list(list, tenant).await.iter().map(row)),
-                model.list(list, tenant),
-            );
+            let mut found = Vec::from_iter(it.whole_list(list, tenant).await.iter().map(row));
+            let wanted = model.list(list, tenant);
             found.sort();
             check!(
                 found == wanted,
@@ -136,7 +135,8 @@ async fn check_lists(it: &Administered, model: &Model, step: Step) -> Checked {
 
 async fn check_exports(it: &Administered, model: &Model) -> Checked {
     for tenant in DOMAINS {
-        let (records, wanted) = (it.export_tenant(tenant).await, model.texts(tenant));
+        let records = it.export_tenant(tenant).await;
+        let wanted = model.texts(tenant);
         let mut found = Vec::from_iter(records.iter().filter_map(|record| record["text"].as_str()));
         found.sort_unstable();
         check!(

@@ -182,9 +182,12 @@ impl Model {
 }
 
 pub(super) fn history(seed: u64) -> Vec<Step> {
-    let (mut random, mut model, mut steps) = (StdRng::seed_from_u64(seed), Model::default(), Vec::new());
+    let mut random = StdRng::seed_from_u64(seed);
+    let mut model = Model::default();
+    let mut steps = Vec::new();
     for _ in 0..100 * STEPS {
-        let (account, room) = (random.random_range(0..ACCOUNTS), random.random_range(0..ROOMS));
+        let account = random.random_range(0..ACCOUNTS);
+        let room = random.random_range(0..ROOMS);
         let step = match random.random_range(0..200_u32) {
             0..20 => Step::Create(account),
             20..35 => Step::Place(account),

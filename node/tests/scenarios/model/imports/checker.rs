@@ -100,10 +100,8 @@ impl Checker {
 
     async fn join(&mut self, marker: Marker) {
         let room = format!("/rooms/{}", self.driver.room);
-        let (settings, member) = (
-            format!("{room}/settings"),
-            format!("{room}/members/{}", id(LATECOMER)),
-        );
+        let settings = format!("{room}/settings");
+        let member = format!("{room}/members/{}", id(LATECOMER));
         self.driver
             .done("PATCH", &settings, json!({"historyHidden": true}))
             .await;
@@ -183,15 +181,14 @@ impl Checker {
             let (outcomes, result) = self.driver.import("apply", &records).await;
             let mut sides = Vec::new();
             for side in [0, 1] {
-                let (own, peer) = (&ids[side], &ids[1 - side]);
+                let own = &ids[side];
+                let peer = &ids[1 - side];
                 let roster = self
                     .driver
                     .done("GET", &format!("/accounts/{own}/roster"), Value::Null)
                     .await;
-                let (path, message) = (
-                    format!("/accounts/{peer}/messages"),
-                    json!({"id": 1, "peer": own, "text": "hello"}),
-                );
+                let path = format!("/accounts/{peer}/messages");
+                let message = json!({"id": 1, "peer": own, "text": "hello"});
                 let blocks = self.driver.it.api("POST", &path, message).await.0 >= 400;
                 let is_due = stances[side] == Stance::Blocks && outcomes[2 + order[side]] != "refused";
                 check!(

@@ -69,10 +69,8 @@ fn compare_codes(codes: &[i32], expected: &Expected) -> Checked {
 /// Compares the pages of a fetch or of a subscription.
 fn compare_pages(pages: &[TimMailbox], wanted: &Reading) -> Checked {
     for page in pages {
-        let (count, bytes) = (
-            page.entries.len(),
-            page.entries.iter().map(|entry| entry.data.len()).sum::<usize>(),
-        );
+        let count = page.entries.len();
+        let bytes = page.entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         check!(
             count <= PAGE_ENTRIES && bytes <= PAGE_BYTES,
             "page size",
@@ -80,10 +78,8 @@ fn compare_pages(pages: &[TimMailbox], wanted: &Reading) -> Checked {
         );
     }
     let found = Vec::from_iter(entries(pages).iter().map(|entry| decode(&entry.data)));
-    let (mut sorted, mut stored) = (
-        found.clone(),
-        Vec::from_iter(wanted.entries.iter().map(|entry| Some(entry.data))),
-    );
+    let mut sorted = found.clone();
+    let mut stored = Vec::from_iter(wanted.entries.iter().map(|entry| Some(entry.data)));
     sorted.sort_unstable();
     stored.sort_unstable();
     check!(
@@ -183,7 +179,8 @@ impl Checker {
                 )?;
             }
             Action::Burst(connection, mailbox, first, count, meanwhile) => {
-                let (at, entries) = ((connection, mailbox), Vec::from_iter(first.series(count)));
+                let at = (connection, mailbox);
+                let entries = Vec::from_iter(first.series(count));
                 let codes = match meanwhile {
                     Meanwhile::Nothing => self.driver.pipeline(at, &entries, entries.len()).await,
                     Meanwhile::Crash => Box::pin(self.put_through_crash(at, &entries)).await,
@@ -335,7 +332,8 @@ impl Checker {
 
     /// The first half is acknowledged. The second is repeated after the crash, on the other node if the cluster has one.
     async fn put_through_crash(&mut self, (connection, mailbox): At, entries: &[Data]) -> Vec<i32> {
-        let (site, (before, during)) = (connection % 2, entries.split_at(entries.len() / 2));
+        let site = connection % 2;
+        let (before, during) = entries.split_at(entries.len() / 2);
         let mut codes = self
             .driver
             .pipeline((connection, mailbox), before, before.len())
@@ -401,10 +399,8 @@ impl Checker {
         self.step(Action::Sleep(0)).await?;
         self.check_rows()?;
         for mailbox in 0..MAILBOXES {
-            let (by_owner, mut sides) = (
-                |site, op| Action::Call(site, mailbox, OWNER.0, OWNER.1, op),
-                Vec::new(),
-            );
+            let by_owner = |site, op| Action::Call(site, mailbox, OWNER.0, OWNER.1, op);
+            let mut sides = Vec::new();
             for site in [0, 1] {
                 self.fetched.clear();
                 self.step(by_owner(site, Op::Fetch(Position::Start, Some(true))))

@@ -123,14 +123,10 @@ impl Driver {
                 .evaluated
                 .iter()
                 .map(|one| EvaluationElement::deserialize(one).unwrap());
-            let (inputs, states) = (
-                vec![id(mailbox); count as usize],
-                vec![blind.state; count as usize],
-            );
-            let (evaluated, proof) = (
-                Vec::from_iter(evaluated),
-                voprf::Proof::deserialize(&tokens.proof).unwrap(),
-            );
+            let inputs = vec![id(mailbox); count as usize];
+            let states = vec![blind.state; count as usize];
+            let evaluated = Vec::from_iter(evaluated);
+            let proof = voprf::Proof::deserialize(&tokens.proof).unwrap();
             let key = Ristretto255::deserialize_elem(&info.token_key).unwrap();
             let outputs =
                 VoprfClient::<Ristretto255>::batch_finalize(&inputs, &states, &evaluated, &proof, key);
@@ -220,7 +216,8 @@ impl Driver {
         entries: &[Data],
         awaited: usize,
     ) -> Vec<i32> {
-        let (mut ids, mut codes) = (Vec::new(), BTreeMap::new());
+        let mut ids = Vec::new();
+        let mut codes = BTreeMap::new();
         for request in self.puts(at, entries) {
             ids.push(self.raw(at.0).send_request(request).await);
         }

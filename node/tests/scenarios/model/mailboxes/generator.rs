@@ -27,10 +27,13 @@ pub(super) fn history_with_cases(topology: Topology, seed: u64) -> (Vec<Action>,
         next_number: 0,
         puts: Vec::new(),
     };
-    let (mut history, mut seen, mut n_slow) = (Vec::new(), Cases::new(), 0);
+    let mut history = Vec::new();
+    let mut seen = Cases::new();
+    let mut n_slow = 0;
     let steps = if topology == Topology::Cluster { 200 } else { 120 };
     while history.len() < steps {
-        let (action, mut next) = (generator.action(), generator.model.clone());
+        let action = generator.action();
+        let mut next = generator.model.clone();
         let is_slow = matches!(action, Action::Move(_) | Action::Burst(.., Meanwhile::Crash));
         let Some(expected) = next.apply(action) else {
             continue;

@@ -139,7 +139,8 @@ impl Replica {
             require(is_writer || (key, new_key) == (Key::Owner, None), Refusal::Denied)?;
         }
         let mut recent = self.arrivals.iter().rev().take(RECENT_PUTS);
-        let (is_new, (count, bytes)) = (recent.all(|data| *data != entry.data), self.used());
+        let is_new = recent.all(|data| *data != entry.data);
+        let (count, bytes) = self.used();
         if is_new {
             require(
                 count < ENTRIES_MAX && bytes + entry.data.1 <= BYTES_MAX,
@@ -350,7 +351,8 @@ impl Model {
         key: Key,
         op: Op,
     ) -> Result<Option<Reading>, Refusal> {
-        let (site, today) = (connection % 2, self.today);
+        let site = connection % 2;
+        let today = self.today;
         let mut covered = match op {
             Op::Fetch(position, _) | Op::Trim(position) => self.position_index(mailbox, position),
             _ => None,

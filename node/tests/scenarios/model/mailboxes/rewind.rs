@@ -42,7 +42,8 @@ async fn fetch(driver: &mut Driver, position: Option<Bytes>) -> (Vec<u16>, Optio
 #[tim_macros::scenario]
 async fn offline_reader_skips_nothing_after_a_rewind() {
     let subject = Box::pin(Subject::start(Topology::Cluster)).await;
-    let (cluster, ports) = (subject.cluster(0), [0, 1].map(|site| subject.client_port(site)));
+    let cluster = subject.cluster(0);
+    let ports = [0, 1].map(|site| subject.client_port(site));
     let mut driver = Box::pin(Driver::connect(ports)).await;
     let mut account = Box::pin(Raw::messenger(ports[0], ACCOUNT, None, Encoding::Thrift)).await;
     Box::pin(driver.get_tokens(&mut account, 0, 1)).await;

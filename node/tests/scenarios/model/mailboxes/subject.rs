@@ -141,7 +141,8 @@ impl Subject {
     }
 
     async fn await_ready(&self, site: Site) {
-        let (cluster, node) = (self.cluster(site), self.node(site));
+        let cluster = self.cluster(site);
+        let node = self.node(site);
         cluster.ready(node).await;
         cluster.see_each_other(cluster.nodes.len()).await;
         cluster

@@ -17,10 +17,8 @@ async fn check(fault: &'static str, remedy: &'static str, cause: &str) {
     replace_file(&cluster.directory.path().join("dsn/d0"), &dsn);
     cluster.run_all().await;
     cluster.register(0, "alice").await;
-    let (alice, mut administrator) = (
-        auth("alice", "secret"),
-        PgConnection::connect(&dsn).await.unwrap(),
-    );
+    let alice = auth("alice", "secret");
+    let mut administrator = PgConnection::connect(&dsn).await.unwrap();
 
     sqlx::raw_sql(fault).execute(&mut administrator).await.unwrap();
     let expected = format!("login requests keep failing: {cause} database d0");

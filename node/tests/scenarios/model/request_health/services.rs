@@ -48,7 +48,8 @@ async fn login_callback_that_hangs() {
 
 #[tim_macros::scenario]
 async fn user_database() {
-    let (users, mut cluster) = (Operators::new(None), TestCluster::prepare(1, &["d0"]));
+    let users = Operators::new(None);
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     users
         .run("CREATE TABLE people (id TEXT, name TEXT, secret TEXT)")
         .await;
@@ -85,7 +86,8 @@ async fn token_issuer() {
 async fn sign_on_provider_and_the_database_behind_a_sign_on() {
     let provider = Provider::start().await;
     let cluster = TestCluster::start_with(1, &["d0"], &provider.entry("staff", "")).await;
-    let (port, cookie) = (cluster.port(0), provider.authenticate("alice"));
+    let port = cluster.port(0);
+    let cookie = provider.authenticate("alice");
     eventually("sign-on is enabled", async || {
         step(port, "begin", json!({})).await["error"].is_null()
     })
@@ -106,7 +108,8 @@ async fn sign_on_provider_and_the_database_behind_a_sign_on() {
 
 #[tim_macros::scenario]
 async fn send_hook() {
-    let (hook, mut cluster) = (Receiver::start().await, TestCluster::prepare(1, &["d0"]));
+    let hook = Receiver::start().await;
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
     hook.answers(500);
     let secret = cluster.directory.path().join("hook.secret");
     std::fs::write(&secret, "s".repeat(32)).unwrap();
@@ -116,7 +119,8 @@ async fn send_hook() {
     );
     cluster.run_all().await;
     cluster.register(0, "alice").await;
-    let (mut alice, bob) = (cluster.login(0, "alice").await, cluster.register(0, "bob").await);
+    let mut alice = cluster.login(0, "alice").await;
+    let bob = cluster.register(0, "bob").await;
     check(&cluster, "moderation", &protocol::HOOK_UNAVAILABLE, async || {
         alice.say(&bob, "text").await;
         assert!(!alice.ack(Command::Message).await.ok);

@@ -45,10 +45,8 @@ pub(super) async fn start() -> (TestCluster, App, PushReceiver) {
     let (web_push, _) = providers.split_once("[push.apns]").unwrap();
     let (token, tokens) = admin_token("root", "admin", None);
     let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
-    let (secret, port) = (
-        cluster.directory.path().join("hook.secret"),
-        Receiver::start().await.port,
-    );
+    let secret = cluster.directory.path().join("hook.secret");
+    let port = Receiver::start().await.port;
     std::fs::write(&secret, "s".repeat(32)).unwrap();
     let webhooks = format!("[webhooks]\nurl = 'http://127.0.0.1:{port}/hook'\nsecret_file = {secret:?}\n");
     cluster.extra = [sweep::CONFIG, &webhooks, web_push, &tokens].concat();

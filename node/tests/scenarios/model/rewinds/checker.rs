@@ -172,7 +172,8 @@ impl Runner<'_> {
                 while_receiving(&mut self.checker.driver, Box::pin(subject.await_trusted_caches())).await;
             }
             Event::Start(_) | Event::Advance => {
-                let (repartition, holder) = (self.world.repartition.unwrap(), self.world.holder);
+                let repartition = self.world.repartition.unwrap();
+                let holder = self.world.holder;
                 Box::pin(self.mover.enter(repartition, holder)).await?;
             }
             Event::Switchover => Box::pin(self.switch_over()).await?,
@@ -227,10 +228,8 @@ impl Runner<'_> {
     async fn register(&mut self, users: BTreeSet<User>) -> Checked {
         let driver = &mut self.checker.driver;
         for user in users {
-            let (port, name) = (
-                driver.subject.sites[user % 2].client_port,
-                driver.names[user].clone(),
-            );
+            let port = driver.subject.sites[user % 2].client_port;
+            let name = driver.names[user].clone();
             while_receiving(driver, Box::pin(register_when_free(port, &name))).await?;
         }
         Ok(())
@@ -294,7 +293,8 @@ impl Runner<'_> {
 
     async fn rewind(&mut self, before: &World, loss: Loss) -> Checked {
         Box::pin(self.restore(before, loss)).await;
-        let (lost, driver) = (self.world.lost.clone(), &mut self.checker.driver);
+        let lost = self.world.lost.clone();
+        let driver = &mut self.checker.driver;
         let mut doomed: Vec<((User, Device), Raw)> = Vec::new();
         for key in lost.iter().flat_map(|user| DEVICES.map(|device| (*user, device))) {
             doomed.extend(driver.online.remove(&key).map(|client| (key, client)));

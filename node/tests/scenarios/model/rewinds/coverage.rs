@@ -29,7 +29,8 @@ struct Cases {
 impl Cases {
     fn of(seed: u64) -> BTreeSet<String> {
         let (placement, events) = history(seed);
-        let (mut world, mut cases) = (World::new(placement), Self::default());
+        let mut world = World::new(placement);
+        let mut cases = Self::default();
         for event in events {
             let next = world.after(event).unwrap();
             match event {
@@ -162,10 +163,12 @@ fn default_seeds_cover_every_stage_and_kind_of_loss() {
 fn default_seeds_cover_every_stage_and_kind_of_mistake() {
     let cases = |seed| {
         let (placement, events) = history_with_mistakes(seed);
-        let (mut world, mut seen) = (World::new(placement), BTreeSet::new());
+        let mut world = World::new(placement);
+        let mut seen = BTreeSet::new();
         for event in events {
             if let Event::Mistake(first, mistake @ Mistake(side, wrong, meanwhile)) = event {
-                let (stage, posts) = (world.stage(), world.posts(first, mistake).len());
+                let stage = world.stage();
+                let posts = world.posts(first, mistake).len();
                 seen.extend(wanted(&format!(
                     "{stage:?} {side:?} {wrong:?} {meanwhile:?} Posts:{posts}"
                 )));

@@ -161,7 +161,8 @@ pub(super) fn history(seed: u64) -> (Placement, Vec<Event>) {
 
 /// Returns a history whose episodes end with a corrected mistake instead of a rewind.
 pub(super) fn history_with_mistakes(seed: u64) -> (Placement, Vec<Event>) {
-    let (mut generator, all) = (Generator::start(seed, seed % 4 == 2), all_episodes());
+    let mut generator = Generator::start(seed, seed % 4 == 2);
+    let all = all_episodes();
     for (number, (mut episode, mut wrong, mut meanwhile)) in
         MISTAKES[seed as usize % 2].into_iter().enumerate()
     {
@@ -211,7 +212,8 @@ struct Generator {
 
 impl Generator {
     fn start(seed: u64, trusts_caches: bool) -> Self {
-        let (mut random, mut placement) = (StdRng::seed_from_u64(!seed), PLACEMENT);
+        let mut random = StdRng::seed_from_u64(!seed);
+        let mut placement = PLACEMENT;
         if seed >= FIRST_EXHAUSTIVE_SEED {
             for zone in placement.accounts.iter_mut().chain(&mut placement.chats) {
                 *zone = ZONES[random.random_range(0..ZONES.len())];
@@ -339,7 +341,8 @@ impl Generator {
     }
 
     fn episode(&mut self, number: usize, episode: Episode, is_silent: bool) {
-        let (away, side) = (self.lead_up(number, episode), episode.3);
+        let away = self.lead_up(number, episode);
+        let side = episode.3;
         let database = self.world.databases(side)[0];
         if side == Side::Both {
             self.push(Event::Rewind(Loss::All));
@@ -351,7 +354,8 @@ impl Generator {
 
     /// Starts relationships in the lost interval. The first episodes also register the users that are missing.
     fn relate(&mut self, number: usize) {
-        let (user, peer) = (number % USERS, (number + 1) % USERS);
+        let user = number % USERS;
+        let peer = (number + 1) % USERS;
         self.befriend(user, peer);
         self.request(user, Request::In(OPEN, RoomRequest::Join(Text::Short)));
         let Some(&user) = self.world.model.deleted.first() else {

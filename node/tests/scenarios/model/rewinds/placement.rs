@@ -80,10 +80,13 @@ impl Placement {
         // A copy can be paused only while it has rows to pace.
         let bystander = candidates.find(|name| Zone::of(id_of(name).as_bytes()) == Zone::Moving);
         Box::pin(raw::register(port, &bystander.unwrap(), "secret")).await;
-        let (mut names, mut ids, mut rooms) = (Vec::new(), Vec::<AccountId>::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut ids = Vec::<AccountId>::new();
+        let mut rooms = Vec::new();
         while ids.len() < USERS {
             let name = candidates.find(|name| self.fits(&ids, &id_of(name))).unwrap();
-            let (user, id) = (ids.len(), id_of(&name));
+            let user = ids.len();
+            let id = id_of(&name);
             if user <= OPEN {
                 let founder = Box::pin(raw::register(port, &name, "secret")).await;
                 assert_eq!(founder, id.as_str());

@@ -168,10 +168,8 @@ impl<'a> Mover<'a> {
     }
 
     pub(super) async fn await_holder(&self, holder: Database) {
-        let (name, what) = (
-            format!("d{holder}"),
-            format!("d{holder} serves slot {MOVING_FROM}"),
-        );
+        let name = format!("d{holder}");
+        let what = format!("d{holder} serves slot {MOVING_FROM}");
         for node in 0..self.cluster.nodes.len() {
             let serves = |status: &Value| moving_range(status).is_some_and(|range| range["database"] == name);
             Box::pin(self.cluster.until_status(node, &what, serves)).await;

@@ -346,8 +346,10 @@ impl World {
     }
 
     fn rewind(&mut self, loss: Loss) -> Option<()> {
-        let (saved, holder) = (self.snapshot.take()?, self.holder);
-        let (placement, messages) = (self.placement, self.model.sent.len());
+        let saved = self.snapshot.take()?;
+        let holder = self.holder;
+        let placement = self.placement;
+        let messages = self.model.sent.len();
         let mut copies = Vec::new();
         for zone in ZONES.into_iter().filter(|zone| loss.hits(zone.database(holder))) {
             let earlier = match zone {

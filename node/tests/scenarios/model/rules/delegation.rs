@@ -49,7 +49,8 @@ impl Model {
             },
             _ => return Ok(()),
         };
-        let (old, new) = (&before.rooms[number], &self.rooms[number]);
+        let old = &before.rooms[number];
+        let new = &self.rooms[number];
         let is_muted = old.muted[user] != Switch::Off;
         let is_locked = old.settings[Setting::Closed as usize] == Switch::ByAdministrator;
         let shows = old.described != new.described || before.pins != self.pins || before.links != self.links;

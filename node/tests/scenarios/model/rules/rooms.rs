@@ -68,7 +68,8 @@ impl Model {
 
     /// A link is valid until the links are revoked, or its creator loses the permission.
     fn follow(&mut self, marker: Marker, (user, number): (User, RoomNumber), link: Marker) -> Ruling {
-        let (link, room) = (self.links[&link], &self.rooms[number]);
+        let link = self.links[&link];
+        let room = &self.rooms[number];
         require(
             link.revocations == room.revocations
                 && !link.has_ended

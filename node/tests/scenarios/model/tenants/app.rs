@@ -88,7 +88,8 @@ impl App {
     /// Sends a request of the table, with `foreign` in place of this tenant's values of the same names.
     pub(crate) async fn send(&mut self, actor: &str, request: &str, foreign: &Values) -> Frames {
         self.number += 1;
-        let (mut values, number) = (self.values.clone(), self.number.to_string());
+        let mut values = self.values.clone();
+        let number = self.number.to_string();
         values.extend(foreign.clone());
         values.insert("n", number.clone());
         let request = table::expand(request, '$', &values);
@@ -113,7 +114,8 @@ impl App {
             _ => panic!("{actor} calls no route"),
         };
         let response = if let Some(token) = token {
-            let (bearer, path) = (format!("Bearer {token}"), format!("/api/v1{path}"));
+            let bearer = format!("Bearer {token}");
+            let path = format!("/api/v1{path}");
             let headers = [("Authorization", bearer.as_str())];
             let request = http::request_with(self.admin_port, (method, &path), &headers, body.as_bytes());
             Box::pin(request).await

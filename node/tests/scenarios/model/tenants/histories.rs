@@ -83,15 +83,14 @@ pub(super) async fn run(seed: u64, caches: Caches) -> Vec<String> {
 
 impl Outsider {
     async fn start(subject: &Subject, site: usize, domain: &'static str) -> Self {
-        let (port, auth) = (
-            subject.sites[site].client_port,
-            exchange::auth("outsider", domain),
-        );
+        let port = subject.sites[site].client_port;
+        let auth = exchange::auth("outsider", domain);
         let ack = Box::pin(raw::post(port, Command::Register, Encoding::Thrift, &auth)).await;
         assert!(ack.ok, "{ack:?}");
         let account = ack.n.unwrap();
         let room = Box::pin(subject.create_room(OPEN, &account)).await;
-        let (path, body) = (format!("/rooms/{room}/links"), json!({"seconds": LINK_SECONDS}));
+        let path = format!("/rooms/{room}/links");
+        let body = json!({"seconds": LINK_SECONDS});
         let (_, link) = Box::pin(subject.call(site, subject.token(Role::Admin), ("POST", &path), body)).await;
         let (mut client, _) = Box::pin(exchange::log_in(port, &auth)).await;
         // The creation of the room has caused events.
@@ -228,7 +227,8 @@ impl Run<'_> {
 
     /// Sends a frame from an outsider to the history's IDs, and from the user's modern device to that outsider's.
     async fn replay_frame(&mut self, outsider: usize, user: User, target: &str, body: &str) {
-        let (driver, outsider) = (&mut self.checker.driver, &mut self.outsiders[outsider]);
+        let driver = &mut self.checker.driver;
+        let outsider = &mut self.outsiders[outsider];
         let inwards = (body.to_owned(), twins(driver));
         let outwards = (replaced(body, &outsider.in_place_of(driver)), outsider.twins());
         let insider = driver.online.get_mut(&(user, Device::Modern));
@@ -267,10 +267,12 @@ impl Run<'_> {
             Value::String(content) => content,
             _ => body.to_string(),
         };
-        let (own, twins) = (vec![(text(marker), text(REPLAYED))], twins(driver));
+        let own = vec![(text(marker), text(REPLAYED))];
+        let twins = twins(driver);
         let mut responses = Vec::new();
         for pairs in [own.clone(), [own, twins.clone()].concat()] {
-            let (path, body) = (replaced(&path, &pairs), Value::String(replaced(&body, &pairs)));
+            let path = replaced(&path, &pairs);
+            let body = Value::String(replaced(&body, &pairs));
             let response = driver
                 .subject
                 .call(marker % 2, &self.token, (method, &path), body);

@@ -43,7 +43,8 @@ struct Sweep {
 /// Returns the violations.
 pub(super) async fn run(plan: Plan) -> Vec<String> {
     let push = Box::pin(PushReceiver::start()).await.unwrap();
-    let (providers, url) = (push.config(), push.endpoint("device"));
+    let providers = push.config();
+    let url = push.endpoint("device");
     let (web_push, _) = providers.split_once("[push.apns]").unwrap();
     let (root, root_section) = admin_token("root", "admin", None);
     let (token, section) = admin_token(OWN, "admin", Some(OWN));
@@ -124,7 +125,8 @@ impl Sweep {
     }
 
     async fn run_probes(&mut self) {
-        let (state, mut probes) = (state_lines(), table::section("probes"));
+        let state = state_lines();
+        let mut probes = table::section("probes");
         probes.retain(|line| line.actor != "exempt");
         sleep(DELIVERY_DELAY).await;
         let before = Box::pin(self.read_other(&state)).await;
@@ -190,7 +192,8 @@ impl Sweep {
 
     /// Compares the responses for foreign and for missing IDs, and returns the first.
     async fn cross(&mut self, line: &Line, names: &[&'static str]) -> Frames {
-        let (foreign, missing) = (select(&self.other.values, names), select(&self.missing, names));
+        let foreign = select(&self.other.values, names);
+        let missing = select(&self.missing, names);
         let found = Box::pin(self.own.send(line.actor, line.request, &foreign)).await;
         let expected = Box::pin(self.own.send(line.actor, line.request, &missing)).await;
         let ids = Vec::from_iter(missing.into_values().zip(foreign.into_values()));
@@ -206,7 +209,8 @@ impl Sweep {
 
     /// Such a token may learn why a request fails, so the errors need not be equal.
     async fn cross_without_a_tenant(&mut self, line: &Line, names: &[&'static str]) {
-        let (foreign, missing) = (select(&self.other.values, names), select(&self.missing, names));
+        let foreign = select(&self.other.values, names);
+        let missing = select(&self.missing, names);
         let found = Box::pin(self.own.send("root", line.request, &foreign)).await;
         if !found.is_success() {
             return;
@@ -235,7 +239,8 @@ impl Sweep {
     }
 
     fn shows_other(&self, frames: &Frames) -> bool {
-        let (text, values) = (frames.to_string(), &self.other.values);
+        let text = frames.to_string();
+        let values = &self.other.values;
         let ids = self.missing.keys().copied().filter(|name| *name != "domain");
         ids.chain(["text"])
             .any(|name| text.contains(values[name].as_str()))

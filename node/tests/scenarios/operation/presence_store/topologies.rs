@@ -122,7 +122,8 @@ async fn registry_of_a_killed_node_is_announced_and_emptied() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a server"]
 async fn full_wrong_urls_are_explained_and_the_documented_acl_suffices() {
-    let (watched, sharded) = (RedisSentinels::start().unwrap(), RedisCluster::start().unwrap());
+    let watched = RedisSentinels::start().unwrap();
+    let sharded = RedisCluster::start().unwrap();
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.use_redis(&watched.url().replace("/main", "/other"));
     cluster.run_all().await;

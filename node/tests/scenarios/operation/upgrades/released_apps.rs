@@ -57,10 +57,8 @@ async fn released_import_bots_codes_and_rewind_epoch_are_kept() {
 
         let server = it.cluster.client_url(0).parse().unwrap();
         for (name, is_admitted) in [("last", true), ("surplus", false)] {
-            let (login, code) = (
-                Credentials::password(name, "secret", ""),
-                &facts["invitation_code"],
-            );
+            let login = Credentials::password(name, "secret", "");
+            let code = &facts["invitation_code"];
             let result = Box::pin(tim_client::register_with_code(
                 &server,
                 &login,
@@ -171,7 +169,8 @@ async fn open(
 ) -> (Arc<Messenger>, [Arc<Timeline>; 2]) {
     let messenger = Messenger::open(config(cluster, name)).await.unwrap();
     messenger.suspend().await;
-    let (room, account) = (facts["garden"].clone(), facts[peer].clone());
+    let room = facts["garden"].clone();
+    let account = facts[peer].clone();
     let room = messenger.timeline(ConversationId::Room { room }).await.unwrap();
     let direct = messenger
         .timeline(ConversationId::Direct { account })
@@ -229,7 +228,8 @@ async fn released_local_store_opens_offline_and_sends_its_outbox_once() {
             .await;
         }
         let mut items = his[1].snapshot().await.unwrap().items;
-        let (reply, question) = (items.pop().unwrap(), items.pop().unwrap());
+        let reply = items.pop().unwrap();
+        let question = items.pop().unwrap();
         assert_eq!(
             (reply.reply_to, reply.protection),
             (question.mid, Protection::Unverified)
@@ -277,7 +277,8 @@ async fn released_local_store_keeps_its_events_caches_and_queued_file() {
             Vec::from_iter(found.iter().map(|found| found.item.mid)),
             [item.mid]
         );
-        let (room, walt_id) = (&facts["studio"], &facts["walt"]);
+        let room = &facts["studio"];
+        let walt_id = &facts["walt"];
         assert_eq!(vera.room(room.clone()).await.unwrap().unwrap().topic, "Studio");
         assert!(vera.members(room.clone()).await.unwrap().contains(walt_id));
         assert_eq!(

@@ -42,7 +42,8 @@ async fn start_provider() -> Provider {
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
     let provider = Provider::start().await;
-    let (issuer, own) = (json!(format!("http://{ISSUER_ADDRESS}")), &provider.issuer);
+    let issuer = json!(format!("http://{ISSUER_ADDRESS}"));
+    let own = &provider.issuer;
     let metadata = json!({"issuer": issuer, "jwks_uri": format!("{own}/jwks"), "claims_supported": ["auth_time"],
         "authorization_endpoint": format!("{own}/authorization"), "token_endpoint": format!("{own}/token")});
     provider.records().claims.insert("iss", issuer);
@@ -69,7 +70,8 @@ impl Company<'_> {
         self.check_sign_ons(it).await;
         let (_, listed) = it.api("GET", "/reports", Value::Null).await;
         let path = format!("/api/v1/reports/{}/file", text(&listed["reports"][2], "id"));
-        let (port, bearer) = (it.cluster.nodes[0].admin_port, format!("Bearer {}", it.admin));
+        let port = it.cluster.nodes[0].admin_port;
+        let bearer = format!("Bearer {}", it.admin);
         let download = http::request_with(port, ("GET", &path), &[("Authorization", &bearer)], b"").await;
         assert_eq!(download.unwrap(), (200, b"resumed upload".to_vec()));
     }

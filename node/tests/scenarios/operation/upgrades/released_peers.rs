@@ -103,7 +103,8 @@ async fn open(net: &Federation, site: usize, name: &str) -> User {
 
 /// Sends one message each way, in a room or directly. Returns their `mid`s.
 async fn exchange(one: &mut User, other: &mut User, room: Option<&String>, text: &str) -> [i64; 2] {
-    let (question, answer) = (format!("{text} question"), format!("{text} answer"));
+    let question = format!("{text} question");
+    let answer = format!("{text} answer");
     let first = one.send(room.unwrap_or(&other.id), &question).await;
     other
         .message_where(|message| ciphertext(message) == question)
@@ -217,7 +218,8 @@ async fn move_there_and_back(net: &Federation) {
     for (version, [from, to]) in [(2, [ALPHA, BETA]), (4, [BETA, ALPHA])] {
         let mut old = begin_move(net, ("carol", CAROL), [from, to], version).await;
         old.until_state(None).await;
-        let (mut carol, mut bob) = (open(net, to, "carol").await, open(net, BETA, "bob").await);
+        let mut carol = open(net, to, "carol").await;
+        let mut bob = open(net, BETA, "bob").await;
         exchange(&mut carol, &mut bob, None, &format!("move {version}")).await;
         let history = carol.history(&bob.id).await;
         assert!(history.contains(&"rotated question".to_owned()), "{history:?}");
@@ -277,7 +279,8 @@ async fn federate_and_upgrade(release: Release) {
     let (_, mut carol) = join(&net, ALPHA, "carol", CAROL).await;
     befriend(&mut alice, &mut bob).await;
     befriend(&mut bob, &mut carol).await;
-    let (alpha, beta) = (&net[ALPHA], &net[BETA]);
+    let alpha = &net[ALPHA];
+    let beta = &net[BETA];
     let (room, file) = Box::pin(converse((alpha, &mut alice), (beta, &mut bob), "current")).await;
     let (bobs_room, bobs_file) = Box::pin(converse((beta, &mut bob), (alpha, &mut alice), "released")).await;
     revoke_after_leaving(&mut alice, &mut bob, &bobs_room).await;
@@ -309,7 +312,8 @@ async fn federate_and_upgrade(release: Release) {
     until_level(&net[BETA], 0, NEWEST).await;
     owner(&net, ALPHA, "alice").await.until_state(None).await;
     until_files(&net[ALPHA], 0).await;
-    let (mut alice, mut bob) = (open(&net, BETA, "alice").await, open(&net, BETA, "bob").await);
+    let mut alice = open(&net, BETA, "alice").await;
+    let mut bob = open(&net, BETA, "bob").await;
     let mut carol = open(&net, ALPHA, "carol").await;
     exchange(&mut carol, &mut bob, None, "upgraded").await;
     exchange(&mut alice, &mut bob, Some(&room), "upgraded room").await;
@@ -402,10 +406,8 @@ async fn share_accounts(sites: &Deployment, token: &str) {
             sites[here].register(0, name).await
         );
         until_login(&sites[there], name, "secret").await;
-        let (port, headers) = (
-            sites[there].nodes[0].admin_port,
-            [("Authorization", bearer.as_str())],
-        );
+        let port = sites[there].nodes[0].admin_port;
+        let headers = [("Authorization", bearer.as_str())];
         let reset = http::request_with(port, ("PUT", &path), &headers, br#"{"password": "reset"}"#).await;
         assert_eq!(reset.unwrap().0 / 100, 2);
         until_login(&sites[here], name, "reset").await;
@@ -414,7 +416,8 @@ async fn share_accounts(sites: &Deployment, token: &str) {
 
 /// Returns two data centres on the release, and their admin token.
 async fn released_deployment(release: Release) -> (Deployment, String) {
-    let (mut sites, (token, lines)) = (Deployment::default(), make_token("admin", "admin"));
+    let mut sites = Deployment::default();
+    let (token, lines) = make_token("admin", "admin");
     for _ in [EAST, WEST] {
         let mut site = cluster();
         let file = site.directory.path().join("administrators.toml");

@@ -30,10 +30,8 @@ async fn upgrade_during_repair(release: Release) {
     for is_scanned in [false, true] {
         let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
         start(&mut cluster, &[Build::Released(release)]).await;
-        let (mut friend, data) = (
-            cluster.person(0, "friend").await,
-            cluster.directory.path().join("data"),
-        );
+        let mut friend = cluster.person(0, "friend").await;
+        let data = cluster.directory.path().join("data");
         let snapshot = Snapshot::take(&data.join("d1.db")).await;
         let (name, mut lost) = person_in_d1(&cluster, "lost", &friend.id).await;
         lost.befriend(&mut friend).await;

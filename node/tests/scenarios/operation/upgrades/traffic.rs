@@ -86,7 +86,8 @@ impl Traffic {
 
 /// Each sync must show what the other node has just acknowledged.
 async fn converse([writer, reader]: &mut [App; 2]) {
-    let (mut writing, mut reading) = (writer.log_in().await, reader.log_in().await);
+    let mut writing = writer.log_in().await;
+    let mut reading = reader.log_in().await;
     for _ in 0..5 {
         writing.call(with_peer(op::TYPING, &reader.id)).await;
         let mid = writing.send_text(&reader.id, "hello").await.mid;

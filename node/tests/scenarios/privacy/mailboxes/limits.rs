@@ -23,7 +23,8 @@ impl Site {
         let extra = format!("[mailboxes]\n{config}\n");
         let cluster = TestCluster::start_with(1, &["d0"], &extra).await;
         let (_, bob_id) = cluster.friends("carol", "bob").await;
-        let (carol, bob) = (cluster.login(0, "carol").await, cluster.login(0, "bob").await);
+        let carol = cluster.login(0, "carol").await;
+        let bob = cluster.login(0, "bob").await;
         let mut owner = Visitor::connect(&cluster, 0).await;
         owner.create(&mut account(&cluster).await, 1, None).await;
         Self {
@@ -37,7 +38,8 @@ impl Site {
     /// Connects from 127.0.0.`host`, after the node has noticed closed connections.
     async fn connect(&self, host: u8) -> Raw {
         virtual_time::settle();
-        let (socket, port) = (TcpSocket::new_v4().unwrap(), self.cluster.port(0));
+        let socket = TcpSocket::new_v4().unwrap();
+        let port = self.cluster.port(0);
         socket.bind(([127, 0, 0, host], 0).into()).unwrap();
         let stream = socket.connect(([127, 0, 0, 1], port).into()).await.unwrap();
         stream.set_nodelay(true).unwrap();
@@ -112,9 +114,11 @@ impl Site {
 #[tim_macros::scenario]
 async fn refused_connections_learn_the_limit_and_leave_half_of_the_node_to_logins() {
     let mut site = Site::start("connections_per_address_max = 2\n[limits]\nconnections_max = 8").await;
-    let (first, _second) = (site.visitor(2).await, site.visitor(2).await);
+    let first = site.visitor(2).await;
+    let _second = site.visitor(2).await;
     site.is_refused(2, "mailboxes.connections_per_address_max").await;
-    let (mut other, _fourth) = (site.visitor(3).await, site.visitor(4).await);
+    let mut other = site.visitor(3).await;
+    let _fourth = site.visitor(4).await;
     site.is_refused(5, "mailboxes.connections_max").await;
     assert_eq!(other.put(1, b"other").await, 0);
     site.bob = site.cluster.login(0, "bob").await;

@@ -60,10 +60,8 @@ async fn draining_node_serves_mailbox_connections_until_it_closes_them_in_turn()
 async fn owner_forwards_a_change_at_once_and_the_journal_repairs_a_lost_one() {
     let cluster = TestCluster::start(3, &["d0"]).await;
     let mut alice = account(&cluster).await;
-    let (mut writer, mut reader) = (
-        Visitor::connect(&cluster, 0).await,
-        Visitor::connect(&cluster, 1).await,
-    );
+    let mut writer = Visitor::connect(&cluster, 0).await;
+    let mut reader = Visitor::connect(&cluster, 1).await;
     // Enough for every node to own one.
     let mailboxes = 1..=8;
     for mailbox in mailboxes.clone() {
@@ -98,7 +96,8 @@ fn tls_tunnel(cluster: &TestCluster) -> u16 {
         .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth();
-    let (connector, target) = (TlsConnector::from(Arc::new(config)), cluster.port(0));
+    let connector = TlsConnector::from(Arc::new(config));
+    let target = cluster.port(0);
     let open = move |connector: TlsConnector| async move {
         let name = ServerName::try_from("localhost").unwrap();
         connector.connect(name, connect("127.0.0.1", target).await?).await
@@ -155,7 +154,8 @@ async fn entries_positions_and_tokens_survive_a_key_rotation_and_a_restore() {
     let mut alice = account(&source).await;
     let mut visitor = Visitor::connect(&source, 0).await;
     fill(&mut visitor, &mut alice).await;
-    let (unspent, page) = (token(&mut alice, 4).await.unwrap(), visitor.fetch(1, None).await);
+    let unspent = token(&mut alice, 4).await.unwrap();
+    let page = visitor.fetch(1, None).await;
     assert_eq!((page.truncated, page.entries.len()), (true, 2));
 
     let old = key_ids(&source);

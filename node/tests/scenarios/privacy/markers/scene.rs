@@ -100,7 +100,8 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) async fn start() -> Self {
-        let (endpoints, push) = (Receiver::start().await, PushReceiver::start().await.unwrap());
+        let endpoints = Receiver::start().await;
+        let push = PushReceiver::start().await.unwrap();
         endpoints.says(br#"{"results": [{"action": "allow"}]}"#);
         let cluster = TestCluster::prepare(1, &["d0"]);
         let secret = cluster.directory.path().join("secret");
@@ -243,7 +244,8 @@ delay_millis = 100
             fixed: json!({"name": "alice", "pwd": "secret", "token": null, "extend": {login::EXTENSIONS: "1"}}),
         };
         let frame = self.frame(&request, "login.");
-        let (mut session, markers) = (Raw::connect(self.it.cluster.port(0)).await, find(&frame));
+        let mut session = Raw::connect(self.it.cluster.port(0)).await;
+        let markers = find(&frame);
         session.encoding = Encoding::Json;
         session.send(frame.into()).await;
         let ack = session.ack(Command::Auth).await;

@@ -69,7 +69,9 @@ impl Markers {
     }
 
     fn mark(&mut self, path: &str) -> String {
-        let (index, case, path) = (self.all.len(), self.case, path.to_owned());
+        let index = self.all.len();
+        let case = self.case;
+        let path = path.to_owned();
         assert!(index < 10_000, "a marker needs more digits");
         self.all.push(Marker { case, path });
         format!("zq{index:04}qz")

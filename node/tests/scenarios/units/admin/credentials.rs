@@ -42,7 +42,8 @@ fn token_of_a_tenant_is_never_unrestricted_and_needs_the_setting() {
         let read = Administrators::parse(&made.lines, "tokens.toml").unwrap();
         let load =
             |has_tenants| Credentials::of([&read, &Administrators::default()], None).usable(has_tenants);
-        let (on, off) = (load(true), load(false));
+        let on = load(true);
+        let off = load(false);
         let token = on.by_token(&made.token).unwrap();
         assert_eq!(token.tenant, Some(Tenant::new(tenant)));
         assert!(!token.is_unrestricted() && on.problem.is_none());

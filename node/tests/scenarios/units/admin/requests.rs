@@ -86,7 +86,8 @@ fn id(ids: &IdScheme, json: &str) -> Result<String, &'static str> {
 
 #[test]
 fn upstream_number_is_converted_and_valid_ids_keep_their_meaning() {
-    let (derived, names) = (IdScheme::default(), IdScheme::default().with_names_as_ids());
+    let derived = IdScheme::default();
+    let names = IdScheme::default().with_names_as_ids();
     let number = derived
         .number_of("UHuS8PoK2LX")
         .unwrap()

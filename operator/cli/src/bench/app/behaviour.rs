@@ -358,7 +358,8 @@ mod tests {
 
     #[test]
     fn failed_syncs_back_off_despite_changes() {
-        let (mut app, mut now) = (app(), SYNC_PERIODIC);
+        let mut app = app();
+        let mut now = SYNC_PERIODIC;
         for seconds in [5, 10, 20, 40, 60, 60] {
             assert_eq!(app.poll(now), Some(Request::Sync));
             app.handle(Input::SyncFailed, now);

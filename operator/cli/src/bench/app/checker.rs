@@ -224,9 +224,11 @@ impl<'a> Checker<'a> {
 
     /// Returns the correct list entry. Where several read positions are correct, it has the one nearest to the list's.
     fn expected(&self, account: usize, conversation: Conversation) -> Summary {
-        let (record, history) = (&self.records[account], self.history(conversation));
+        let record = &self.records[account];
+        let history = self.history(conversation);
         let entry = |list: &List| list.get(&conversation).copied().unwrap_or_default();
-        let (before, found) = (entry(&record.before), entry(&record.after));
+        let before = entry(&record.before);
+        let found = entry(&record.after);
         let position = |reader: usize, found: i64| {
             let range = self.read_range(reader, conversation);
             found.clamp(*range.start(), *range.end())

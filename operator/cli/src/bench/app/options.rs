@@ -120,7 +120,8 @@ impl AppOptions {
 
     /// Names the set of accounts. Each topology has its own, so that no other run adds conversations to their lists.
     pub(in crate::bench) fn accounts_key(&self) -> String {
-        let (topology, friends) = (self.topology, self.friends);
+        let topology = self.topology;
+        let friends = self.friends;
         format!("app {}x{friends}x{}", topology.accounts, topology.room_size)
     }
 }
@@ -141,7 +142,8 @@ mod tests {
 
     #[test]
     fn app_has_its_own_default_sizes() {
-        let (app, idle) = (parse("app"), parse("idle"));
+        let app = parse("app");
+        let idle = parse("idle");
         assert!(AppOptions::validate(&app).is_ok());
         assert_eq!(AppOptions::of(&app).accounts_key(), "app 1024x31x16");
         assert_eq!((idle.sessions, idle.members), (1_000, 50));

@@ -32,8 +32,11 @@ pub(super) struct Schedule {
 impl Schedule {
     pub(super) fn random(options: &AppOptions) -> Self {
         let topology = options.topology;
-        let (mut ends, mut times) = (Vec::new(), Vec::new());
-        let (mut start, mut end, mut rate) = (TYPING_TIME, WARM_UP, 0);
+        let mut ends = Vec::new();
+        let mut times = Vec::new();
+        let mut start = TYPING_TIME;
+        let mut end = WARM_UP;
+        let mut rate = 0;
         for phase in &options.phases {
             end += phase.duration;
             ends.push(end);

@@ -273,7 +273,9 @@ impl Session {
         if let Request::Read(conversation, mid) = request {
             self.record.reads.entry(conversation).or_default().requested = mid;
         }
-        let (shared, client, account) = (Arc::clone(&self.shared), Arc::clone(&self.client), self.account);
+        let shared = Arc::clone(&self.shared);
+        let client = Arc::clone(&self.client);
+        let account = self.account;
         let started = (now >= WARM_UP && !shared.has_ended.load(Ordering::Relaxed)).then_some(now);
         let mut list = (request == Request::Sync).then(|| std::mem::take(&mut self.list));
         self.in_flight.push(Box::pin(async move {
@@ -407,7 +409,9 @@ impl Session {
         let Some((number, _)) = message.data_string.as_deref().and_then(payload::read) else {
             return;
         };
-        let (shared, number, mid) = (&self.shared, number as usize, message.mid.unwrap_or(0));
+        let shared = &self.shared;
+        let number = number as usize;
+        let mid = message.mid.unwrap_or(0);
         let Some(planned) = shared.schedule.messages.get(number) else {
             return;
         };

@@ -67,10 +67,8 @@ pub(super) async fn prepare(bench: &Bench<'_>, topology: Topology) -> Outcome<(V
         // The WebSocket library zeroes its whole buffer before every read.
         options.limits.read_buffer_bytes = 2 << 10;
     };
-    let (server, count_login) = (
-        |number: usize| bench.server(number),
-        || Live::raise(&bench.live.sessions),
-    );
+    let server = |number: usize| bench.server(number);
+    let count_login = || Live::raise(&bench.live.sessions);
     let logins = bench
         .accounts
         .log_in_all(topology.accounts, &server, &adjust, count_login)
@@ -163,7 +161,8 @@ impl<'a> Setup<'a> {
 
     /// Sends the missing requests in rounds, until every list is complete.
     async fn complete(&self, lists: &mut [ConversationList]) -> Outcome<()> {
-        let (mut fewest, mut deadline) = (usize::MAX, Instant::now());
+        let mut fewest = usize::MAX;
+        let mut deadline = Instant::now();
         loop {
             let rounds: Vec<_> = (0..lists.len())
                 .map(|account| self.missing(account, lists))
@@ -201,14 +200,16 @@ impl<'a> Setup<'a> {
 
     /// Returns how many friends and rooms an account's list lacks, and the requests that it can send now.
     fn missing(&self, account: usize, lists: &[ConversationList]) -> (usize, Vec<Change<'a>>) {
-        let (clients, items) = (self.clients, lists[account].items());
+        let clients = self.clients;
+        let items = lists[account].items();
         let with_contact = |wanted: &str| -> HashSet<&str> {
             let matching = items
                 .iter()
                 .filter(|item| item.contact.as_deref() == Some(wanted));
             matching.filter_map(|item| item.peer.as_deref()).collect()
         };
-        let (friends, requested) = (with_contact(contact::FRIEND), with_contact(contact::OUTGOING));
+        let friends = with_contact(contact::FRIEND);
+        let requested = with_contact(contact::OUTGOING);
         let wanted = self
             .topology
             .friends(account)

@@ -54,7 +54,8 @@ impl Topology {
     /// Returns the five friends that the account writes to, or all if it has fewer: with its group as a ring, two
     /// neighbours on each side and the opposite one.
     pub(super) fn close_friends(self, account: usize) -> Vec<usize> {
-        let (first, size) = (self.group(account).start, self.group_size);
+        let first = self.group(account).start;
+        let size = self.group_size;
         let offsets = [1, 2, size / 2, size - 2, size - 1];
         let mut friends = offsets.map(|offset| first + (account + offset) % size).to_vec();
         friends.sort_unstable();

@@ -51,7 +51,8 @@ impl BenchDocument {
             lines.push(self.server(server));
         }
         if self.setting.strangers > 0 {
-            let (asked, open) = (self.setting.strangers.into(), figures.strangers);
+            let asked = self.setting.strangers.into();
+            let open = figures.strangers;
             lines.push(format!(
                 "open      {} of {} unauthenticated connections at the end",
                 count(open),
@@ -77,7 +78,8 @@ impl BenchDocument {
                     .reconnects
                     .as_ref()
                     .map_or(0, |reconnects| reconnects.sessions);
-                let (broken, seconds) = (count(broken), figures.seconds);
+                let broken = count(broken);
+                let seconds = figures.seconds;
                 return format!("restored  {done} of {broken} sessions within {seconds:.2} s");
             }
             "logins" => "logins",
@@ -154,13 +156,16 @@ fn times(what: &str, times: &Percentiles) -> String {
 }
 
 fn request_lines(requests: &[RequestFigures]) -> Vec<String> {
-    let (mut lines, mut mix, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut mix = Vec::new();
+    let mut errors = Vec::new();
     for request in requests {
         let kind = &request.kind;
         lines.extend(request.latency.map(|latency| times(kind, &latency)));
         mix.push(format!("{:.2} {kind}", request.per_message));
         errors.extend(request.last_error.as_ref().map(|last| {
-            let (errors, last) = (count(request.errors), crate::table::cut(last, 60));
+            let errors = count(request.errors);
+            let last = crate::table::cut(last, 60);
             format!(
                 "errors    {errors} of {} {kind} (last: {last})",
                 count(request.count)

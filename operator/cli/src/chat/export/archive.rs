@@ -47,7 +47,8 @@ fn files(account_directory: &Path) -> Vec<PathBuf> {
 
 /// Returns one line per conversation with messages: its ID, and its name or topic.
 pub(in crate::chat) fn conversations(account_directory: &Path) -> Outcome<Vec<String>> {
-    let (mut titles, mut lines) = (HashMap::new(), BTreeMap::new());
+    let mut titles = HashMap::new();
+    let mut lines = BTreeMap::new();
     for path in files(account_directory) {
         file::read(&path, |record| {
             match record {
@@ -81,7 +82,8 @@ pub(in crate::chat) fn latest(
 ) -> Outcome<Vec<Archived>> {
     let position = |message: &Item| Some((message.timestamp / NANOS_PER_MILLI, message.mid?));
     let except: Vec<(i64, i64)> = except.iter().filter_map(position).collect();
-    let (mut senders, mut latest) = (HashMap::<String, String>::new(), BTreeMap::new());
+    let mut senders = HashMap::<String, String>::new();
+    let mut latest = BTreeMap::new();
     for path in files(account_directory).iter().filter(|_| count > 0) {
         let header = file::read(path, |record| {
             match record {

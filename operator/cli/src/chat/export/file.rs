@@ -110,7 +110,8 @@ fn read_from(
         return Err(invalid(cause).remedy("upgrade tim"));
     }
     loop {
-        let (line, before) = (lines.number, lines.records);
+        let line = lines.number;
+        let before = lines.records;
         let cause = match lines.next().map_err(&invalid)? {
             None => format!("truncated after line {line}: the end record is missing"),
             Some(Record::Header(_)) => format!("line {} is a second header", lines.number),

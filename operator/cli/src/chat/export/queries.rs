@@ -58,7 +58,8 @@ impl Queries {
         let login = TimAuth::default().encode_payload(Encoding::Thrift);
         let marker = client_frame(Command::Auth, Encoding::Thrift, &login);
         self.client.send_frame(marker).await.map_err(failed)?;
-        let (mut responses, mut rejection) = (Vec::new(), None);
+        let mut responses = Vec::new();
+        let mut rejection = None;
         let deadline = tokio::time::Instant::now() + RESPONSE_MAX;
         loop {
             let event = tokio::time::timeout_at(deadline, self.events.next()).await;

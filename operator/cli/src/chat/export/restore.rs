@@ -57,7 +57,8 @@ struct Identity {
 /// # Errors
 /// The file is incomplete or the recovery key is wrong, and nothing was changed; or the login or a request fails.
 pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArguments) -> Outcome {
-    let (path, name) = (&arguments.file, &arguments.login.account);
+    let path = &arguments.file;
+    let name = &arguments.login.account;
     let (header, contents) = scan(path)?;
     for (reason, records) in &contents.skipped {
         terminal.message(sanitize(&format!(

@@ -30,7 +30,8 @@ const MEMBER: &str = "member";
 /// # Errors
 /// The file exists or cannot be written, or the login or a request fails. No file is left then.
 pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArguments) -> Outcome {
-    let (path, name) = (&arguments.file, &arguments.login.account);
+    let path = &arguments.file;
+    let name = &arguments.login.account;
     if path.symlink_metadata().is_ok() {
         let failure = Failure::usage(format!("{} already exists", path.display()));
         return Err(failure.remedy("choose another name, or delete the file"));
@@ -133,10 +134,8 @@ async fn load_keys(terminal: &Terminal, client: &Client, files: &KeyFiles) -> Ou
 
 /// Merges the conversation list, which holds the top 10,000, with the complete lists of friends, blocks and rooms.
 async fn conversations(queries: &mut Queries) -> Outcome<(Vec<Contact>, Vec<Room>)> {
-    let (mut contacts, mut rooms) = (
-        BTreeMap::<String, Contact>::new(),
-        BTreeMap::<String, Room>::new(),
-    );
+    let mut contacts = BTreeMap::<String, Contact>::new();
+    let mut rooms = BTreeMap::<String, Room>::new();
     let mut list = ConversationList::including_hidden();
     queries
         .client

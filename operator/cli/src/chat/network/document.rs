@@ -76,7 +76,8 @@ impl NetworkDocument {
             .invitation
             .as_ref()
             .map(|text| format!(" Invitation: {}", display_address(text)));
-        let (address, hosts) = (display_address(&self.address), self.host_names());
+        let address = display_address(&self.address);
+        let hosts = self.host_names();
         format!(
             "Address {address}, hosted by {hosts}.{}",
             invitation.unwrap_or_default()

@@ -50,7 +50,8 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         _ => failure(error),
     })?;
     owner.remember()?;
-    let (has_standby, active) = (owner.network.hosts.len() > 1, Some(Hosting::Active));
+    let has_standby = owner.network.hosts.len() > 1;
+    let active = Some(Hosting::Active);
     if has_standby {
         await_transfer(terminal, global, &mut owner, active).await?;
     }
@@ -76,7 +77,8 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
 async fn describe_copy(client: &Client, document: &NetworkDocument) -> Outcome<String> {
     let mut list = ConversationList::including_hidden();
     client.sync_conversations(&mut list).await.map_err(failed)?;
-    let (hosts, count) = (document.host_names(), list.items().len());
+    let hosts = document.host_names();
+    let count = list.items().len();
     Ok(format!(
         "Hosts: {hosts}. Copied {count} of {count} conversations."
     ))
@@ -89,7 +91,8 @@ async fn choose_key(
     arguments: &JoinArguments,
 ) -> Outcome<(RecoveryKey, JoinMode)> {
     let files = KeyFiles::of(&owner.place, &arguments.login);
-    let (stored, path) = (files.recovery_key()?, files.recovery.display());
+    let stored = files.recovery_key()?;
+    let path = files.recovery.display();
     let mode = if arguments.only {
         JoinMode::Only
     } else {

@@ -187,7 +187,8 @@ impl Owner {
             );
             return Ok(None);
         };
-        let (name, account) = (known.host_name().to_owned(), &known.account);
+        let name = known.host_name().to_owned();
+        let account = &known.account;
         let Ok(place) = place(global, &known.login()).await else {
             terminal.message(format!("No failover: {name} is not available."));
             return Ok(None);

@@ -103,7 +103,8 @@ mod tests {
         assert_eq!(read("/edit 2 apples"), Command::Edit(None, "2 apples"));
         assert_eq!(read("/edit #2  two apples"), Command::Edit(Some(2), "two apples"));
         assert_eq!(read("//edit"), Command::Text("/edit"));
-        let (invitation, name) = ("tim-private:x", "Bob B");
+        let invitation = "tim-private:x";
+        let name = "Bob B";
         assert_eq!(
             read("/accept tim-private:x Bob B"),
             Command::Accept { invitation, name }

@@ -55,7 +55,8 @@ pub(super) fn summary(contact: &Contact) -> String {
 }
 
 pub(super) fn identity(contact: &Contact) -> Option<String> {
-    let (fingerprint, account) = (contact.fingerprint.as_ref()?, contact.account.as_ref()?);
+    let fingerprint = contact.fingerprint.as_ref()?;
+    let account = contact.account.as_ref()?;
     Some(format!(
         "{}'s fingerprint: {fingerprint} (states the account {} at {})",
         name(contact),

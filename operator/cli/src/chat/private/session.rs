@@ -161,7 +161,8 @@ impl<'a> Session<'a> {
 
     async fn obey_for_contact(&mut self, command: Command<'_>) -> Attempt {
         let contact = self.current().await.ok_or(NO_CONTACT)?;
-        let (contacts, id) = (&self.contacts, &contact.id);
+        let contacts = &self.contacts;
+        let id = &contact.id;
         let message = match command {
             Command::Text(text) => contacts.send(id, text, None).await?,
             Command::Edit(number, text) => contacts.edit(id, &self.transcript.own_id(number)?, text).await?,

@@ -90,7 +90,8 @@ impl Session<'_> {
     }
 
     async fn delete_account(&mut self, password: &str) {
-        let (name, options) = (&self.name, PrivateOptions::default());
+        let name = &self.name;
+        let options = PrivateOptions::default();
         let result = match &self.keys {
             Some(keys) => keys.encryption.delete_account(name, password, options).await,
             None => (self.client.delete_account(name, password).await).map(|()| Vec::new()),

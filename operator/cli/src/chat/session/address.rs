@@ -23,7 +23,8 @@ pub(super) struct AddressChat {
 }
 
 pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
-    let (login, text) = (&arguments.login, arguments.peer.as_deref());
+    let login = &arguments.login;
+    let text = arguments.peer.as_deref();
     if let Some(address) = text.filter(|text| is_meant_as_address(text)) {
         read_address(address).map_err(network::failure)?;
     }
@@ -47,7 +48,8 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
     let place = owner.close().await;
     network::set_up_device(terminal, &key_files, (&encryption, is_shared), None).await?;
 
-    let (mut peer_node, mut peer_hosts) = (String::new(), 0);
+    let mut peer_node = String::new();
+    let mut peer_hosts = 0;
     if let Some(text) = text {
         let target = target(&encryption, text).await?;
         peer_node = read_address(&target).map_err(network::failure)?;
@@ -94,7 +96,8 @@ async fn target(encryption: &Encryption, text: &str) -> Outcome<String> {
 /// Keeps 60 bits of an address's checksummed form.
 pub(super) fn abbreviate(address: &str) -> String {
     let shown = display_address(address);
-    let (start, end) = (shown.get(..13), shown.get(59..));
+    let start = shown.get(..13);
+    let end = shown.get(59..);
     start
         .zip(end)
         .map_or_else(|| address.to_owned(), |(start, end)| format!("{start}…{end}"))

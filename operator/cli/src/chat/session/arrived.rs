@@ -124,7 +124,8 @@ impl Session<'_> {
     /// Adds a delivery to the transcript. Shows a change by `name`, and returns a new message.
     async fn receive(&mut self, message: &TimMessage, name: &str) -> Option<Item> {
         let Entry { kind, item } = self.transcript.receive(message)?;
-        let (room, mid) = (message.room_node(), item.mid.unwrap_or_default());
+        let room = message.room_node();
+        let mid = item.mid.unwrap_or_default();
         match kind {
             Kind::Message => {
                 // Another run may have sent a kept line.
@@ -154,7 +155,8 @@ impl Session<'_> {
     }
 
     pub(super) fn show(&self, item: &Item, room: Option<&str>, remark: &str) {
-        let (room, name) = (self.room_label(room), self.accounts.of(&item.sender));
+        let room = self.room_label(room);
+        let name = self.accounts.of(&item.sender);
         let text = self.describe(&item.protection, content(item));
         let number = item.mid.map_or_else(String::new, |mid| format!("#{mid} "));
         let said = sanitize(&format!("{room}{number}{name}: {text}"));

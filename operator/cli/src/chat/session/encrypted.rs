@@ -63,7 +63,8 @@ impl Session<'_> {
         if keys.is_started || !self.has_peer() || !self.client.is_connected() {
             return;
         }
-        let (encryption, chat) = (&keys.encryption, self.peer_chat());
+        let encryption = &keys.encryption;
+        let chat = self.peer_chat();
         let start = async {
             if keys.is_required {
                 encryption.enable(&chat).await?;

@@ -9,7 +9,8 @@ use tim_app::Item;
 impl Session<'_> {
     /// Fills up with archived messages if the server has fewer than `count`.
     pub(super) async fn history(&self, count: u32) {
-        let (connection, chat) = (self.connection(), self.chat());
+        let connection = self.connection();
+        let chat = self.chat();
         let messages = match connection.history(&chat, count).await {
             Ok(messages) => messages,
             Err(error) => return self.note(&format!("history: {error}")),

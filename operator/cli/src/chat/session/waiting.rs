@@ -40,7 +40,8 @@ impl Session<'_> {
 
     /// Writes the lines to an account to disk.
     pub(super) fn keep_lines(&mut self, recipient: &str) {
-        let (chat, must_encrypt) = (Chat::Peer(recipient.to_owned()), self.requires_encryption());
+        let chat = Chat::Peer(recipient.to_owned());
+        let must_encrypt = self.requires_encryption();
         let new: Vec<KeptLine> = (self.transcript.unsent())
             .filter(|(to, line)| **to == chat && !self.keeping.contains_key(&line.id))
             .map(|(_, line)| KeptLine {

@@ -29,10 +29,8 @@ impl ForwardedListener {
         let target = KubernetesTarget::open(global).await?;
         let cluster = find_cluster(&target, cluster).await?;
         let listener = target.cluster(&cluster).await?.spec.listener(name);
-        let (client, local) = (
-            KubernetesTarget::connect(global, true).await?.client,
-            (Ipv4Addr::LOCALHOST, 0),
-        );
+        let client = KubernetesTarget::connect(global, true).await?.client;
+        let local = (Ipv4Addr::LOCALHOST, 0);
         let forward =
             Forward::start(client, &target.namespace, &cluster, listener.port, local.into()).await?;
         Ok(Self {

@@ -30,7 +30,8 @@ struct Created {
 }
 
 pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArguments) -> Outcome {
-    let (new, endpoint) = (&arguments.new, Endpoint::open(global, &arguments.admin).await?);
+    let new = &arguments.new;
+    let endpoint = Endpoint::open(global, &arguments.admin).await?;
     let password = match password::given(new.password_file.as_deref())? {
         None => password::prompt(terminal, "Password of the new account:").await?,
         given => given,

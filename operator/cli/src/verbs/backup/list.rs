@@ -102,7 +102,8 @@ impl ListedBackup {
     /// Converts an entry that `tim-node list-backups` prints.
     fn of_entry(entry: &Value) -> Self {
         let text = |value: &Value| value.as_str().map(str::to_owned);
-        let (manifest, reason) = (&entry["manifest"], text(&entry["problem"]));
+        let manifest = &entry["manifest"];
+        let reason = text(&entry["problem"]);
         let place = entry["place"].as_str().unwrap_or_default().trim_end_matches('/');
         let state = match (&reason, manifest.is_object()) {
             (Some(_), _) => BackupState::Unusable,
@@ -177,10 +178,8 @@ pub(super) async fn run(
     kubectl_plugin: bool,
     arguments: &BackupListArguments,
 ) -> Outcome {
-    let (place, is_kubernetes) = (
-        arguments.place.as_deref(),
-        means_kubernetes(global, kubectl_plugin),
-    );
+    let place = arguments.place.as_deref();
+    let is_kubernetes = means_kubernetes(global, kubectl_plugin);
     let mut backups: Vec<ListedBackup> = match place {
         Some(place) if !is_kubernetes || place.contains('/') => {
             let node = Node::new(terminal, "list-backups", ("--from", place), &arguments.s3)?;

@@ -44,11 +44,10 @@ async fn restore(
     arguments: &RestoreArguments,
     (source, loaded): (Source, Loaded),
 ) -> Outcome {
-    let (directory, name) = (
-        LocalDirectory::of(&parent_directory(global)),
-        loaded.cluster.name_any(),
-    );
-    let (folder, store) = (directory.cluster(&name), ObjectStore::new(directory.objects()));
+    let directory = LocalDirectory::of(&parent_directory(global));
+    let name = loaded.cluster.name_any();
+    let folder = directory.cluster(&name);
+    let store = ObjectStore::new(directory.objects());
     let node = Node::new(terminal, "restore", ("--from", &arguments.place), &arguments.s3)?;
     let keys = read_keys(arguments, &loaded.cluster, &folder)?;
     let _lock = lock(&folder, &name)?;

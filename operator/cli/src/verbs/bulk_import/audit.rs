@@ -121,7 +121,8 @@ pub(super) async fn surplus(sender: &Sender, spool: &Spool, tally: &mut Tally) -
 
 /// Records the numbers of the lines' messages, and 0 for each of their conversations.
 async fn locate(sender: &Sender, spool: &Spool, lines: &[Line]) -> Outcome<()> {
-    let (mut lookup, mut located) = (Lookup::default(), Vec::new());
+    let mut lookup = Lookup::default();
+    let mut located = Vec::new();
     for line in lines {
         if !matches!(line.kind, Kind::Account | Kind::Member | Kind::Read)
             && !line.subject.contains(UNRESOLVED)

@@ -34,7 +34,8 @@ mod tests {
     #[tokio::test]
     async fn only_files_inside_the_directory_are_found() {
         let outer = tempfile::tempdir().unwrap();
-        let (inner, secret) = (outer.path().join("export"), outer.path().join("secret"));
+        let inner = outer.path().join("export");
+        let secret = outer.path().join("secret");
         std::fs::create_dir(&inner).unwrap();
         std::fs::write(inner.join("photo"), "12345").unwrap();
         std::fs::write(&secret, "1").unwrap();

@@ -65,7 +65,8 @@ fn lines(mut input: Box<dyn Read + Send>) -> io::Result<Items> {
 }
 
 fn count_lines(path: &Path) -> io::Result<u64> {
-    let (mut input, mut count) = (BufReader::with_capacity(BUFFER_BYTES, File::open(path)?), 0);
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
+    let mut count = 0;
     while input.skip_until(b'\n')? > 0 {
         count += 1;
     }
@@ -216,7 +217,8 @@ pub(super) async fn open_all(terminal: &Terminal, arguments: &BulkImportArgument
     }
     let mut inputs = Vec::new();
     for path in &arguments.files {
-        let (path, options) = (path.clone(), options.clone());
+        let path = path.clone();
+        let options = options.clone();
         let opened = tokio::task::spawn_blocking(move || Input::of_file(&path, &options)).await;
         let (input, warnings) = opened.map_err(|error| Failure::unexpected(&error))??;
         for warning in warnings {

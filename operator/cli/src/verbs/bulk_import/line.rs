@@ -145,7 +145,8 @@ impl Key {
     pub(super) fn of(record: &Record, names: &Names) -> Self {
         let ([one, other], room) = record.subjects();
         let account = |id: Option<&Id>| id.map(|id| names.account(id));
-        let (one, other) = (account(one).unwrap_or_default(), account(other));
+        let one = account(one).unwrap_or_default();
+        let other = account(other);
         let room = room.map(|id| names.room(id));
         let subject = match other {
             Some(other) => format!("{}|{}", one.min(other), one.max(other)),

@@ -28,7 +28,8 @@ pub(super) struct Chunk {
 impl Chunk {
     /// Reads the items that follow number `after`. It blocks.
     pub(super) fn read(items: &mut Items, input: usize, after: i64) -> io::Result<Self> {
-        let (mut chunk, mut total) = (Self::default(), 0);
+        let mut chunk = Self::default();
+        let mut total = 0;
         for (number, item) in (after + 1..).zip(items.by_ref().take(CHUNK_ITEMS_MAX)) {
             let item = item?;
             let place = Place {
@@ -100,7 +101,8 @@ impl Loader<'_> {
         let read = |mut items: Items, after: i64| {
             tokio::task::spawn_blocking(move || (Chunk::read(&mut items, input, after), items))
         };
-        let (before, mut reading) = (self.count, read(items, self.count));
+        let before = self.count;
+        let mut reading = read(items, self.count);
         loop {
             let (chunk, items) = reading.await.map_err(|error| Failure::unexpected(&error))?;
             let Chunk { records, invalid } =

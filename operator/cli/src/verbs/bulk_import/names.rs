@@ -36,7 +36,8 @@ impl Names {
         if self.accounts.len() + self.rooms.len() > CACHED_MAX {
             *self = Self::default();
         }
-        let (mut all, mut open) = (Vec::new(), Lookup::default());
+        let mut all = Vec::new();
+        let mut open = Lookup::default();
         for record in records {
             let ([one, other], room) = record.subjects();
             add(&mut self.accounts, one, &mut open.accounts);

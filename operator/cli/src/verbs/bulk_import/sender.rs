@@ -249,7 +249,8 @@ impl Sender {
             let first = &lines[0];
             let is_held = self.has_lookup() && held.as_ref() == Some(&first.subject);
             let sent = self.batch(pass, lines, is_held).await.map_err(|reason| {
-                let (input, place) = (&pass.inputs[first.place.input].name, &first.place.text);
+                let input = &pass.inputs[first.place.input].name;
+                let place = &first.place.text;
                 stopped(format!("the batch with {input}, {place} has failed: {reason}"))
             })?;
             pass.progress.advance(lines.len());
@@ -306,7 +307,9 @@ impl Sender {
         lines: &[Line],
         mode: Mode,
     ) -> Result<BTreeMap<usize, String>, String> {
-        let (mut uploads, mut body, mut unusable) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let mut uploads = Vec::new();
+        let mut body = Vec::new();
+        let mut unusable = BTreeMap::new();
         for (index, line) in lines.iter().enumerate() {
             if let Some(upload) = line.upload() {
                 body.extend_from_slice(&upload.record);

@@ -123,7 +123,8 @@ pub(super) fn each_line(
     let mut statement = file.prepare(LINES)?;
     let mut rows = statement.query((after,))?;
     while let Some(row) = rows.next()? {
-        let (own, kind) = (place(row, 0)?, Kind::ALL[usize::from(row.get::<_, u8>(7)?)]);
+        let own = place(row, 0)?;
+        let kind = Kind::ALL[usize::from(row.get::<_, u8>(7)?)];
         // The first of two messages is a message in any case. Of two accounts, either may be the wrong person.
         let other = row.get::<_, Option<i64>>(3)?;
         let other = other.filter(|other| kind != Kind::Message || *other < own.number);

@@ -98,7 +98,8 @@ impl Tally {
     pub(super) fn add(&mut self, lines: &[Line], mode: Mode, sent: Sent) {
         // The comparison after an import does not repeat what that has reported.
         let is_first = mode == self.mode;
-        let (result, mut unusable) = (sent.result, sent.unusable);
+        let result = sent.result;
+        let mut unusable = sent.unusable;
         self.document.resumed += if sent.is_resumed { lines.len() as u64 } else { 0 };
         let mut undefined = self.defined.add(&result.assumptions, &result.definitions);
         let mut notes = BTreeMap::from_iter(result.notes.into_iter().map(|note| (note.line, note.reason)));
@@ -158,7 +159,8 @@ impl Tally {
             Kind::Read => "remove one",
             _ => "remove one, or rename it",
         };
-        let (input, kind) = (&self.inputs[other.input], Kind::NAMES[line.kind as usize]);
+        let input = &self.inputs[other.input];
+        let kind = Kind::NAMES[line.kind as usize];
         Some(format!(
             "{input}, {} has the same {kind} record with other values; {remedy}",
             other.text
@@ -191,7 +193,8 @@ impl Tally {
     }
 
     fn add_note(&mut self, place: &Place, reason: String) {
-        let (finding, count) = (self.finding(place, reason), self.document.notes.len());
+        let finding = self.finding(place, reason);
+        let count = self.document.notes.len();
         self.unprinted
             .extend((count < PRINTED_NOTES_MAX).then(|| format!("note: {finding}")));
         self.document

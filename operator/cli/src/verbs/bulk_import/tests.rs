@@ -19,7 +19,8 @@ async fn windows(rows: &[Value]) -> Vec<Window> {
     let text: String = rows.iter().map(|row| format!("{row}\n")).collect();
     let mut items: Items = Box::new(Lines::new(Box::new(std::io::Cursor::new(text))));
     let records = Chunk::read(&mut items, 0, 0).unwrap().records;
-    let (spool, mut names) = (Spool::new().unwrap(), Names::default());
+    let spool = Spool::new().unwrap();
+    let mut names = Names::default();
     let resolve = |ids: &[Id]| Vec::from_iter(ids.iter().map(|id| id.to_string().replace('"', "")));
     for lookup in names.lookups(records.iter().map(|read| &read.record)) {
         let result = LookupResult {
@@ -31,7 +32,8 @@ async fn windows(rows: &[Value]) -> Vec<Window> {
     }
     spool.add(records, &names).await.unwrap();
     assert_eq!(spool.sort(true).await.unwrap(), rows.len() as u64);
-    let (mut all, mut window) = (Vec::new(), Window::read(&spool, 0).await.unwrap());
+    let mut all = Vec::new();
+    let mut window = Window::read(&spool, 0).await.unwrap();
     while let Some(end) = window.end() {
         all.push(std::mem::replace(
             &mut window,
@@ -48,7 +50,8 @@ fn lines(windows: &[Window]) -> impl Iterator<Item = &Line> {
 /// Returns 30 messages in each of three conversations, with ties and mixed spellings. Their files fill a batch after 20.
 fn history() -> Vec<Value> {
     let message = |id: i64| {
-        let (name, peer) = (json!({"name": "a"}), json!(format!("p{}", id % 3)));
+        let name = json!({"name": "a"});
+        let peer = json!(format!("p{}", id % 3));
         let (from, to) = if id % 2 == 0 {
             (name, peer)
         } else {
@@ -142,10 +145,8 @@ async fn refused_message_holds_only_its_conversation() {
 
 #[tokio::test]
 async fn checkpoint_has_only_complete_and_unchanged_batches() {
-    let (directory, batches) = (
-        tempfile::tempdir().unwrap(),
-        windows(&history()).await.remove(0).batches,
-    );
+    let directory = tempfile::tempdir().unwrap();
+    let batches = windows(&history()).await.remove(0).batches;
     let path = directory.path().join("checkpoint");
     let open = || Checkpoint::open(path.clone()).unwrap();
     let result = |outcome| BatchResult {

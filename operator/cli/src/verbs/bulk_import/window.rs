@@ -88,7 +88,8 @@ impl Window {
     pub(super) fn lanes(&self) -> (&[Vec<Line>], &[Vec<Line>]) {
         let count = self.batches.len();
         let is_boundary = |index: &usize| {
-            let (last, first) = (self.batches[index - 1].last(), &self.batches[*index][0]);
+            let last = self.batches[index - 1].last();
+            let first = &self.batches[*index][0];
             first.kind == Kind::Message && last.is_some_and(|last| last.subject != first.subject)
         };
         let middle = (1..count)

@@ -18,7 +18,8 @@ const TEST_SERVER: &str = "https://198.18.0.1:6443";
 ///
 /// A local address alone is not enough, because it may be a tunnel to production.
 pub(super) fn of(entry: &Value, checkout: &Path) -> Option<Vec<String>> {
-    let (name, server) = (entry["name"].as_str()?, entry["cluster"]["server"].as_str()?);
+    let name = entry["name"].as_str()?;
+    let server = entry["cluster"]["server"].as_str()?;
     let words = |words: &[&str]| Some(words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>());
     let mut extensions = entry["cluster"]["extensions"].as_array().into_iter().flatten();
     if extensions.any(|named| named["extension"]["provider"] == "minikube.sigs.k8s.io") {

@@ -14,8 +14,10 @@ use crate::terminal::Terminal;
 /// The namespace belongs to another installation, the deletion is not confirmed, or a tool fails.
 pub async fn down(terminal: &Terminal, global: &Global, arguments: &DownArguments) -> Outcome {
     let site = Site::select(terminal, global).await?;
-    let (namespace, timeout) = (site.namespace.as_str(), site.timeout());
-    let (has_namespace, crds) = (site.has_namespace().await?, site.owner_of_crds().await?);
+    let namespace = site.namespace.as_str();
+    let timeout = site.timeout();
+    let has_namespace = site.has_namespace().await?;
+    let crds = site.owner_of_crds().await?;
     if !has_namespace && crds != Owner::Demo {
         terminal.result(format!("{namespace}: not installed"));
         return Ok(Exit::Done);

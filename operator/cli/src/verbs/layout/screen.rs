@@ -53,10 +53,12 @@ pub(super) fn lines(document: &LayoutDocument) -> Vec<String> {
 }
 
 pub(super) fn moves(plan: &BalancePlan) -> Vec<String> {
-    let (size, duration) = (with_unit(plan.bytes), long_duration(plan.seconds));
+    let size = with_unit(plan.bytes);
+    let duration = long_duration(plan.seconds);
     let mut lines = vec![format!("{} moves about {size} in about {duration}:", plan.id)];
     lines.extend(plan.moves.iter().map(|one| {
-        let (size, last) = (with_unit(one.bytes), one.until.saturating_sub(1));
+        let size = with_unit(one.bytes);
+        let last = one.until.saturating_sub(1);
         format!(
             "  {} → {}  slots {}–{last}  {size}",
             one.source, one.target, one.from

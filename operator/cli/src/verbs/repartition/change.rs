@@ -81,7 +81,8 @@ impl Change {
     /// Refuses the change unless the phase and the spec allow it.
     pub(super) fn check(self, object: &TimRepartition, invocation: &Invocation) -> Outcome<()> {
         let subject = Subject { object, invocation };
-        let (spec, phase) = (&object.spec, phase(object));
+        let spec = &object.spec;
+        let phase = phase(object);
         let cancelling = phase == Phase::Canceling || (spec.cancel && !is_past_cutover(phase));
         let rolling_back = phase == Phase::RollingBack
             || (phase == Phase::Switched && spec.rollback.is_some_and(|rollback| rollback.requested));
@@ -173,7 +174,8 @@ impl Subject<'_> {
     }
 
     fn refuse(&self, cause: &'static Cause, state: &str) -> Failure {
-        let (name, phase) = (self.object.name_any(), phase(self.object).as_str());
+        let name = self.object.name_any();
+        let phase = phase(self.object).as_str();
         Failure::new(cause, format!("{name} {state} (phase {phase})")).exit(Exit::Refused)
     }
 
@@ -196,7 +198,8 @@ impl Subject<'_> {
         else {
             return "once it has completed, move the range back".to_owned();
         };
-        let (slot, source) = (range.from, &range.source);
+        let slot = range.from;
+        let source = &range.source;
         let arguments = match &spec.operation {
             operation if operation.split.is_some() => format!("merge {cluster} --from {slot}"),
             operation if operation.merge.is_some() => format!("split {cluster} --at {slot} --to {source}"),

@@ -154,7 +154,8 @@ pub(super) fn awaits_approval(object: &TimRepartition) -> bool {
 }
 
 fn next_steps(object: &TimRepartition, invocation: &Invocation) -> Vec<NextStep> {
-    let (spec, phase) = (&object.spec, phase(object));
+    let spec = &object.spec;
+    let phase = phase(object);
     let steps: &[(&str, &str)] = if phase.is_final() {
         let halts_layout =
             phase != Phase::Completed && !was_interrupted(object) && step_number(object).is_some();
@@ -175,7 +176,8 @@ fn next_steps(object: &TimRepartition, invocation: &Invocation) -> Vec<NextStep>
     } else {
         &[("to follow its progress", "status")]
     };
-    let (cluster, name) = (&spec.cluster_ref.name, object.name_any());
+    let cluster = &spec.cluster_ref.name;
+    let name = object.name_any();
     let wait = if phase.is_final() { "" } else { " --wait" };
     let step = |(description, action): &(&str, &str)| NextStep {
         description: (*description).to_owned(),

@@ -72,7 +72,8 @@ pub(super) fn next_steps(steps: &[NextStep]) -> Vec<String> {
 
 /// The line that `--wait` redraws on a terminal.
 pub(super) fn progress_line(document: &RepartitionDocument) -> String {
-    let (phase, progress) = (&document.phase, &document.progress);
+    let phase = &document.phase;
+    let progress = &document.progress;
     if progress.percent < 0 {
         return phase.clone();
     }

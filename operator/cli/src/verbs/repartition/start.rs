@@ -47,7 +47,8 @@ impl Context<'_> {
     async fn observe(&self, cluster: &str) -> Outcome<Observation> {
         let cluster = find_cluster(self.target, Some(cluster)).await?;
         self.terminal.message(self.target.describe(&cluster));
-        let (begun, limit) = (Instant::now(), self.timeout.unwrap_or(MAP_WAIT_MAX));
+        let begun = Instant::now();
+        let limit = self.timeout.unwrap_or(MAP_WAIT_MAX);
         let mut observed = self.target.observe(&cluster).await?;
         while observed.newest_map().is_none()
             && observed.nodes.iter().any(|node| node.present)

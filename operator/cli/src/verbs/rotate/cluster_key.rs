@@ -114,10 +114,8 @@ impl Rotation {
             name: network,
             verifier: &Ed25519,
         };
-        let (root, now_ms) = (
-            Ed25519Key::from_seed(&root),
-            jiff::Timestamp::now().as_millisecond(),
-        );
+        let root = Ed25519Key::from_seed(&root);
+        let now_ms = jiff::Timestamp::now().as_millisecond();
         let file = old.rotate(network, &root, &seed, now_ms.unsigned_abs());
         let file = file.map_err(|error| key_failure(name, error))?;
 

@@ -109,7 +109,9 @@ async fn erase(
     arguments: &TenantEraseArguments,
     stall_max: Duration,
 ) -> Outcome<Summary> {
-    let (mut shown, mut changed, mut polled) = (None, Instant::now(), Instant::now());
+    let mut shown = None;
+    let mut changed = Instant::now();
+    let mut polled = Instant::now();
     loop {
         let is_idle = step(terminal, endpoint, &arguments.domain, false).await? == 0;
         if !is_idle && polled.elapsed() < POLL_INTERVAL {

@@ -75,10 +75,8 @@ pub(super) async fn run(
     endpoint: &Endpoint,
     arguments: &TenantExportArguments,
 ) -> Outcome {
-    let (name, summary) = (
-        domain(&arguments.domain),
-        Summary::fetch(terminal, endpoint, &arguments.domain).await?,
-    );
+    let name = domain(&arguments.domain);
+    let summary = Summary::fetch(terminal, endpoint, &arguments.domain).await?;
     if summary.accounts + summary.bots == 0 {
         return Err(Failure::usage(format!("tenant {name} has no accounts"))
             .remedy("tim accounts list shows the domains"));
@@ -218,7 +216,8 @@ impl Export<'_> {
     }
 
     async fn download(&self, line: &Line, mut file: File) -> Outcome<()> {
-        let (is_direct, mut written) = (line.to.is_some(), 0_usize);
+        let is_direct = line.to.is_some();
+        let mut written = 0_usize;
         loop {
             let offset = written.to_string();
             let query = [

@@ -83,7 +83,8 @@ impl ExportDirectory {
         File::open(self.path.join(FILES))?.sync_all()?;
         self.records.write_all(lines.as_bytes())?;
         self.records.sync_data()?;
-        let (bytes, temporary) = (self.records.metadata()?.len(), self.path.join("checkpoint.new"));
+        let bytes = self.records.metadata()?.len();
+        let temporary = self.path.join("checkpoint.new");
         let mut file = File::create(&temporary)?;
         file.write_all(&serde_json::to_vec(&Checkpoint { bytes, state })?)?;
         file.sync_data()?;

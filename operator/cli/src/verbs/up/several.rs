@@ -131,7 +131,8 @@ impl Group<'_> {
     /// Prints the supervisors' output until all have exited or, with `--detach`, until all are ready.
     async fn follow(&mut self, mut stopping: watch::Receiver<Stop>, limit: Duration) -> Outcome {
         let deadline = Instant::now() + limit;
-        let (mut outcome, mut is_starting) = (Ok(Exit::Done), true);
+        let mut outcome = Ok(Exit::Done);
+        let mut is_starting = true;
         let mut connect_deadline = None;
         while !self.members.is_empty() {
             for (name, was_ready, ended) in self.poll() {

@@ -54,7 +54,8 @@ impl Servers {
         write("secret", Seaweed::SECRET_KEY);
         let databases = ["d0", "d1"].map(|name| {
             let proxy = Proxy::start(self.postgres.port()).unwrap();
-            let (port, database) = (proxy.port(), self.postgres.create_database().unwrap());
+            let port = proxy.port();
+            let database = self.postgres.create_database().unwrap();
             let secret = serde_json::json!({
                 "apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("chat-{name}")},
                 "stringData": {"dsn": format!("postgres://postgres@127.0.0.1:{port}/{database}")},
@@ -75,7 +76,8 @@ impl Servers {
 impl Site {
     /// Returns the place and flags for the backup `name`.
     fn s3(&self, name: &str) -> String {
-        let (bucket, port) = (Seaweed::BUCKET, self.bucket.port());
+        let bucket = Seaweed::BUCKET;
+        let port = self.bucket.port();
         format!(
             "s3://{bucket}/{name} --s3-endpoint http://127.0.0.1:{port} --s3-region us-east-1 \
              --s3-access-key-id-file id --s3-secret-access-key-file secret"
@@ -166,13 +168,13 @@ pub(super) fn send_attachment(url: &str, is_new: bool) -> i64 {
 fn killed_backup_is_complete_or_can_be_repeated_and_chat_continues() {
     let servers = Servers::start();
     let site = servers.site();
-    let (place, key, url) = (&site.place, site.key(), site.up());
+    let place = &site.place;
+    let key = site.key();
+    let url = site.up();
     send_attachment(&url, true);
     let probe = Probe::start(&[url]);
-    let (backup, verify) = (
-        |name| format!("backup --to {}", site.s3(name)),
-        |name| format!("backup verify {} {key}", site.s3(name)),
-    );
+    let backup = |name| format!("backup --to {}", site.s3(name));
+    let verify = |name| format!("backup verify {} {key}", site.s3(name));
     for phase in [
         (To::LastDatabase, PAUSE),
         // Reads rows. The running node does not use this table.

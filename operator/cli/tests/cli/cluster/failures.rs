@@ -27,10 +27,8 @@ fn killed_node_restarts_and_chat_continues() {
         .iter()
         .max_by_key(|node| node["sessions"].as_u64())
         .unwrap();
-    let (name, pid) = (
-        victim["name"].as_str().unwrap().to_owned(),
-        victim["pid"].as_u64().unwrap(),
-    );
+    let name = victim["name"].as_str().unwrap().to_owned();
+    let pid = victim["pid"].as_u64().unwrap();
     kill("-KILL", pid);
     for number in 0..20 {
         bob.type_line(&format!("line {number}"));
@@ -218,10 +216,8 @@ fn full_recovery_line_reports_losses_counted_by_bench() {
         .iter()
         .max_by_key(|node| node["sessions"].as_u64())
         .unwrap();
-    let (name, sessions) = (
-        victim["name"].as_str().unwrap(),
-        victim["sessions"].as_u64().unwrap(),
-    );
+    let name = victim["name"].as_str().unwrap();
+    let sessions = victim["sessions"].as_u64().unwrap();
     kill("-KILL", victim["pid"].as_u64().unwrap());
     place.await_status("serving again", |status| {
         let mut nodes = status["nodes"].as_array().unwrap().iter();

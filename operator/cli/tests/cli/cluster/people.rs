@@ -162,7 +162,8 @@ fn the_password_is_asked_for_and_not_shown(place: &Place) {
     drop(command);
     let mut ours = File::from(terminal.master);
     let shown = Arc::new(Mutex::new(String::new()));
-    let (mut reader, seen) = (ours.try_clone().unwrap(), Arc::clone(&shown));
+    let mut reader = ours.try_clone().unwrap();
+    let seen = Arc::clone(&shown);
     std::thread::spawn(move || {
         let mut bytes = [0; 4096];
         // Reading a pty fails once its other end is closed.

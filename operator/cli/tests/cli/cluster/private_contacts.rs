@@ -72,8 +72,8 @@ impl MailboxHost for LastWeek {
 }
 
 async fn expired_invitation(url: String) -> String {
-    let (server, credentials): (Server, _) =
-        (url.parse().unwrap(), Credentials::password("dave", "secret", ""));
+    let server: Server = url.parse().unwrap();
+    let credentials = Credentials::password("dave", "secret", "");
     let account = tim_client::register(&server, &credentials, Encoding::Json)
         .await
         .unwrap();

@@ -148,7 +148,8 @@ impl Place {
                 panic!("tim {arguments:?} never ends\n{}\n{}", printed(), self.logs());
             }
         }
-        let (status, [stdout, stderr]) = (child.wait().unwrap(), read());
+        let status = child.wait().unwrap();
+        let [stdout, stderr] = read();
         Output {
             status,
             stdout,

@@ -37,7 +37,9 @@ impl Probe {
         let server = Server::at(urls.iter().map(|url| url.parse::<Address>().unwrap()));
         let (attempts, stop): (Arc<Mutex<_>>, Arc<AtomicBool>) = Default::default();
         let quiet = Arc::new(tokio::sync::Mutex::new(false));
-        let (kept, stopped, silent) = (Arc::clone(&attempts), Arc::clone(&stop), Arc::clone(&quiet));
+        let kept = Arc::clone(&attempts);
+        let stopped = Arc::clone(&stop);
+        let silent = Arc::clone(&quiet);
         let sender = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()

@@ -26,7 +26,8 @@ impl Extracted {
         let place = Place::empty();
         let facts = fixture::extract(release, archive, place.folder.path()).unwrap();
         let root = place.folder.path().join(".tim");
-        let (mut moved, mut former_ports) = (HashMap::new(), Vec::new());
+        let mut moved = HashMap::new();
+        let mut former_ports = Vec::new();
         let mut relocate = |ports: &mut Value| {
             for (listener, port) in ports.as_object_mut().unwrap() {
                 let Some(former) = port.as_u64() else { continue };

@@ -42,7 +42,8 @@ pub(super) async fn check(url: &str, facts: &Facts) {
     assert_eq!(texts(&judy.pins(&direct).await.unwrap()), ["streamed whole"]);
     let history = judy.history_page(&direct, None, 50).await.unwrap().messages;
     assert_eq!(texts(&history), ["notes", "streamed in part", "streamed whole"]);
-    let (notes, mut content) = (history[0].message.mid.unwrap(), Vec::new());
+    let notes = history[0].message.mid.unwrap();
+    let mut content = Vec::new();
     Box::pin(judy.download(&direct, notes, .., &mut content))
         .await
         .unwrap();

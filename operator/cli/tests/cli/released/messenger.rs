@@ -48,7 +48,8 @@ pub(super) async fn check(url: &str, facts: &HashMap<String, String>) {
 
     let mut list = ConversationList::default();
     heidi.sync_conversations(&mut list).await.unwrap();
-    let (pinned, room) = (&list.items()[0], &list.items()[1]);
+    let pinned = &list.items()[0];
+    let room = &list.items()[1];
     assert_eq!((pinned.pinned, pinned.read_mid), (true, Some(map)));
     assert!(
         room.history_hidden == Some(true) && room.muted_until.is_some(),

@@ -131,7 +131,8 @@ impl<'a> Measured<'a> {
     /// Reports a database that `layout` would grow beyond its capacity.
     pub(super) fn overfull(&self, map: &[Range], layout: &[Range]) -> Option<Report> {
         self.spec.databases.iter().find_map(|database| {
-            let (name, stated) = (&database.name, database.capacity.as_ref()?);
+            let name = &database.name;
+            let stated = database.capacity.as_ref()?;
             let limit = capacity(self.spec, name)?.max(self.bytes().of(map, name) + BYTES_IGNORED);
             let detail = format!("databases: the plan would fill \"{name}\" beyond its capacity of {stated}");
             (self.bytes().of(layout, name) > limit).then(|| Report::new(&OVER_CAPACITY, detail))

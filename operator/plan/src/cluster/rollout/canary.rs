@@ -129,7 +129,9 @@ fn lasting_cause(observed: &Observed, code: &str) -> Option<String> {
 /// Sums over all nodes, because a canary that fails as a conversation's home fails the messages of other nodes' clients.
 /// Returns `None` unless every node has responded.
 fn totals(observed: &Observed) -> Option<MessageTotals> {
-    let (mut processes, mut stored, mut failed) = (Vec::new(), 0_u64, 0_u64);
+    let mut processes = Vec::new();
+    let mut stored = 0_u64;
+    let mut failed = 0_u64;
     for node in &observed.nodes {
         let report = node.report.as_ref()?;
         processes.push(process(node));

@@ -36,7 +36,8 @@ pub(super) fn of(observed: &Observed, before: &[DataCenterStatus]) -> Vec<DataCe
 /// Returns the condition, or `None` for a cluster without `spec.dataCenter`.
 pub(super) fn in_sync(observed: &Observed) -> Option<ConditionUpdate> {
     let peers = observed.cluster.spec.data_center.as_ref()?.peers();
-    let (mut lagging, mut unreported) = (Vec::new(), false);
+    let mut lagging = Vec::new();
+    let mut unreported = false;
     for peer in peers.filter(|peer| !peer.retired) {
         match state(observed, peer) {
             None => unreported = true,

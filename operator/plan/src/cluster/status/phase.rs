@@ -63,7 +63,8 @@ pub(super) fn of(picture: &StatusInputs<'_>) -> (ClusterPhase, String) {
 }
 
 fn under_way(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
-    let (observed, intent) = (picture.observed, picture.intent);
+    let observed = picture.observed;
+    let intent = picture.intent;
     if let Some(reason) = scaling_in(picture) {
         return Some((ClusterPhase::ScalingIn, reason));
     }
@@ -110,7 +111,8 @@ fn under_way(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
 
 /// Returns the phase while nodes start for a planned reason. One that restarts by itself leaves the cluster degraded.
 fn starting(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
-    let (observed, intent) = (picture.observed, picture.intent);
+    let observed = picture.observed;
+    let intent = picture.intent;
     let before = observed.cluster.status.as_ref();
     let stalled = picture.problems.iter().any(|problem| problem.stalls);
     let missing = !stalled && !facts::missing_ordinals(observed, intent).is_empty();
@@ -130,7 +132,9 @@ fn starting(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
 }
 
 fn scaling_in(picture: &StatusInputs<'_>) -> Option<String> {
-    let (observed, intent, work) = (picture.observed, picture.intent, picture.work);
+    let observed = picture.observed;
+    let intent = picture.intent;
+    let work = picture.work;
     let kept = facts::kept_ordinals(observed);
     // A node whose ordinal is already gone stops before the next one is drained.
     let highest = observed

@@ -64,8 +64,10 @@ fn the_restore_and_the_node_each_read_their_own_bucket() {
     let mut cluster = restoring().cluster;
     let overlay = json!({"spec": {"initContainers": [{"name": "proxy"}], "containers": [{"name": "node", "envFrom": [{"prefix": "A"}]}]}});
     cluster.spec.pod.overlay = serde_json::from_value(overlay).unwrap();
-    let (objects, pod) = (desired(&cluster, "tim:1", &BTreeMap::new()), pod(&cluster));
-    let (restore, node) = (&pod["initContainers"][1], &pod["containers"][0]);
+    let objects = desired(&cluster, "tim:1", &BTreeMap::new());
+    let pod = pod(&cluster);
+    let restore = &pod["initContainers"][1];
+    let node = &pod["containers"][0];
     let start = json!(restore["args"].as_array().unwrap()[..5]);
     assert_eq!(
         start,

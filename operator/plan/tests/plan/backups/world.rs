@@ -370,7 +370,8 @@ impl World {
             return refusal("TIM-S152");
         }
         let ordinal: usize = request.node.strip_prefix("chat-").unwrap().parse().unwrap();
-        let (jobs, name) = (&mut self.nodes[ordinal].jobs, &request.backup_name);
+        let jobs = &mut self.nodes[ordinal].jobs;
+        let name = &request.backup_name;
         let job = jobs.get(name).map(|(phase, _)| *phase);
         match request.call {
             Call::Start if self.bucket.contains_key(name) || job == Some(NodePhase::Running) => {}

@@ -42,10 +42,8 @@ fn failing_requests_degrade_the_cluster_and_delay_no_update_or_scaling() {
             spec.replicas = replicas;
         });
         for _ in 0..100 {
-            let (healthy, failing) = (
-                plan(&model.observed()),
-                plan(&with_failing_logins(model.observed())),
-            );
+            let healthy = plan(&model.observed());
+            let failing = plan(&with_failing_logins(model.observed()));
             assert_eq!(failing.actions, healthy.actions);
             assert_eq!(failing.status.rollout, healthy.status.rollout);
             model.run(1);

@@ -91,7 +91,8 @@ fn unconfirmed_rewind_is_reported_until_the_spec_names_its_epoch() {
     latest.repaired = true;
     latest.state = "unconfirmed".into();
     latest.n_lost_accounts = Some(7);
-    let (epoch, via) = (latest.epoch, observed.nodes[0].name.clone());
+    let epoch = latest.epoch;
+    let via = observed.nodes[0].name.clone();
     let mut later = observed.clone();
     later.now += SignedDuration::from_hours(48);
     let message = planned_condition(&later, "DataIntact");

@@ -415,7 +415,8 @@ impl World {
     }
 
     fn observe_keys(&self, observed: &mut Observed) {
-        let (cluster, keys) = (&self.model.cluster, &mut observed.secrets);
+        let cluster = &self.model.cluster;
+        let keys = &mut observed.secrets;
         let typed = |name: &str| {
             let data = self
                 .secrets

@@ -516,7 +516,8 @@ impl Model {
         let Some(node) = self.node(uid) else { return };
         node.draining = true;
         node.asked = true;
-        let (name, stuck) = (name(node.ordinal), node.stuck);
+        let name = name(node.ordinal);
+        let stuck = node.stuck;
         if leave && !stuck && self.voters.len() > 1 {
             self.voters.remove(&name);
         }

@@ -29,7 +29,9 @@ fn deliver_file(
     name: String,
 ) -> Result<Item> {
     deliver(state, id, mid, text)?;
-    let (mut item, media_type, size) = (state.messages(id).get(mid)?.unwrap(), String::new(), 0);
+    let mut item = state.messages(id).get(mid)?.unwrap();
+    let media_type = String::new();
+    let size = 0;
     item.attachment = Some(Attachment {
         name,
         media_type,
@@ -42,7 +44,8 @@ fn deliver_file(
 async fn search_follows_the_shared_vectors() {
     let vectors: Vec<(String, String, Option<String>, bool)> =
         serde_json::from_str(include_str!("../../../../vectors/search.json")).unwrap();
-    let (directory, stored) = (TempDir::new().unwrap(), vectors.clone());
+    let directory = TempDir::new().unwrap();
+    let stored = vectors.clone();
     let config = config(directory.path());
     let fill = |state: &mut State| {
         (0..).zip(stored).try_for_each(|(number, (_, text, name, _))| {
@@ -62,13 +65,12 @@ async fn search_equals_a_scan_after_random_changes() {
     let directory = TempDir::new().unwrap();
     let config = config(directory.path());
     let change = |state: &mut State| {
-        let (mut random, mut texts) = (rand_chacha::ChaCha8Rng::seed_from_u64(1), BTreeMap::new());
+        let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(1);
+        let mut texts = BTreeMap::new();
         for _ in 0..400 {
             let mid = random.random_range(1..200);
-            let (id, text) = (
-                room(mid % 2),
-                format!("w{}\n{}", random.random_range(0..3), "x".repeat(900)),
-            );
+            let id = room(mid % 2);
+            let text = format!("w{}\n{}", random.random_range(0..3), "x".repeat(900));
             if random.random_bool(0.05) {
                 state.messages(&id).remove(mid..=mid + 30)?;
                 texts.retain(|other, _| other % 2 != mid % 2 || !(mid..=mid + 30).contains(other));
@@ -103,7 +105,8 @@ async fn search_equals_a_scan_after_random_changes() {
 #[tokio::test]
 async fn files_are_encrypted_and_leave_with_their_message_or_at_the_limit() {
     let directory = TempDir::new().unwrap();
-    let (config, source) = (config(directory.path()), directory.path().join("source"));
+    let config = config(directory.path());
+    let source = directory.path().join("source");
     fs::write(&source, "secret file").unwrap();
     fill(&config, 0, 0).await;
     let shared = shared(&config);
@@ -129,10 +132,8 @@ async fn files_are_encrypted_and_leave_with_their_message_or_at_the_limit() {
     shared.close().await;
 
     let messenger = Messenger::open(config.clone()).await.unwrap();
-    let (timeline, path) = (
-        messenger.timeline(room(0)).await.unwrap(),
-        format!("{}.copy", source.display()),
-    );
+    let timeline = messenger.timeline(room(0)).await.unwrap();
+    let path = format!("{}.copy", source.display());
     timeline.download(4, path.clone()).await.unwrap();
     assert_eq!(fs::read(&path).unwrap(), b"secret file");
     let file = Some(OutgoingFile {
@@ -202,7 +203,8 @@ async fn stored_events_cover_a_message_from_history_once_and_report_an_overflow(
     let before_restart = |state: &mut State| {
         state.options.durable_events = true;
         state.events.push(Event::Rewind);
-        let (mid, is_hidden) = (1, false);
+        let mid = 1;
+        let is_hidden = false;
         let item = Item {
             sender: "secret-sender".into(),
             id: mid,

@@ -141,7 +141,8 @@ impl<H: MailboxHost> Device<H> {
             deleted,
             ..inbox.clone()
         });
-        let (is_current, is_unused) = (pairing.is_current(inbox), pairing.peer.is_none());
+        let is_current = pairing.is_current(inbox);
+        let is_unused = pairing.peer.is_none();
         self.conversation(contact).unused = is_unused;
         if is_current && self.active_pairing(contact).is_ok() {
             self.replace_inbox(contact).await?;
@@ -218,11 +219,10 @@ impl<H: MailboxHost> Device<H> {
         if peer.master != envelope.signer.master {
             return Ok(());
         }
-        let (side, retired) = (
-            other_side(pairing.side()),
-            peer.removed.contains(&envelope.signer.device),
-        );
-        let (now_ms, stamp) = (self.host.now_ms(), self.stamp(pairing));
+        let side = other_side(pairing.side());
+        let retired = peer.removed.contains(&envelope.signer.device);
+        let now_ms = self.host.now_ms();
+        let stamp = self.stamp(pairing);
         let conversation = self.conversation(contact);
         // Confirming a future card would suppress it.
         if !retired && envelope.knows <= stamp {
@@ -299,7 +299,8 @@ impl<H: MailboxHost> Device<H> {
         {
             pairing.add_peer(&peer);
         }
-        let (has_changed, has_ended) = (*pairing != before, pairing.ended);
+        let has_changed = *pairing != before;
+        let has_ended = pairing.ended;
         if has_changed && has_ended {
             self.conversation(contact).upload_by(0);
         } else if has_changed {

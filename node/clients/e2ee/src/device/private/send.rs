@@ -107,7 +107,8 @@ impl<H: MailboxHost> Device<H> {
         let Some(inbox) = pairing.inboxes.iter().find(|inbox| inbox.id == pairing.pair) else {
             return Ok(());
         };
-        let (card, outbox) = (sides.card(None), inbox.outbox());
+        let card = sides.card(None);
+        let outbox = inbox.outbox();
         let result = (self.put(&card, identity.reader, &outbox, Some(inbox.first_writer()))).await;
         if !has_failed(&result, &INVITATION_CLOSED) {
             return result;
@@ -121,7 +122,8 @@ impl<H: MailboxHost> Device<H> {
 
     async fn deliver(&mut self, sides: &Sides) -> Result<(), Error> {
         let Sides { pairing, peer, .. } = sides;
-        let (contact, stamp) = (pairing.id.as_str(), self.stamp(pairing));
+        let contact = pairing.id.as_str();
+        let stamp = self.stamp(pairing);
         if !self.conversation(contact).is_reachable(pairing) {
             return Ok(());
         }
@@ -176,11 +178,13 @@ impl<H: MailboxHost> Device<H> {
     }
 
     async fn copy(&mut self, sides: &Sides) -> Result<(), Error> {
-        let (contact, reader) = (sides.pairing.id.as_str(), sides.identity.reader);
+        let contact = sides.pairing.id.as_str();
+        let reader = sides.identity.reader;
         let outbox = sides.inbox.outbox();
         loop {
             let conversation = self.conversation(contact);
-            let (next, read) = (conversation.uncopied.first(), conversation.read);
+            let next = conversation.uncopied.first();
+            let read = conversation.read;
             if next.is_none() && read <= conversation.read_copied {
                 return Ok(());
             }

@@ -73,7 +73,8 @@ impl<H: MailboxHost> Device<H> {
     ///
     /// After a transient error the contact may be listed as accepting. Polling or repeating the call finishes it.
     pub async fn private_accept(&mut self, invitation: &str, name: &str) -> Result<String, Error> {
-        let (offer, name) = (Offer::parse(invitation)?, checked_name(name)?);
+        let offer = Offer::parse(invitation)?;
+        let name = checked_name(name)?;
         let identity = self.read_identity().await?;
         if offer.signer.master == identity.signer.master {
             return Err(Error::OwnInvitation);
@@ -243,7 +244,8 @@ impl<H: MailboxHost> Device<H> {
 
     /// Gets tokens long before their use, so that the time of the request says little about the mailbox.
     pub(super) async fn stock_tokens(&mut self) -> Result<(), Error> {
-        let (url, period) = (self.host.url(), self.host.now_ms() / TOKEN_PERIOD_MS);
+        let url = self.host.url();
+        let period = self.host.now_ms() / TOKEN_PERIOD_MS;
         let spares = &mut self.state.private.spares;
         spares.retain(|spare| spare.url == url && spare.issued_ms / TOKEN_PERIOD_MS == period);
         if spares.len() < TOKENS_PER_REQUEST {

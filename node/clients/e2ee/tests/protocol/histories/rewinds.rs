@@ -210,7 +210,8 @@ impl World {
     fn add_device(&mut self, account: usize) {
         self.note_fork(account, [None; 2]);
         self.devices_added += 1;
-        let (id, key) = (self.devices_added.to_string(), &self.phones[account][0].user.key);
+        let id = self.devices_added.to_string();
+        let key = &self.phones[account][0].user.key;
         let mut user = User::logged_in(&self.server, IDS[account], tim_e2ee::State::new(&id), key.clone());
         if run(user.device.add_device(&user.key, &id)).is_ok() {
             let is_told = true;

@@ -234,7 +234,8 @@ fn late_card_of_another_identity_does_not_end_the_contact() {
 #[test]
 fn invitation_survives_a_data_centre_that_lacks_its_mailbox() {
     let network = Network::new();
-    let (mut alice, mut bob) = (Phone::new(&network, "ALICE", 0), Phone::new(&network, "BOB", 1));
+    let mut alice = Phone::new(&network, "ALICE", 0);
+    let mut bob = Phone::new(&network, "BOB", 1);
     let invitation = run(alice.device.private_invite("")).unwrap();
     network.advance(2 * DAY_MS);
     let mailboxes = std::mem::take(&mut network.cluster(0).mailboxes);
@@ -423,7 +424,8 @@ fn removed_device_cannot_read_edit_or_redirect_and_a_move_locks_it_out() {
     let mut lost = bob.add_device("lost");
     let first = bob.send(&to_alice, "before");
     lost.poll(&to_alice);
-    let (mut thief, old_keys) = (lost.steal(), network.server.data().keys.clone());
+    let mut thief = lost.steal();
+    let old_keys = network.server.data().keys.clone();
     run(bob.device.remove_device(&bob.key, "lost")).unwrap();
     bob.work();
     alice.send(&to_bob, "after");
@@ -605,7 +607,8 @@ fn forge(network: &Network, phone: &Phone, record: &Value, mut envelope: Value) 
         .find_map(|value| text(value).strip_prefix("tim.private.v1 "))
         .unwrap();
     let contact: Value = serde_json::from_str(contact).unwrap();
-    let (reader, outbox) = (&contact["peer"]["reader"], &contact["peer"]["outbox"]);
+    let reader = &contact["peer"]["reader"];
+    let outbox = &contact["peer"]["outbox"];
     let record: Value = serde_json::from_slice(&decode(record)[64..]).unwrap();
     let listed = items(&record["devices"]).last().unwrap();
     envelope["signer"] =
@@ -628,10 +631,8 @@ fn forge(network: &Network, phone: &Phone, record: &Value, mut envelope: Value) 
     ]
     .concat();
     padded.resize(4_096 - 40, 0);
-    let (id, seal) = (
-        base64_decode(text(&outbox["id"])).unwrap(),
-        base64_decode(text(&outbox["seal"])).unwrap(),
-    );
+    let id = base64_decode(text(&outbox["id"])).unwrap();
+    let seal = base64_decode(text(&outbox["seal"])).unwrap();
     let aad = [b"tim.e2ee.v1 seal\0".as_slice(), &id].concat();
     let cipher = XChaCha20Poly1305::new_from_slice(&seal).unwrap();
     let sealed = cipher
@@ -692,7 +693,8 @@ fn contact_survives_a_rewind_of_its_mailboxes_or_its_acceptance() {
     // The second snapshot has the open invitation. After 9 days it has expired.
     for (has_invitation, days) in [(false, 0), (false, 9), (true, 0), (true, 9)] {
         let network = Network::new();
-        let (mut alice, mut bob) = (Phone::new(&network, "ALICE", 0), Phone::new(&network, "BOB", 0));
+        let mut alice = Phone::new(&network, "ALICE", 0);
+        let mut bob = Phone::new(&network, "BOB", 0);
         let empty = network.cluster(0).clone();
         let invitation = run(alice.device.private_invite("")).unwrap();
         let snapshot = if has_invitation {

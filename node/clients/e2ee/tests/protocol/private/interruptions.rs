@@ -22,7 +22,8 @@ fn at_every_step(scenario: impl Fn(usize) -> bool) {
 fn acceptance_survives_a_crash() {
     at_every_step(|steps| {
         let network = Network::new();
-        let (mut alice, mut bob) = (Phone::new(&network, "ALICE", 0), Phone::new(&network, "BOB", 1));
+        let mut alice = Phone::new(&network, "ALICE", 0);
+        let mut bob = Phone::new(&network, "BOB", 1);
         let invitation = run(alice.device.private_invite("")).unwrap();
         let accept = |bob: &mut Phone| run(bob.device.private_accept(&invitation.text, ""));
         let has_crashed = crash(&mut bob, steps, |bob| drop(accept(bob)));
@@ -115,7 +116,8 @@ fn running_devices_learn_of_a_removal_even_if_its_card_is_trimmed() {
         ..
     } = pair();
     let mut thief = bob.add_device("lost").steal();
-    let (mut alice_laptop, mut bob_laptop) = (alice.add_device("laptop"), bob.add_device("laptop"));
+    let mut alice_laptop = alice.add_device("laptop");
+    let mut bob_laptop = bob.add_device("laptop");
     alice_laptop.poll(&to_bob);
     bob_laptop.send(&to_alice, "before");
     run(bob.device.remove_device(&bob.key, "lost")).unwrap();

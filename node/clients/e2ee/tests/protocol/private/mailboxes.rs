@@ -177,14 +177,16 @@ impl Cluster {
     }
 
     pub(crate) fn answer(&mut self, connection: usize, request: &Value, now_ms: u64) -> Value {
-        let (op, request) = (text(&request["op"]), &request["mailbox"]);
+        let op = text(&request["op"]);
+        let request = &request["mailbox"];
         if op == "mailboxInfo" {
             let mut response = self.info(connection);
             response["mailboxInfo"]["period"] = self.period.into();
             response["mailboxInfo"]["tokenKey"] = public_key(&self.issuer(false));
             return response;
         }
-        let (id, key) = (decode(&request["id"]), decode(&request["key"]));
+        let id = decode(&request["id"]);
+        let key = decode(&request["key"]);
         let proof = [b"tim mailbox proof v1\0".as_slice(), &self.nonce(connection), &id].concat();
         let signature = Ed25519Signature::from_slice(&decode(&request["signature"])).unwrap();
         let verifier = Ed25519PublicKey::from_slice(key.as_slice().try_into().unwrap());
@@ -217,7 +219,8 @@ impl Cluster {
         if request["token"] != encode(&token) || request["period"] != self.period {
             return refused("TIM-P140");
         }
-        let (mut mailbox, key) = (Mailbox::default(), request["writeKey"].clone());
+        let mut mailbox = Mailbox::default();
+        let key = request["writeKey"].clone();
         match request["invitationSeconds"].as_u64() {
             Some(seconds) => {
                 mailbox.invitation = Some((key, (now_ms + 1000 * seconds).next_multiple_of(DAY_MS)))
@@ -261,7 +264,8 @@ impl Cluster {
     }
 
     fn fetch(&mut self, connection: usize, request: &Value) -> Value {
-        let (name, after) = (text(&request["id"]), count(&request["position"]));
+        let name = text(&request["id"]);
+        let after = count(&request["position"]);
         let mut entries = Vec::new();
         if let Some(random) = &mut self.liar {
             let all = self.mailboxes.values().flat_map(|mailbox| &mailbox.entries);
@@ -278,7 +282,8 @@ impl Cluster {
             (stored.by_ref().take(PAGE_ENTRIES))
                 .map(|index| json!({"position": position(index + 1), "data": mailbox.entries[index]})),
         );
-        let (more, truncated) = (stored.next().is_some(), after < mailbox.trimmed);
+        let more = stored.next().is_some();
+        let truncated = after < mailbox.trimmed;
         if request["subscribe"] == true {
             mailbox.subscribers.insert(connection);
         }

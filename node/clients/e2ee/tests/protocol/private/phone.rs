@@ -249,7 +249,8 @@ impl Phone {
 
     /// Does what a client does in the background: applies events, and polls what is due. Returns whether there was any.
     pub(crate) fn work(&mut self) -> bool {
-        let (network, connection) = (self.device.host().network.clone(), self.device.host().connection);
+        let network = self.device.host().network.clone();
+        let connection = self.device.host().connection;
         let mut events = Vec::new();
         for index in 0..URLS.len() {
             events.extend(
@@ -311,7 +312,8 @@ pub(crate) struct Pair {
 
 pub(crate) fn pair() -> Pair {
     let network = Network::new();
-    let (mut alice, mut bob) = (Phone::new(&network, "ALICE", 0), Phone::new(&network, "BOB", 1));
+    let mut alice = Phone::new(&network, "ALICE", 0);
+    let mut bob = Phone::new(&network, "BOB", 1);
     let invitation = run(alice.device.private_invite("Bobby")).unwrap();
     let to_alice = run(bob.device.private_accept(&invitation.text, "")).unwrap();
     alice.poll(&invitation.contact);

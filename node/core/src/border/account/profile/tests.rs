@@ -65,7 +65,8 @@ impl Site {
             state: AccountState::Live(sent),
         };
         let record = AccountRecord::decode(&record.encode()).unwrap();
-        let (ours, theirs) = (&self.account, record.live().unwrap());
+        let ours = &self.account;
+        let theirs = record.live().unwrap();
         let order = |account: &LiveAccount| (account.stamps.profile, account.profile.clone());
         let later = std::cmp::max_by_key(ours, theirs, |account| order(account)).clone();
         let merged = ours.merge(theirs);
@@ -128,10 +129,8 @@ fn stamps_are_no_part_of_what_is_shown() {
     let text = |text: &str| Some(text.to_owned());
     let mut site = Site::new(1, false, [text("Alice"), None, text("here")]);
     site.write([None, None, text("there")], 10);
-    let (before, shown) = (
-        site.account.profile.clone(),
-        encoded([text("Alice"), None, text("there")]),
-    );
+    let before = site.account.profile.clone();
+    let shown = encoded([text("Alice"), None, text("there")]);
     assert!(before != shown && without_stamps(&before) == shown);
     site.write([text("Alice"), None, None], 20);
     assert!(site.account.profile != before && !differ(&site.account.profile, &before));
@@ -143,7 +142,8 @@ fn stamps_are_no_part_of_what_is_shown() {
 fn later_profile_wins_whole_if_both_changes_exceed_the_limit() {
     let large = Some("x".repeat(MAX_BYTES / 2));
     let [mut east, mut west] = [1, 2].map(|number| Site::new(number, false, Values::default()));
-    let (nickname, area) = ([None, large.clone(), None], [None, None, large]);
+    let nickname = [None, large.clone(), None];
+    let area = [None, None, large];
     east.write(nickname, 10);
     west.write(area.clone(), 20);
     assert_eq!(update(&east.account.profile, &encoded(area.clone()), None), None);

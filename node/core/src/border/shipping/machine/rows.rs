@@ -117,7 +117,8 @@ impl Shipper {
     }
 
     pub(super) fn listed(&mut self, now: Moment, (scan, limit): (Scan, usize), rows: &[Owed]) {
-        let (is_complete, before) = (rows.len() < limit, self.conversations.len());
+        let is_complete = rows.len() < limit;
+        let before = self.conversations.len();
         let mut is_crowded = false;
         for owed in rows {
             let is_live = self.is_live(owed);

@@ -83,7 +83,8 @@ Refused(Obstacle::LateForRetention)
         runs in prop::collection::vec((prop::collection::vec(any_relation(), 5), shuffled(5)), 1..4),
         in_room in any::<bool>(),
     ) {
-        let (mut one, mut other) = (Conversation::default(), Conversation::default());
+        let mut one = Conversation::default();
+        let mut other = Conversation::default();
         if in_room {
             one.import(&[room("a")]);
             other.import(&[room("a")]);

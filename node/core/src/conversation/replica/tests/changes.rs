@@ -32,7 +32,8 @@ fn run(
     for (step, number) in steps.into_iter().zip(10_u8..) {
         let (place, _, _, flag) = step;
         sites[place].clock_ns = i64::from(number) * 1_000_000_000;
-        let (before, other) = (sites[place].clone(), (place + 1 + usize::from(flag)) % 3);
+        let before = sites[place].clone();
+        let other = (place + 1 + usize::from(flag)) % 3;
         let Some(submission) = request(number, &before, step) else {
             sites[place].receive(&sites[other].clone(), 3);
             continue;
@@ -93,7 +94,8 @@ fn friendship_request(number: u8, _: &Site, (_, choice, _, flag): Step) -> Optio
 }
 
 fn attribute_request(number: u8, site: &Site, (_, choice, value, flag): Step) -> Option<Submission> {
-    let (mut change, text) = (RoomChange::default(), value.to_string());
+    let mut change = RoomChange::default();
+    let text = value.to_string();
     let profile = &mut change.profile;
     match choice {
         0 => profile.topic = Some(text),
@@ -216,7 +218,8 @@ proptest! {
 
     #[test]
     fn latest_value_of_each_profile_field_and_setting_stands(steps in steps()) {
-        let (mut profile, mut settings) = (RoomProfile::default(), RoomSettings::default());
+        let mut profile = RoomProfile::default();
+        let mut settings = RoomSettings::default();
         let sites = run(&room(), steps, attribute_request, |_, request| {
             if request.operation == Operation::Room(RoomOperation::Modify) {
                 profile = profile.changed_by(&RoomChange::from_body(&request.body).unwrap().profile);
@@ -251,7 +254,9 @@ proptest! {
 
     #[test]
     fn handovers_lists_and_departures_of_managers_all_stand(steps in steps()) {
-        let (mut founder, mut managers, mut has_left) = (account("a"), BTreeSet::from([account("b")]), false);
+        let mut founder = account("a");
+        let mut managers = BTreeSet::from([account("b")]);
+        let mut has_left = false;
         let sites = run(&managed_room(), steps, rank_request, |site, request| {
             let change = RoomChange::from_body(&request.body).unwrap_or_default();
             has_left |= request.operation == Operation::Room(RoomOperation::Leave);
@@ -340,7 +345,8 @@ fn outsider_changes_the_key_epoch_only_below_level_3() {
         };
         let mut west = east.numbered(2);
         for (operation, number) in [Join, Leave, Join, Refuse, Block, Block].into_iter().zip(10..) {
-            let (before, sender) = (east.state.key_epoch, if operation == Refuse { "a" } else { "c" });
+            let before = east.state.key_epoch;
+            let sender = if operation == Refuse { "a" } else { "c" };
             east.submit(submission(number, sender, "c", Operation::Room(operation)));
             west.commit(east.events());
             assert_eq!(east.state.key_epoch != before, is_at_level_2, "{operation:?}");

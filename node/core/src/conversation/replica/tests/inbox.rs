@@ -52,7 +52,8 @@ impl Center {
 
     /// Drives a scan as the store does.
     fn scanned(&self) -> Item {
-        let (site, viewer) = (&self.site, account(VIEWER));
+        let site = &self.site;
+        let viewer = account(VIEWER);
         let member = site.members.iter().rfind(|row| row.account == viewer).unwrap();
         let mut scan = Scan::new(viewer, self.state, Seq(0), site.state.head)
             .in_room(QuietRuns::default(), &member.windows, false)
@@ -85,9 +86,12 @@ impl Center {
 
     /// Applies the definitions, in which the order of the log has no part.
     fn expected(&self) -> Item {
-        let (history, viewer, state) = (self.history(), account(VIEWER), self.state);
+        let history = self.history();
+        let viewer = account(VIEWER);
+        let state = self.state;
         let own = history.iter().filter(|entry| entry.sender == viewer);
-        let (mut answered, mut joined) = (BTreeSet::from_iter(own.map(Entry::mid)), Mid(0));
+        let mut answered = BTreeSet::from_iter(own.map(Entry::mid));
+        let mut joined = Mid(0);
         for record in self.site.records.iter().rev() {
             if answered.contains(&record.header.mid) {
                 answered.extend(record.header.deps.iter().map(|dep| dep.mid));
@@ -116,11 +120,10 @@ impl Center {
             hide,
             ..MemberStateChange::default()
         };
-        let (conversation, own) = (&self.site.state, DataCenterNumber(self.site.number));
-        let (replica, newest_ns) = (
-            conversation.replica.as_ref().unwrap(),
-            conversation.last_timestamp_ns,
-        );
+        let conversation = &self.site.state;
+        let own = DataCenterNumber(self.site.number);
+        let replica = conversation.replica.as_ref().unwrap();
+        let newest_ns = conversation.last_timestamp_ns;
         let arrived = replica.arrived.with_own(own, newest_ns);
         self.state = self.state.changed_by(change, arrived, newest_ns, 0);
     }

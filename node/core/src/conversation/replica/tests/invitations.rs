@@ -48,7 +48,8 @@ impl Site {
 
     /// Returns a new data centre that has received only this one's registers.
     fn rebuilt(&self) -> Self {
-        let (replica, room) = (self.state.replica.as_ref().unwrap(), self.state.room.as_deref());
+        let replica = self.state.replica.as_ref().unwrap();
+        let room = self.state.room.as_deref();
         let rows = [account("d"), AccountId::system()].map(|account| self.row_of(account));
         let parts = replica.register_parts(room).into_iter();
         let parts = parts.chain(rows.iter().filter_map(Baseline::of_member));
@@ -65,7 +66,8 @@ impl Site {
 
 #[test]
 fn concurrent_pins_between_two_accounts_both_hold_and_reach_a_baseline() {
-    let (mut east, mut west) = (Site::of_friends(1), Site::of_friends(2));
+    let mut east = Site::of_friends(1);
+    let mut west = Site::of_friends(2);
     east.submit(pin(1, Operation::Pin, 5, true));
     west.submit(pin(2, Operation::Pin, 6, true));
     exchange(&mut east, &mut west);

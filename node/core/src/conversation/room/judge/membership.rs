@@ -197,7 +197,8 @@ impl Operation<'_> {
 
     /// Invites an account, with the same permissions as a pull. A pending join request counts as consent.
     pub(super) fn invite(&self) -> Result<Step, Refusal> {
-        let (pulled, mut row) = (self.pull()?, self.row(self.target));
+        let pulled = self.pull()?;
+        let mut row = self.row(self.target);
         match row.standing {
             Standing::APPLIED => return Ok(pulled),
             Standing::INVITED => return Err(Refusal::Unchanged),

@@ -63,7 +63,8 @@ fn configuration_is_exchanged_with_version_0_2() {
 #[test]
 fn mandate_restarts_with_each_appointment_and_mute() {
     let mut world = World::with_members(true);
-    let (manager, granted_ns) = (account("m"), world.state.last_timestamp_ns);
+    let manager = account("m");
+    let granted_ns = world.state.last_timestamp_ns;
     world.modify("f", managers(&["m", "p"])).unwrap();
     let handover = RoomChange {
         founder: Some(manager.clone()),
@@ -75,7 +76,9 @@ fn mandate_restarts_with_each_appointment_and_mute() {
         assert!(handed.room().is_led_since(&account(leader), granted_ns));
     }
 
-    let (mut demoted, mut muted, mut inherited) = (world.clone(), world.clone(), world);
+    let mut demoted = world.clone();
+    let mut muted = world.clone();
+    let mut inherited = world;
     for list in [&[][..], &["m"]] {
         demoted.modify("f", managers(list)).unwrap();
     }

@@ -154,7 +154,8 @@ fn mute_and_an_administrators_closing_stop_the_details_and_the_pins() {
                 .err(),
         ]
     };
-    let (mut muted, mut closed) = (World::with_members(false), World::with_members(false));
+    let mut muted = World::with_members(false);
+    let mut closed = World::with_members(false);
     assert_eq!(closed.configure("m", Some(true), None), None);
     assert_eq!(publish(&closed), [None; 2], "a leader can reopen it anyway");
     assert_eq!(closed.configure(SYSTEM, Some(true), None), None);

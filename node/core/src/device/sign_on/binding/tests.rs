@@ -31,7 +31,8 @@ proptest! {
         steps in vec((0..6, "[ab]", "[xyz]", "[12]"), 0..40),
     ) {
         let scope = if is_pairwise { Scope::PossibleClient } else { Scope::Issuer };
-        let (mut list, mut replica) = (DeviceList::default(), SignOns::default());
+        let mut list = DeviceList::default();
+        let mut replica = SignOns::default();
         let mut owners: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
         for (action, name, user, client) in steps {
             let identity = address(&name);
@@ -60,7 +61,8 @@ proptest! {
 
 /// Returns an account as 0.6.0 stores it after these users have signed on at the client `page`.
 fn without_bindings(users: &[&str], are_logged_in: bool) -> DeviceList {
-    let (mut list, identity) = (DeviceList::default(), address("a"));
+    let mut list = DeviceList::default();
+    let identity = address("a");
     list.sign_ons.link(&identity, Origin::Derived, 1);
     for user in users {
         let subject = key(&["issuer", "sub", user, ""]);
@@ -103,7 +105,9 @@ fn an_account_without_bindings_is_judged_by_its_stored_subjects() {
 
 #[test]
 fn only_unlinking_frees_an_identity_without_bindings() {
-    let (mut list, old, new) = (without_bindings(&["x"], false), address("a"), address("b"));
+    let mut list = without_bindings(&["x"], false);
+    let old = address("a");
+    let new = address("b");
     for identity in [&old, &new] {
         list.sign_ons.link_unbound(identity, Origin::Administrator, 2);
     }

@@ -135,7 +135,8 @@ fn account_with_another_session_has_no_departure() {
 #[test]
 fn surviving_owner_announces_departures_of_a_failed_node() {
     let three = view(&["n0", "n1", "n2"]);
-    let (mut primary, mut follower) = (certain("n1", &three), certain("n0", &three));
+    let mut primary = certain("n1", &three);
+    let mut follower = certain("n0", &three);
     let account = (0..)
         .map(|number| AccountId::new(format!("a{number}")).unwrap())
         .find(|account| {
@@ -223,7 +224,8 @@ fn reconnect_during_the_announcement_stops_its_retries() {
 fn other_owner_does_not_repeat_an_announcement() {
     let two = view(&["n0", "n1"]);
     let account = account_of("n0", &two);
-    let (mut primary, mut follower) = (certain("n0", &two), certain("n1", &two));
+    let mut primary = certain("n0", &two);
+    let mut follower = certain("n1", &two);
     let only = session(&account, 1, "n1");
     let effects = register(&mut primary, 0, &only);
     pass_on(effects, "n0", 0, &mut follower);

@@ -126,7 +126,8 @@ impl Rig {
 
 #[test]
 fn an_emptied_store_proves_nothing_until_heartbeats_have_refilled_it() {
-    let (mut rig, unknown) = (Rig::new(), Lookup::Unknown { seen: Vec::new() });
+    let mut rig = Rig::new();
+    let unknown = Lookup::Unknown { seen: Vec::new() };
     assert_eq!(rig.lookup(&[]), Lookup::Nobody);
     rig.log_out();
     rig.store(StoreEvent::Reset(StoreKind::External));
@@ -142,7 +143,8 @@ fn an_emptied_store_proves_nothing_until_heartbeats_have_refilled_it() {
 #[test]
 fn heartbeats_that_precede_their_view_count_unless_the_store_was_reset() {
     for is_reset in [false, true] {
-        let (mut rig, next) = (Rig::new(), view(&["a"]));
+        let mut rig = Rig::new();
+        let next = view(&["a"]);
         rig.alice = (0..)
             .map(|number| account(&format!("a{number}")))
             .find(|it| !rig.owner.is_primary(placement::of_account(it)))

@@ -100,7 +100,8 @@ fn shown(before: &[Held], fences: &[&Held], target: Target) -> Vec<String> {
 #[test]
 fn only_a_database_that_has_lost_a_range_is_replaced() {
     const FINISH: &str = "d0 at 1000: finish";
-    let (all, upper) = ((0, SLOT_COUNT), (AT, SLOT_COUNT));
+    let all = (0, SLOT_COUNT);
+    let upper = (AT, SLOT_COUNT);
     let whole = held(0, all, 1, FenceState::Open);
     let rest = held(0, (0, AT), 1, FenceState::Open);
     let moved = held(0, upper, 2, FenceState::Moved(name(1)));
@@ -133,10 +134,8 @@ fn only_a_database_that_has_lost_a_range_is_replaced() {
     assert!(after(&[&whole], Target::Unreachable).is_empty());
 
     // A join is lost, and nodes accept no lower epoch.
-    let (joined, returned) = (
-        held(0, all, 4, FenceState::Open),
-        held(0, upper, 3, FenceState::Open),
-    );
+    let joined = held(0, all, 4, FenceState::Open);
+    let returned = held(0, upper, 3, FenceState::Open);
     assert_eq!(
         shown(&[joined], &[&rest, &returned], Target::Intact),
         ["d0 at 0: renew as 5", "d0 at 1000: renew as 5"]

@@ -81,7 +81,8 @@ pub(super) async fn add_cursors(
         let stored = replica::decode(&transaction.database, &key, sealed, version)?;
         logs.insert(key, (stored.conversation, stored.replica.base));
     }
-    let (mut cursors, mut places) = (Vec::new(), BTreeSet::new());
+    let mut cursors = Vec::new();
+    let mut places = BTreeSet::new();
     let text = "SELECT slot, conversation, account, class, position FROM tim_member \
                 WHERE slot >= ? AND slot < ? ORDER BY slot";
     let rows: Vec<(Slot, RowKey, RowKey, i8, Seq)> =
@@ -100,7 +101,8 @@ pub(super) async fn add_cursors(
         cursors.push((cursor, (slot, key, seq), base));
     }
     page.n_members -= cursors.len();
-    let (places, mut keys) = (Vec::from_iter(places), KeyRows::new());
+    let places = Vec::from_iter(places);
+    let mut keys = KeyRows::new();
     for (index, (slot, key, seq)) in places.iter().enumerate() {
         let row = keys.row().number(index as i64).number(i64::from(slot.0));
         row.bytes(key).number(signed(seq.0));
@@ -136,7 +138,8 @@ async fn account_of(
     transaction: &Transaction,
     cursor: &KeyedCursor,
 ) -> Result<Option<AccountId>, StoreError> {
-    let (database, id) = (&transaction.database, &cursor.conversation);
+    let database = &transaction.database;
+    let id = &cursor.conversation;
     let key = database.keys().conversation(id);
     let member = (placement::slot(&id.0), key, cursor.account);
     if let Some(row) = transaction.find::<entity::RoomMember>(member).await? {

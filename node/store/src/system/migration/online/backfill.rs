@@ -167,7 +167,8 @@ fn key_list(table: &Table) -> String {
 
 /// The condition for keys in (`after`, `last`], and its parameters.
 fn key_range(engine: Engine, table: &Table, after: Option<&Row>, last: Option<&Row>) -> (String, Vec<Value>) {
-    let (mut terms, mut values) = (Vec::new(), Vec::new());
+    let mut terms = Vec::new();
+    let mut values = Vec::new();
     for (key, strict, operator) in [(after, ">", ">"), (last, "<", "<=")] {
         let Some(key) = key else { continue };
         let columns = table.key().iter().zip(key);
@@ -184,7 +185,8 @@ fn key_range(engine: Engine, table: &Table, after: Option<&Row>, last: Option<&R
             continue;
         }
         // MySQL uses no index for a comparison of tuples.
-        let (mut term, innermost) = (String::new(), key.len() - 1);
+        let mut term = String::new();
+        let innermost = key.len() - 1;
         for (position, (name, value)) in key.into_iter().enumerate() {
             if position < innermost {
                 term += &format!("({name} {strict} ? OR ({name} = ? AND ");

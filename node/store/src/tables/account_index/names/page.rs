@@ -76,7 +76,8 @@ pub async fn list_in_range(
         ),
         Source::Term(term) => (&NAME_TERM, term_query(database.engine(), term, after, limit)),
     };
-    let (summary, (text, values)) = (table.select(), &query);
+    let summary = table.select();
+    let (text, values) = &query;
     database
         .read(async |transaction| {
             let range = transaction

@@ -100,7 +100,8 @@ async fn replace_terms_in(
     transaction.admit_all(&slots, epoch, Access::Write).await?;
     let indexed = transaction.lock_all::<entity::AccountIndex>(&keys).await?;
     let stored = stored_terms(transaction, epoch, &keys).await?;
-    let (mut written, mut deleted) = (Vec::new(), Vec::new());
+    let mut written = Vec::new();
+    let mut deleted = Vec::new();
     for ((key, (named, terms)), mut stored) in keys.into_iter().zip(subjects).zip(stored) {
         if indexed.get(&key).map(|current| current.version) != named.version {
             continue;

@@ -87,7 +87,8 @@ impl Checker {
                 .all(|(_, database)| database.deleted.contains_key(account))
         };
         let is_deletion_lost = !self.deleted.keys().all(is_known);
-        let (empty, mut findings) = (Log::default(), Vec::new());
+        let empty = Log::default();
+        let mut findings = Vec::new();
         for (id, story) in &self.stories {
             let logs = databases
                 .iter()
@@ -204,7 +205,8 @@ impl Ending<'_> {
 
     /// Returns the history that follows from the events, and the exempt messages, which it omits.
     fn expected_history(&self) -> (Vec<(Mid, Tag)>, BTreeSet<Tag>) {
-        let (mut listed, mut uncertain) = (BTreeMap::new(), BTreeSet::new());
+        let mut listed = BTreeMap::new();
+        let mut uncertain = BTreeSet::new();
         for (index, fact) in self.story.facts.iter().enumerate() {
             let has_expired = self.has_expired(index);
             uncertain.extend(Some(fact.tag).filter(|_| has_expired));
@@ -268,7 +270,8 @@ impl Ending<'_> {
         let mut facts: Vec<_> = self.survivors().map(|(_, fact)| fact).collect();
         facts.retain(|fact| fact.target == Some(message) && is_kept(fact) && !self.is_content_lost(fact));
         facts.sort_by_key(|fact| fact.event);
-        let (mut edit, mut reactions) = (None, BTreeMap::new());
+        let mut edit = None;
+        let mut reactions = BTreeMap::new();
         for fact in facts {
             if fact.is_edit() {
                 edit = Some(fact.tag);

@@ -92,7 +92,8 @@ impl<'a> Runner<'a> {
     }
 
     async fn block(&mut self, words: &Value, steps: &[Step]) -> Result<()> {
-        let (argument, script) = (plain(&words[1]), self.script);
+        let argument = plain(&words[1]);
+        let script = self.script;
         match (plain(&words[0]).as_str(), argument.as_str()) {
             ("given", name) => {
                 self.run(&script.definition(name).context("not defined")?.steps)
@@ -156,8 +157,12 @@ impl<'a> Runner<'a> {
         let [actor, verb, arguments @ ..] = call else {
             bail!("a step needs an actor and a verb");
         };
-        let (actor, verb, arguments) = (plain(actor), plain(verb), json!(arguments));
-        let (mut wait, started, mut pause) = (Wait::start(), Instant::now(), Duration::from_millis(10));
+        let actor = plain(actor);
+        let verb = plain(verb);
+        let arguments = json!(arguments);
+        let mut wait = Wait::start();
+        let started = Instant::now();
+        let mut pause = Duration::from_millis(10);
         loop {
             let outcome = timeout(WAIT_TIMEOUT * 2, Box::pin(self.call(&actor, &verb, &arguments))).await;
             let outcome = outcome.context("the call does not return")?;
@@ -232,7 +237,8 @@ impl Device {
             ("network", "breaks-every") => self.network.cut_every(plain(&arguments[1]).parse()?),
             ("stored-bytes", _) => return Ok(json!(size_of_files(self.directory.path()))),
             _ => {
-                let (server, directory) = (&self.network.server, self.directory.path());
+                let server = &self.network.server;
+                let directory = self.directory.path();
                 let app = self.app.get_or_insert_with(|| match layer {
                     Layer::Rust => App::Rust(Box::new(RustApp::launch(server, directory, ISSUER_SECRET))),
                     Layer::TypeScript(program) => App::TypeScript(Box::new(TypeScriptApp::launch(

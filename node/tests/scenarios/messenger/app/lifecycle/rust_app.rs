@@ -31,7 +31,8 @@ struct Issuer {
 #[async_trait::async_trait]
 impl TokenProvider for Issuer {
     async fn token(&self) -> Result<String, TokenError> {
-        let (call, options) = (self.calls.fetch_add(1, Ordering::Relaxed), &self.settings[1]);
+        let call = self.calls.fetch_add(1, Ordering::Relaxed);
+        let options = &self.settings[1];
         if call < options["issuerFailures"].as_u64().unwrap_or(0) {
             let reason = "the issuer is down".to_owned();
             return Err(TokenError::Unavailable { reason });
@@ -67,7 +68,8 @@ impl RustApp {
     }
 
     fn options(&self) -> Options {
-        let (mut options, settings) = (Options::default(), &self.issuer.settings[1]);
+        let mut options = Options::default();
+        let settings = &self.issuer.settings[1];
         options.durable_events = settings["durableEvents"] == true;
         if settings["login"] == "callback" {
             options.token_provider = Some(Arc::<Issuer>::clone(&self.issuer));
@@ -80,7 +82,8 @@ impl RustApp {
         if let Some(previous) = self.messenger.take() {
             previous.close().await;
         }
-        let (secret, calls) = (self.issuer.secret, AtomicU64::new(0));
+        let secret = self.issuer.secret;
+        let calls = AtomicU64::new(0);
         self.issuer = Arc::new(Issuer {
             secret,
             settings,
@@ -197,7 +200,8 @@ impl RustApp {
 }
 
 async fn call_timeline(timeline: &Timeline, verb: &str, arguments: &Value) -> Result<Value> {
-    let (second, third) = (plain(&arguments[1]), &arguments[2]);
+    let second = plain(&arguments[1]);
+    let third = &arguments[2];
     match verb {
         "timeline" => {
             return Ok(timeline

@@ -32,7 +32,8 @@ impl Step {
             line.push_str(variables.get(name).ok_or_else(|| format!("${name} is not set"))?);
             line.push_str(rest);
         }
-        let (mut words, mut rest) = (Vec::new(), line.as_str());
+        let mut words = Vec::new();
+        let mut rest = line.as_str();
         while !rest.is_empty() {
             let mut end = rest.find(' ').unwrap_or(rest.len());
             if rest.starts_with(['"', '[', '{']) {
@@ -62,7 +63,8 @@ impl Script {
         for name in names {
             let content = std::fs::read_to_string(directory.join(&name)).unwrap();
             for (index, line) in content.lines().enumerate() {
-                let (text, place) = (line.trim_start().to_owned(), format!("{name}:{}", index + 1));
+                let text = line.trim_start().to_owned();
+                let place = format!("{name}:{}", index + 1);
                 if text.is_empty() || text.starts_with('#') {
                     continue;
                 }

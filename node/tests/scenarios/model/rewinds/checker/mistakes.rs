@@ -174,7 +174,8 @@ impl Runner<'_> {
         if let Some(repartition) = before.repartition {
             Box::pin(self.mover.proceed(repartition)).await;
         }
-        let (cluster, driver) = (self.cluster, &mut self.checker.driver);
+        let cluster = self.cluster;
+        let driver = &mut self.checker.driver;
         let rewind = async || Box::pin(cluster.status(0)).await["rewind"].take();
         let mut status = Value::Null;
         if rewind().await["epoch"]
@@ -193,7 +194,8 @@ impl Runner<'_> {
 
     /// Looks for the acknowledged messages, sends all again with their IDs, and returns to the model's checks.
     async fn repeat(&mut self, attempts: Vec<Attempt>, rewind: &Value) -> Checked {
-        let (mut absent, mut overtaken) = (Vec::new(), Vec::new());
+        let mut absent = Vec::new();
+        let mut overtaken = Vec::new();
         for (marker, call, taker) in attempts {
             let (_, page) = self
                 .call(marker, Call::ReadMessages(self.world.chats[&marker]))

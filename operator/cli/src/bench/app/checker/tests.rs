@@ -46,7 +46,8 @@ fn correct_run() -> Vec<Record> {
         ..Record::default()
     };
     let room = |unread, read| summary(13, Some(2), unread, [read, 0]);
-    let (other, unchanged) = (Conversation::Direct(2, 3), summary(4, None, 0, [0, 0]));
+    let other = Conversation::Direct(2, 3);
+    let unchanged = summary(4, None, 0, [0, 0]);
     let mut records = vec![
         record(
             DIRECT,
