@@ -37,7 +37,8 @@ use crate::{Condition, Time, repartition::ClusterRef};
 pub struct TimBackupSpec {
     /// TimCluster to back up, in the same namespace. Its `spec.backup` names the bucket. Immutable.
     pub cluster_ref: ClusterRef,
-    /// Stops the backup, deletes it from the bucket and then deletes this object. Retention sets this field. Cannot be undone.
+    /// Stops the backup, deletes it from the bucket and then deletes this object. Retention sets this field.
+    /// Cannot be undone.
     #[serde(default)]
     pub delete_data: bool,
 }
@@ -80,10 +81,12 @@ pub struct TimBackupStatus {
     /// Amount of data written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<BackupProgress>,
-    /// Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs version 0.3.0.
+    /// Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs
+    /// version 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<BackupLoss>,
-    /// Standard Kubernetes status conditions: `Complete`, `LacksData`, `Failed` and `Waiting`. Only the one that is true is listed.
+    /// Standard Kubernetes status conditions: `Complete`, `LacksData`, `Failed` and `Waiting`. Only the one
+    /// that is true is listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
@@ -215,7 +218,8 @@ impl TimBackupStatus {
         self.loss.filter(|loss| loss.total() > 0)
     }
 
-    /// Returns how many items a completed backup may lack. Version 0.3.0 counted lost and deleted attachments together.
+    /// Returns how many items a completed backup may lack. Version 0.3.0 counted lost and deleted attachments
+    /// together.
     pub fn possible_loss(&self) -> i64 {
         let missing = self
             .progress

@@ -57,8 +57,8 @@ pub const LAYOUT_RANGES_MAX: usize = 64;
 /// Maximum number of nodes in a cluster.
 pub const REPLICAS_MAX: i32 = 1000;
 
-// Rule messages insert numbers with `format`. The API server treats the length of `string(number)` as unbounded, and
-// would reject the CRD for the estimated cost of concatenating it.
+// Rule messages insert numbers with `format`. The API server treats the length of `string(number)` as
+// unbounded, and would reject the CRD for the estimated cost of concatenating it.
 /// A cluster of chat nodes, defined by its replica count, image and databases.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[kube(
@@ -150,8 +150,8 @@ pub const REPLICAS_MAX: i32 = 1000;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TimClusterSpec {
-    /// Node container image. Defaults to the operator's default image at cluster creation; upgrading the operator
-    /// does not change it. Ignored by `tim up`.
+    /// Node container image. Defaults to the operator's default image at cluster creation; upgrading the
+    /// operator does not change it. Ignored by `tim up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
@@ -161,16 +161,19 @@ pub struct TimClusterSpec {
     #[schemars(length(max = 16))]
     pub image_pull_secrets: Vec<PullSecret>,
 
-    /// Labels and annotations for every generated object, including pods and volume claims. A change restarts no node.
+    /// Labels and annotations for every generated object, including pods and volume claims. A change restarts
+    /// no node.
     #[serde(default, skip_serializing_if = "CommonMetadata::is_empty")]
     pub common_metadata: CommonMetadata,
 
-    /// Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this field.
+    /// Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this
+    /// field.
     #[serde(default = "one")]
     #[schemars(range(max = 1000))]
     pub replicas: i32,
 
-    /// Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to NAMESPACE.NAME.
+    /// Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to
+    /// NAMESPACE.NAME.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 1, max = 105),
@@ -182,7 +185,8 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Config::is_empty")]
     pub config: Config,
 
-    /// Client, admin, border and directory listeners. One that is left out has its default port, which no other may use.
+    /// Client, admin, border and directory listeners. One that is left out has its default port, which no
+    /// other may use.
     #[serde(default = "network::default_listeners")]
     #[schemars(length(max = 4))]
     #[x_kube(
@@ -202,8 +206,9 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_route: Option<HttpRoute>,
 
-    /// Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset, the
-    /// operator generates the Secret NAME-storage. A change triggers a rolling restart and must not change the key.
+    /// Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset,
+    /// the operator generates the Secret NAME-storage. A change triggers a rolling restart and must not
+    /// change the key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_key_secret_ref: Option<StorageKeySecret>,
 
@@ -211,7 +216,8 @@ pub struct TimClusterSpec {
     #[serde(default)]
     pub tls: Tls,
 
-    /// Per-node volume. Holds the control group (Raft) state and, if no databases are declared, the SQLite files.
+    /// Per-node volume. Holds the control group (Raft) state and, if no databases are declared, the SQLite
+    /// files.
     #[serde(default)]
     pub storage: Storage,
 
@@ -219,12 +225,14 @@ pub struct TimClusterSpec {
     #[serde(default)]
     pub drain: Drain,
 
-    /// Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by default.
+    /// Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by
+    /// default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance: Option<Rebalance>,
 
-    /// The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the nodes delete the lost
-    /// accounts for good, and the condition and the alert end. Any other value has no effect. Needs nodes of 0.5.0 or later.
+    /// The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the
+    /// nodes delete the lost accounts for good, and the condition and the alert end. Any other value has no
+    /// effect. Needs nodes of 0.5.0 or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub acknowledged_rewind: Option<i64>,
@@ -241,8 +249,8 @@ pub struct TimClusterSpec {
     #[serde(default)]
     pub pod: Pod,
 
-    /// Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file on its
-    /// volume.
+    /// Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file
+    /// on its volume.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -252,17 +260,18 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Partitioning::is_empty")]
     pub partitioning: Partitioning,
 
-    /// The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling restart.
+    /// The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling
+    /// restart.
     #[serde(default, skip_serializing_if = "Presence::is_empty")]
     pub presence: Presence,
 
-    /// The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads are disabled. A change
-    /// triggers a rolling restart and does not move existing files.
+    /// The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads
+    /// are disabled. A change triggers a rolling restart and does not move existing files.
     #[serde(default, skip_serializing_if = "Attachments::is_empty")]
     pub attachments: Attachments,
 
-    /// The TURN server for voice and video calls. Without one, calls need a direct path between the devices. A change triggers a
-    /// rolling restart.
+    /// The TURN server for voice and video calls. Without one, calls need a direct path between the devices.
+    /// A change triggers a rolling restart.
     #[serde(default, skip_serializing_if = "Calls::is_empty")]
     pub calls: Calls,
 
@@ -270,8 +279,8 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Box<Backup>>,
 
-    /// Fills the empty databases of a new cluster from a backup before any node starts. The storage key must be provided.
-    /// Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
+    /// Fills the empty databases of a new cluster from a backup before any node starts. The storage key must
+    /// be provided. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Box<Restore>>,
 

@@ -1,5 +1,5 @@
-//! Parses multi-document YAML manifests and validates them as an API server would. Errors name the file and line, and
-//! suggest the closest field name.
+//! Parses multi-document YAML manifests and validates them as an API server would. Errors name the file and
+//! line, and suggest the closest field name.
 //!
 //! [`read`] returns the objects with their defaults, or every problem found. Kinds other than TimCluster,
 //! TimRepartition and Secret are skipped and listed, since the same file is often applied to Kubernetes too.

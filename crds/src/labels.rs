@@ -31,9 +31,11 @@ pub const ANNOTATION_DEFAULT_IMAGE: &str = "timcluster.io/default-image";
 pub const ANNOTATION_COMMON_KEYS: &str = "timcluster.io/common-metadata";
 /// On pods: the zone of the pod's Kubernetes node, or `-` if it has none.
 pub const ANNOTATION_ZONE: &str = "timcluster.io/zone";
-/// On TimBackups: the name in the bucket, so that an object that is recreated without its status finds its backup.
+/// On TimBackups: the name in the bucket, so that an object that is recreated without its status finds its
+/// backup.
 pub const ANNOTATION_BACKUP_NAME: &str = "timcluster.io/backup-name";
-/// On TimRepartitions: the operation's ID and result, so that an object that is recreated without its status does not run again.
+/// On TimRepartitions: the operation's ID and result, so that an object that is recreated without its status
+/// does not run again.
 pub const ANNOTATION_OPERATION: &str = "timcluster.io/operation";
 /// On a completed TimBackup: each new value requests one verification.
 pub const ANNOTATION_VERIFY: &str = "timcluster.io/verify";
@@ -51,7 +53,8 @@ pub const ANNOTATION_PROMOTE: &str = "timcluster.io/promote";
 pub const ANNOTATION_REPLACE: &str = "timcluster.io/replace";
 /// Set by `tim rotate` or the user: the operator appends storage keys until there are this many.
 pub const ANNOTATION_STORAGE_KEY: &str = "timcluster.io/storage-key-generation";
-/// Set by `tim recover`: [`RECOVER`] or [`RECOVER_FORCE`]. The operator forwards it to a node once and removes it.
+/// Set by `tim recover`: [`RECOVER`] or [`RECOVER_FORCE`]. The operator forwards it to a node once and
+/// removes it.
 pub const ANNOTATION_RECOVER: &str = "timcluster.io/recover";
 /// Value of [`ANNOTATION_RECOVER`]: recover only if the quorum is provably lost.
 pub const RECOVER: &str = "true";

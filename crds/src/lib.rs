@@ -1,8 +1,8 @@
 //! The custom resources of `timcluster.io`: Rust types, generated CRDs and offline validation.
 //!
-//! The types are the single source of the CustomResourceDefinitions that an API server enforces ([`yaml`]) and of the
-//! validation that `tim up` runs without one ([`document`]). Both therefore use the same schema, defaults, rules and
-//! messages.
+//! The types are the single source of the CustomResourceDefinitions that an API server enforces ([`yaml`])
+//! and of the validation that `tim up` runs without one ([`document`]). Both therefore use the same schema,
+//! defaults, rules and messages.
 
 #[allow(
     unreachable_pub,
@@ -41,7 +41,8 @@ pub const VERSION: &str = "v1alpha1";
 /// The `apiVersion` of all resources.
 pub const API_VERSION: &str = "timcluster.io/v1alpha1";
 
-/// Maximum length of a resource name. Pod, Service and Secret names derive from it and are limited to 63 characters.
+/// Maximum length of a resource name. Pod, Service and Secret names derive from it and are limited to 63
+/// characters.
 pub const NAME_LENGTH_MAX: usize = 40;
 
 /// Number of slots; ranges lie in `0 ..= SLOT_COUNT - 1`.

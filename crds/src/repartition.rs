@@ -53,10 +53,12 @@ pub struct TimRepartitionSpec {
     /// Policy for the cutover to the target database.
     #[serde(default)]
     pub cutover: Cutover,
-    /// Cancels the repartition, deleting the copy and leaving the source unchanged. Has no effect after the cutover.
+    /// Cancels the repartition, deleting the copy and leaving the source unchanged. Has no effect after the
+    /// cutover.
     #[serde(default)]
     pub cancel: bool,
-    /// Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback continues.
+    /// Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback
+    /// continues.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
     /// Limits the copy rate. Unlimited by default.
@@ -88,8 +90,8 @@ pub struct Rollback {
     #[serde(default)]
     #[schemars(range(min = 0, max = 604800))]
     pub window_seconds: u32,
-    /// Returns the range to the source, including writes made since the cutover. Before the cutover, it cancels the
-    /// repartition. Cannot be undone.
+    /// Returns the range to the source, including writes made since the cutover. Before the cutover, it
+    /// cancels the repartition. Cannot be undone.
     #[serde(default)]
     pub requested: bool,
 }
@@ -211,7 +213,8 @@ pub struct SplitTarget {
     "TIM-C102 cutover.approved has no effect without policy: Manual"
 ))]
 pub struct Cutover {
-    /// With Automatic, the cutover starts as soon as the copy is verified. With Manual, it also waits for `approved`.
+    /// With Automatic, the cutover starts as soon as the copy is verified. With Manual, it also waits for
+    /// `approved`.
     #[serde(default)]
     pub policy: CutoverPolicy,
     /// Allows a Manual cutover. Can be set before the copy is complete.
@@ -295,7 +298,8 @@ pub enum RepartitionPhase {
     ReadyToCutOver,
     /// Closing the write fence on the source.
     CuttingOver,
-    /// The target serves the range, and changes are copied back to the source until the rollback window closes.
+    /// The target serves the range, and changes are copied back to the source until the rollback window
+    /// closes.
     Switched,
     /// Deleting moved rows from the source.
     Cleaning,

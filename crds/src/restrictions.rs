@@ -1,4 +1,5 @@
-//! The fields and settings whose absence can let more people in. Elsewhere a null counts as absent, but here it is a mistake.
+//! The fields and settings whose absence can let more people in. Elsewhere a null counts as absent, but here
+//! it is a mistake.
 
 use serde_json::Value;
 use tim_catalogue::{Report, configuration::BLANK_RESTRICTION};
@@ -72,7 +73,8 @@ pub const SETTINGS: &[&str] = &[
     "tenants.listed_only",
 ];
 
-/// Returns the paths of the restrictions without a value in `value`, which is the part of a TimCluster at `path`.
+/// Returns the paths of the restrictions without a value in `value`, which is the part of a TimCluster at
+/// `path`.
 pub fn blanks(path: &str, value: &Value) -> Vec<String> {
     // Kubernetes tools remove nulls, which leaves the table empty.
     let is_emptied =

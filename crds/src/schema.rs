@@ -1,7 +1,7 @@
 //! Post-processes the derived schemas for publication.
 //!
-//! `nullable` is removed, so that the API server prunes nulls before defaulting and every rule treats null as absent.
-//! Formats that Kubernetes does not recognise are removed too, because it warns about each of them.
+//! `nullable` is removed, so that the API server prunes nulls before defaulting and every rule treats null as
+//! absent. Formats that Kubernetes does not recognise are removed too, because it warns about each of them.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use schemars::{Schema, SchemaGenerator, json_schema};
@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 /// The formats in these schemas that Kubernetes recognises.
 const KNOWN_FORMATS: [&str; 3] = ["int32", "int64", "date-time"];
 
-/// Returns the schema of an object with arbitrary keys, which is merged into a pod template or the node configuration.
+/// Returns the schema of an object with arbitrary keys, which is merged into a pod template or the node
+/// configuration.
 pub(crate) fn open_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }

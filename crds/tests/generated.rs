@@ -2,7 +2,8 @@
 
 use std::{fs, path::PathBuf};
 
-/// Keeps each definition well below the 262,144 bytes that client-side `kubectl apply` can store in its annotation.
+/// Keeps each definition well below the 262,144 bytes that client-side `kubectl apply` can store in its
+/// annotation.
 const SIZE_BYTES_MAX: usize = 100_000;
 
 fn folder() -> PathBuf {

@@ -1,5 +1,5 @@
-//! The repository's generated files. Each is a pure function of the code; `cargo generate` writes them and a test
-//! compares them.
+//! The repository's generated files. Each is a pure function of the code; `cargo generate` writes them and a
+//! test compares them.
 
 mod access;
 mod command_line;

@@ -1,5 +1,5 @@
-//! Support for the tests on a real Kubernetes: cluster access, a namespace per test, watch-based waits, and parsers for
-//! the audit log and the collector's output.
+//! Support for the tests on a real Kubernetes: cluster access, a namespace per test, watch-based waits, and
+//! parsers for the audit log and the collector's output.
 //!
 //! ```text
 //! e2e/kubernetes/run ──▶ builds images, brings the test cluster up ──▶ the test binary, in its network

@@ -1,4 +1,5 @@
-//! `tim-node backup`, `list-backups`, `verify-backup` and `restore`. They use the databases directly, and need no running node.
+//! `tim-node backup`, `list-backups`, `verify-backup` and `restore`. They use the databases directly, and
+//! need no running node.
 
 use crate::start::{guessed_map, id_scheme, protections, telemetry_settings};
 use crate::{backup, storage_key};
@@ -30,7 +31,8 @@ pub(crate) enum BackupCommand {
         /// A new directory, or `s3://BUCKET/PREFIX` with the endpoint and credentials of backup.s3.
         #[arg(long, value_name = "PLACE")]
         to: String,
-        /// Copy only the changes since the latest incremental backup beside PLACE, as with backup.incremental.
+        /// Copy only the changes since the latest incremental backup beside PLACE, as with
+        /// backup.incremental.
         #[arg(long)]
         incremental: bool,
     },

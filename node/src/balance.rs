@@ -1,4 +1,5 @@
-//! The node's part in a balanced layout: the leader samples the databases, and every node keeps the plan for its console.
+//! The node's part in a balanced layout: the leader samples the databases, and every node keeps the plan for
+//! its console.
 
 mod rate;
 
@@ -96,7 +97,8 @@ pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
     }
 }
 
-/// Returns `None` if the map is unknown, or has changed so that a cleanup may have deleted rows before they were counted.
+/// Returns `None` if the map is unknown, or has changed so that a cleanup may have deleted rows before they
+/// were counted.
 async fn measure(node: &Runtime) -> Result<Option<SlotUsage>, StoreError> {
     let map = node.databases.map();
     if map.version() == 0 {

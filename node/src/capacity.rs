@@ -77,8 +77,8 @@ async fn check_memory(
     Ok(())
 }
 
-/// Returns what limits the node's clients. These are not health problems: a full node serves its sessions, and must not
-/// be restarted, or hold up the update that gives it more room.
+/// Returns what limits the node's clients. These are not health problems: a full node serves its sessions,
+/// and must not be restarted, or hold up the update that gives it more room.
 pub(crate) fn reports(budget: &DescriptorBudget, admission: &Admission) -> Vec<Report> {
     let refusals = admission.recent_refusal().map(|constraint| {
         Report::new(

@@ -1,5 +1,5 @@
-//! `tim-node run | drain --wait | backup | list-backups | verify-backup | restore | clone | admin-token | admin-password | --dump-config |
-//! --version`.
+//! `tim-node run | drain --wait | backup | list-backups | verify-backup | restore | clone | admin-token |
+//! admin-password | --dump-config | --version`.
 
 use crate::backup_commands::BackupCommand;
 use crate::process;
@@ -61,7 +61,8 @@ enum Command {
     },
     #[command(flatten)]
     Backups(BackupCommand),
-    /// Bind copies of another cluster's databases to this configuration's cluster ID, as for a staging cluster.
+    /// Bind copies of another cluster's databases to this configuration's cluster ID, as for a staging
+    /// cluster.
     Clone {
         /// The ID of the cluster whose databases were copied.
         #[arg(long, value_name = "ID")]
@@ -75,7 +76,8 @@ enum Command {
         /// Role to grant.
         #[arg(long, value_enum)]
         role: RoleArgument,
-        /// Confine the token to the tenant with this domain; an empty one is the default tenant. Needs tenants.enabled.
+        /// Confine the token to the tenant with this domain; an empty one is the default tenant. Needs
+        /// tenants.enabled.
         #[arg(long, value_name = "DOMAIN")]
         tenant: Option<String>,
     },

@@ -1,7 +1,7 @@
 //! Runs the drain state machine, which takes the node out of the cluster without losing messages.
 //!
-//! The operator, `tim-node drain` in a pre-stop hook, or a termination signal requests a drain. It continues only while
-//! the request is renewed.
+//! The operator, `tim-node drain` in a pre-stop hook, or a termination signal requests a drain. It continues
+//! only while the request is renewed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -19,7 +19,8 @@ use tim_node_service::Service;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-/// Capacity of the input queue. Inputs are small, and a node closes at most a few thousand sessions per second.
+/// Capacity of the input queue. Inputs are small, and a node closes at most a few thousand sessions per
+/// second.
 const INPUTS_MAX: usize = 4_096;
 /// How often to check whether a closed session has ended.
 const CLOSED_INTERVAL: Duration = Duration::from_millis(10);
@@ -65,8 +66,8 @@ pub(crate) struct DrainRequest {
     pub(crate) leave_control_group: bool,
     /// Skips the wait for load balancers, because the process is ending anyway.
     pub(crate) at_once: bool,
-    /// Requested locally before the process ends. The operator cannot cancel such a drain, although it did not start
-    /// it. The drain ends when the request is not renewed.
+    /// Requested locally before the process ends. The operator cannot cancel such a drain, although it did
+    /// not start it. The drain ends when the request is not renewed.
     pub(crate) of_this_machine: bool,
 }
 

@@ -1,5 +1,6 @@
-//! `tim-node drain`: requests a drain on the local node's admin port, and repeats the request, because a drain ends
-//! unless it is renewed. If the port uses TLS, the node must prove that it is the one named in the configuration.
+//! `tim-node drain`: requests a drain on the local node's admin port, and repeats the request, because a
+//! drain ends unless it is renewed. If the port uses TLS, the node must prove that it is the one named in the
+//! configuration.
 
 use anyhow::{Context, anyhow, bail};
 use http_body_util::{BodyExt as _, Limited};

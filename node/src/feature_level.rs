@@ -1,4 +1,5 @@
-//! Raises the cluster's feature level while this node leads the control group. [`Upgrade`] makes the decisions.
+//! Raises the cluster's feature level while this node leads the control group. [`Upgrade`] makes the
+//! decisions.
 
 use futures::future::join_all;
 use std::collections::BTreeSet;
@@ -109,7 +110,8 @@ impl LevelCoordinator {
         peers.map(|peer| (peer.name, support(peer.number))).collect()
     }
 
-    /// Queries every gossip member and every member of the control group, unless this node alone rules out a raise.
+    /// Queries every gossip member and every member of the control group, unless this node alone rules out a
+    /// raise.
     async fn poll(&self, active: FeatureLevel) -> Vec<(NodeName, Option<Support>)> {
         if self.support.limit() <= active {
             return vec![(self.name.clone(), Some(self.support))];

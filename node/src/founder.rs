@@ -1,5 +1,5 @@
-//! The control group's access to the databases: the record of which group owns the cluster, and the initial partition
-//! map.
+//! The control group's access to the databases: the record of which group owns the cluster, and the initial
+//! partition map.
 
 use std::sync::Arc;
 use tim_cluster::control::{Founder, FounderError};

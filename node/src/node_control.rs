@@ -1,4 +1,5 @@
-//! The control API, which the operator or a supervisor calls. The caller has been authenticated by its certificate.
+//! The control API, which the operator or a supervisor calls. The caller has been authenticated by its
+//! certificate.
 
 mod backups;
 mod repartitions;

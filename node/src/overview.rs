@@ -281,7 +281,8 @@ fn advice(config: &NodeConfig) -> Vec<Diagnosis> {
     diagnoses.collect()
 }
 
-/// Also returns that node's reply, which is empty if it failed. `state` is `None` for a node that is not a gossip member.
+/// Also returns that node's reply, which is empty if it failed. `state` is `None` for a node that is not a
+/// gossip member.
 async fn node_overview(
     node: &Layers,
     name: &NodeName,

@@ -1,5 +1,5 @@
-//! The gRPC services that peers call. The connection identifies the caller, whose certificate and proof have been
-//! verified.
+//! The gRPC services that peers call. The connection identifies the caller, whose certificate and proof have
+//! been verified.
 
 use futures::Stream;
 use futures::future::BoxFuture;

@@ -178,7 +178,8 @@ fn export(unreachable: watch::Receiver<Unreachable>) {
     });
 }
 
-/// Moves the control group's leadership, and with it the coordinators, away from a node that is cut off. Never returns.
+/// Moves the control group's leadership, and with it the coordinators, away from a node that is cut off.
+/// Never returns.
 #[tim_macros::boxed]
 pub(crate) async fn hand_over_leadership(node: &Layers) {
     let step = || async {

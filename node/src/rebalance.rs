@@ -1,4 +1,5 @@
-//! Runs the rebalancer on one node of the view, the *coordinator*, which surveys the others and has them shed sessions.
+//! Runs the rebalancer on one node of the view, the *coordinator*, which surveys the others and has them shed
+//! sessions.
 
 mod progress;
 mod shedder;

@@ -1,4 +1,5 @@
-//! Records a new protecting setting only once every node runs with it, so that a rollout can stall or be reverted.
+//! Records a new protecting setting only once every node runs with it, so that a rollout can stall or be
+//! reverted.
 
 use crate::layers::Layers;
 use crate::overview;
@@ -36,7 +37,8 @@ pub(crate) async fn record_at_start(node: &Layers) {
     let _ = timeout(START_TIMEOUT, record(node)).await;
 }
 
-/// Retries until the settings are recorded, and then idles. Databases that open later record them by themselves.
+/// Retries until the settings are recorded, and then idles. Databases that open later record them by
+/// themselves.
 #[tim_macros::boxed]
 pub(crate) async fn run(node: &Layers) {
     let is_recorded = AtomicBool::new(false);
@@ -75,7 +77,8 @@ async fn record(node: &Layers) -> Result<bool, Report> {
     Ok(is_complete)
 }
 
-/// Describes the peers that lack the settings. An unreachable member of the control group counts, because it may return without them.
+/// Describes the peers that lack the settings. An unreachable member of the control group counts, because it
+/// may return without them.
 async fn obstacles(node: &Layers, settings: &[u32]) -> Vec<String> {
     let members = node.members.borrow().clone();
     let control = node.control.status().borrow().clone();

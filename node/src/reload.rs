@@ -1,8 +1,8 @@
-//! Applies changes to `storage.databases`, `[backup]`, `[data_center]` and `[federation]` while the node runs. Opens
-//! added databases and closes removed ones.
+//! Applies changes to `storage.databases`, `[backup]`, `[data_center]` and `[federation]` while the node
+//! runs. Opens added databases and closes removed ones.
 //!
-//! Everything else is read once, at startup. The same task polls the files of credentials. Keys and certificates are
-//! reloaded by `Trust`, and DSNs by each database's connection manager.
+//! Everything else is read once, at startup. The same task polls the files of credentials. Keys and
+//! certificates are reloaded by `Trust`, and DSNs by each database's connection manager.
 
 mod buckets;
 
@@ -40,8 +40,8 @@ impl ConfigSource {
     }
 }
 
-/// Polls the files every `trust.reload_interval_millis` until the process ends. An invalid configuration is reported and
-/// the previous one stays in effect.
+/// Polls the files every `trust.reload_interval_millis` until the process ends. An invalid configuration is
+/// reported and the previous one stays in effect.
 pub(crate) async fn follow(node: Arc<Layers>, source: ConfigSource) {
     let interval = Duration::from_millis(node.config.trust.reload_interval_millis);
     let mut reloader = Reloader {

@@ -1,4 +1,5 @@
-//! A node's reaction to a rewind, and the high-water marks that the control group keeps outside the databases; see [`tim_core::rewind`].
+//! A node's reaction to a rewind, and the high-water marks that the control group keeps outside the
+//! databases; see [`tim_core::rewind`].
 
 use crate::layers::Layers;
 use std::collections::BTreeMap;
@@ -120,7 +121,8 @@ pub(crate) async fn confirm_after_grace(node: &Layers) {
         .await;
 }
 
-/// An epoch after `at_start` also waits from when this node first saw it, because a slow clock may have dated it.
+/// An epoch after `at_start` also waits from when this node first saw it, because a slow clock may have dated
+/// it.
 #[tim_macros::boxed]
 async fn confirm_due(
     databases: &Databases,
@@ -154,7 +156,8 @@ async fn confirm_due(
     Ok(())
 }
 
-/// Discards what the node holds of the lost history, and reports the repair until it is complete. Never returns.
+/// Discards what the node holds of the lost history, and reports the repair until it is complete. Never
+/// returns.
 #[tim_macros::boxed]
 pub(crate) async fn follow(node: Arc<Layers>) {
     let store = node.databases.store();

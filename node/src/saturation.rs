@@ -83,7 +83,8 @@ fn cpu_seconds(stat: &str) -> Option<f64> {
     Some((ticks.next()?.ok()? + ticks.next()?.ok()?) / TICKS_PER_SECOND)
 }
 
-/// Measures how late a timer's task runs. That covers both busy worker threads and a throttled process. Never returns.
+/// Measures how late a timer's task runs. That covers both busy worker threads and a throttled process. Never
+/// returns.
 pub(crate) async fn probe_scheduler() {
     let delay = histogram(&names::SCHEDULER_DELAY);
     loop {

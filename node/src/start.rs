@@ -1,8 +1,9 @@
 //! Starts and stops a node.
 //!
-//! The order is: sockets (a port in use fails the start), keys and certificates, components that need no database, the
-//! databases, the partition map, the other nodes, and finally clients. An unreachable database or a missing file is not
-//! fatal: the node stays up, reports what it waits for, and continues when that is available.
+//! The order is: sockets (a port in use fails the start), keys and certificates, components that need no
+//! database, the databases, the partition map, the other nodes, and finally clients. An unreachable database
+//! or a missing file is not fatal: the node stays up, reports what it waits for, and continues when that is
+//! available.
 
 mod build;
 mod derived;
@@ -100,12 +101,14 @@ impl Node {
         })
     }
 
-    /// Waits until the node accepts clients, and returns its service layer. Returns `None` if the node ends first.
+    /// Waits until the node accepts clients, and returns its service layer. Returns `None` if the node ends
+    /// first.
     pub async fn ready(&mut self) -> Option<Arc<Service>> {
         self.serving.wait_for(Option::is_some).await.ok()?.clone()
     }
 
-    /// Makes the node hand over its sessions and end. A second call, or dropping the node, skips the handover.
+    /// Makes the node hand over its sessions and end. A second call, or dropping the node, skips the
+    /// handover.
     pub fn drain(&self) {
         let _ = self.shutdown.try_send(());
     }
@@ -113,7 +116,8 @@ impl Node {
     /// Waits until the node has ended. Cancel safe; do not call it again after it has returned.
     ///
     /// # Errors
-    /// Why the node ended without [`Self::drain`]: an unusable configuration or data directory, or a failed task.
+    /// Why the node ended without [`Self::drain`]: an unusable configuration or data directory, or a failed
+    /// task.
     pub async fn ended(&mut self) -> anyhow::Result<()> {
         (&mut self.task).await?
     }

@@ -28,8 +28,8 @@ const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
 /// Interval between confirmations of the recorded time. Jitter staggers the nodes.
 const TIME_INTERVAL: Duration = Duration::from_mins(5);
-/// How long gossip with an unknown key is reported after it was last seen. Nodes announce themselves more often than
-/// that.
+/// How long gossip with an unknown key is reported after it was last seen. Nodes announce themselves more
+/// often than that.
 const FOREIGN_KEY_SHOWN_MS: u64 = 35_000;
 
 /// Propagates every change of the serving nodes and their cutoffs, until membership ends.
@@ -94,7 +94,8 @@ pub(crate) fn journals(node: &Layers) {
     });
 }
 
-/// Releases this node's ownerships and rejoins when peers have marked it as failed or the process was suspended.
+/// Releases this node's ownerships and rejoins when peers have marked it as failed or the process was
+/// suspended.
 pub(crate) async fn membership_events(
     node: Arc<Layers>,
     handshaker: Handshaker,
@@ -147,7 +148,8 @@ pub(crate) async fn control(node: Arc<Layers>) {
     }
 }
 
-/// Periodically checks the clock, the certificate, the commit latency, the outcomes of requests and the control group.
+/// Periodically checks the clock, the certificate, the commit latency, the outcomes of requests and the
+/// control group.
 #[tim_macros::boxed]
 pub(crate) async fn environment(node: &Layers) {
     let checks = Checks {
@@ -212,9 +214,9 @@ impl Checks {
 
 /// Detects a wrong cluster secret, and returns whether the node is isolated because of it.
 ///
-/// A node that is alone and has no control group leader, while gossip arrives under another key, most likely has the
-/// wrong secret. It serves no clients until that is fixed. A node that has peers or leads its own group only reports
-/// the problem, so that unauthenticated datagrams cannot stop it.
+/// A node that is alone and has no control group leader, while gossip arrives under another key, most likely
+/// has the wrong secret. It serves no clients until that is fixed. A node that has peers or leads its own
+/// group only reports the problem, so that unauthenticated datagrams cannot stop it.
 async fn cluster_secret(node: &Layers, apart: bool, led: bool) -> bool {
     let last = node.foreign_key_at_ms.load(Ordering::Relaxed);
     let recent = last != 0 && clock::now().0.saturating_sub(last) < FOREIGN_KEY_SHOWN_MS;

@@ -1,7 +1,8 @@
-//! Gives SQLite its performance flags in builds that ignore `.cargo/config.toml`, such as `cargo install --git`.
+//! Gives SQLite its performance flags in builds that ignore `.cargo/config.toml`, such as
+//! `cargo install --git`.
 //!
-//! `libsqlite3-sys` reads flags only from the environment. When they are missing, this script compiles that crate's
-//! source again and links the result first, so the linker never uses the slower copy.
+//! `libsqlite3-sys` reads flags only from the environment. When they are missing, this script compiles that
+//! crate's source again and links the result first, so the linker never uses the slower copy.
 
 use std::env;
 

@@ -1,5 +1,5 @@
-//! The client protocol, statement by statement: bytes in, bytes out, in both encodings, on one node and on three, over
-//! SQLite, PostgreSQL and MariaDB.
+//! The client protocol, statement by statement: bytes in, bytes out, in both encodings, on one node and on
+//! three, over SQLite, PostgreSQL and MariaDB.
 //!
 //! ```text
 //! cargo test --test conformance                                  # SQLite and Thrift
@@ -7,11 +7,13 @@
 //! cargo test --test conformance -- --include-ignored sqlite-3    # filter by name
 //! ```
 //!
-//! Rules that need their own configuration are tested by scenarios: the ping timeout in `sessions.rs`, disabled offline
-//! presence in `webhooks.rs`, the limits in `hostility`, and the admin APIs in `administration`.
+//! Rules that need their own configuration are tested by scenarios: the ping timeout in `sessions.rs`,
+//! disabled offline presence in `webhooks.rs`, the limits in `hostility`, and the admin APIs in
+//! `administration`.
 //!
-//! A test's name consists of the deployment, the encoding, the topic and the statement. With three nodes, sender and
-//! recipient use different ones. Each test creates its own accounts, so the tests share their clusters.
+//! A test's name consists of the deployment, the encoding, the topic and the statement. With three nodes,
+//! sender and recipient use different ones. Each test creates its own accounts, so the tests share their
+//! clusters.
 
 #![allow(
     clippy::unwrap_used,
@@ -38,8 +40,8 @@ use tokio::sync::Semaphore;
 const TESTS_AT_ONCE: usize = 6;
 static PERMITS: Semaphore = Semaphore::const_new(TESTS_AT_ONCE);
 
-/// Every engine, both encodings and both cluster sizes at least once. The other combinations get the prefix `full_`.
-/// Plain `cargo test` runs only the first.
+/// Every engine, both encodings and both cluster sizes at least once. The other combinations get the prefix
+/// `full_`. Plain `cargo test` runs only the first.
 const DEFAULT_MATRIX: [(&str, &str); 4] = [
     ("sqlite-3", "thrift"),
     ("federated-1", "json"),

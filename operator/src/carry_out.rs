@@ -100,7 +100,8 @@ where
     metadata::unless_deleted(patched, format!("annotate {} {name}", K::kind(&())))
 }
 
-/// Adds or removes the finalizer. The resource version ensures that other controllers' finalizers are not lost.
+/// Adds or removes the finalizer. The resource version ensures that other controllers' finalizers are not
+/// lost.
 pub(crate) async fn write_finalizer<K>(context: &Context, object: &K, wanted: bool) -> Result<(), Failure>
 where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + Debug + DeserializeOwned,

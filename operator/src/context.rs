@@ -20,7 +20,8 @@ pub(crate) struct Context {
     pub(crate) events: Events,
     /// Image for clusters that set none.
     pub(crate) default_image: String,
-    /// The version of each object right after it was applied, by UID. Differences at that version are not drift.
+    /// The version of each object right after it was applied, by UID. Differences at that version are not
+    /// drift.
     pub(crate) applied_versions: Mutex<HashMap<String, String>>,
     /// Consecutive failed reconciliations, by the object's UID.
     pub(crate) failures: Arc<Failures>,

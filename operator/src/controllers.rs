@@ -31,7 +31,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Changes to one object within this time trigger a single reconciliation.
 const DEBOUNCE: Duration = Duration::from_millis(200);
-/// Objects per page of the list that precedes a watch. With its managed fields, a parsed object can take 100 kB.
+/// Objects per page of the list that precedes a watch. With its managed fields, a parsed object can take 100
+/// kB.
 const PAGE_SIZE: u32 = 25;
 
 fn watch_config() -> watcher::Config {
@@ -94,7 +95,8 @@ struct Scope {
     namespace: Option<String>,
 }
 
-/// The kinds that the CRDs or roles of an earlier release may lack. A watch that keeps failing would delay all others.
+/// The kinds that the CRDs or roles of an earlier release may lack. A watch that keeps failing would delay
+/// all others.
 #[derive(Clone, Copy)]
 struct Optional {
     ingresses: bool,
@@ -207,7 +209,8 @@ fn clusters(
         })
 }
 
-/// Watches the metadata of the objects that have a cluster's labels. Any change to an object updates its metadata.
+/// Watches the metadata of the objects that have a cluster's labels. Any change to an object updates its
+/// metadata.
 fn watch_labelled<K>(
     controller: Controller<TimCluster>,
     scope: &Scope,

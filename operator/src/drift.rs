@@ -1,7 +1,8 @@
 //! Detects drift between a live object and what was applied.
 //!
-//! The API server fills in defaults and other controllers add fields, so only the fields of the desired object are
-//! compared. Quantities are compared by value, since the server rewrites them (`0.5` becomes `500m`).
+//! The API server fills in defaults and other controllers add fields, so only the fields of the desired
+//! object are compared. Quantities are compared by value, since the server rewrites them (`0.5` becomes
+//! `500m`).
 
 use serde_json::Value;
 use tim_plan::quantity;

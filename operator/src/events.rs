@@ -14,7 +14,8 @@ const SERIES_AGE_MAX: Duration = Duration::from_secs(6 * 60);
 /// Maximum number of series, of about 6 kB each. The oldest are evicted first.
 const SERIES_MAX: usize = 512;
 
-/// Returns the reference for an Event about `object`. Its version tells a new occurrence from a repeated reconciliation.
+/// Returns the reference for an Event about `object`. Its version tells a new occurrence from a repeated
+/// reconciliation.
 pub(crate) fn reference(object: &impl Resource<DynamicType = ()>) -> ObjectReference {
     ObjectReference {
         resource_version: object.meta().resource_version.clone(),
@@ -76,7 +77,8 @@ impl Events {
         }
     }
 
-    /// Publishes an Event once per version of the object, which may be reconciled again. A failure is only logged.
+    /// Publishes an Event once per version of the object, which may be reconciled again. A failure is only
+    /// logged.
     pub(crate) async fn say(
         &self,
         object: &ObjectReference,

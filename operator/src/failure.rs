@@ -24,7 +24,8 @@ pub(crate) enum Failure {
         operation: String,
         reason: String,
     },
-    /// Keys or certificates in a Secret cannot be parsed. Nothing was changed. Needs action by an administrator.
+    /// Keys or certificates in a Secret cannot be parsed. Nothing was changed. Needs action by an
+    /// administrator.
     #[error("{0}")]
     Trust(String),
     /// An object could not be serialised, which is a bug. Nothing was changed.

@@ -15,7 +15,8 @@ use tokio::net::TcpListener;
 /// The state behind the probes.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    /// Whether the API server is reachable, the CRDs are installed, and this replica is the leader or on standby.
+    /// Whether the API server is reachable, the CRDs are installed, and this replica is the leader or on
+    /// standby.
     ready: AtomicBool,
 }
 

@@ -1,8 +1,8 @@
 //! Leader election through a Lease.
 //!
-//! A lease is not a fence: a paused leader may write once more after losing it. Every write is therefore idempotent,
-//! and the deletion of a pod, a volume or the workload carries a UID. Losing the lease ends the process, so that it
-//! restarts with fresh state.
+//! A lease is not a fence: a paused leader may write once more after losing it. Every write is therefore
+//! idempotent, and the deletion of a pod, a volume or the workload carries a UID. Losing the lease ends the
+//! process, so that it restarts with fresh state.
 
 use crate::settings::Settings;
 use anyhow::Context as _;

@@ -30,7 +30,8 @@ use tim_catalogue::command_line::UNEXPECTED;
 /// Time limit for flushing telemetry at exit.
 const TELEMETRY_SHUTDOWN: Duration = Duration::from_secs(3);
 
-// The allocator keeps freed memory for each thread, so every further worker would retain the buffers of a whole scrape.
+// The allocator keeps freed memory for each thread, so every further worker would retain the buffers of a
+// whole scrape.
 #[tokio::main(worker_threads = 1)]
 async fn main() -> ExitCode {
     let settings = Settings::parse();
@@ -70,7 +71,8 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
     outcome
 }
 
-/// Waits for the API server, the CRDs and the lease, then runs the controllers until shutdown or loss of the lease.
+/// Waits for the API server, the CRDs and the lease, then runs the controllers until shutdown or loss of the
+/// lease.
 async fn act(settings: &Settings, health: &health::Health) -> anyhow::Result<()> {
     let connection = tim_kube::Connection::infer()
         .await

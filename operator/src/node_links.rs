@@ -26,7 +26,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent status requests per cluster.
 const ASKED_AT_ONCE: usize = 64;
-/// Maximum number of connected pods tracked, and of unresponsive ones. Above it, all entries are dropped and learned again.
+/// Maximum number of connected pods tracked, and of unresponsive ones. Above it, all entries are dropped and
+/// learned again.
 const REMEMBERED_LIVES_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +77,8 @@ pub(crate) struct NodeLinks {
 }
 
 impl NodeLinks {
-    /// Queries the status of all nodes concurrently. Nodes that do not respond are omitted; see [`Self::poll`].
+    /// Queries the status of all nodes concurrently. Nodes that do not respond are omitted; see
+    /// [`Self::poll`].
     pub(crate) async fn statuses(
         &self,
         trust: &OperatorTrust,
@@ -91,8 +93,9 @@ impl NodeLinks {
         self.poll(nodes, ask).await
     }
 
-    /// Asks every node once. A node that was expected to respond is asked again until it has been silent for [`SILENCE`],
-    /// so that a missed response changes no status and triggers no action. Later polls do not wait for it.
+    /// Asks every node once. A node that was expected to respond is asked again until it has been silent for
+    /// [`SILENCE`], so that a missed response changes no status and triggers no action. Later polls do not
+    /// wait for it.
     async fn poll<Asked>(
         &self,
         nodes: &[NodeAddress],
@@ -148,8 +151,8 @@ impl NodeLinks {
             && !self.silent_since.lock().contains_key(&node.uid)
     }
 
-    /// Asks over new connections while they time out, and returns the pod's UID with its status. A refusal is final,
-    /// because a node that is only slow still has its port.
+    /// Asks over new connections while they time out, and returns the pod's UID with its status. A refusal is
+    /// final, because a node that is only slow still has its port.
     async fn ask_again<Asked>(
         &self,
         node: &NodeAddress,
@@ -317,8 +320,8 @@ mod tests {
     use super::*;
     use tim_trust::links::CONNECT_TIMEOUT;
 
-    /// Polls a node that is frozen for this long, or else refuses connections. Returns whether the poll has its status,
-    /// and the seconds that it took.
+    /// Polls a node that is frozen for this long, or else refuses connections. Returns whether the poll has
+    /// its status, and the seconds that it took.
     async fn poll(links: &NodeLinks, is_ready: bool, frozen_seconds: Option<u64>) -> (bool, u64) {
         let node = NodeAddress {
             name: "chat-0".into(),

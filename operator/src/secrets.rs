@@ -1,6 +1,7 @@
 //! Reads, creates and renews the Secrets that the operator generates.
 //!
-//! The storage key and the federation key are created once. They have no owner, so that they outlive the TimCluster.
+//! The storage key and the federation key are created once. They have no owner, so that they outlive the
+//! TimCluster.
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -231,7 +232,8 @@ impl ClusterSecrets {
                     (AUTHORITY_KEY_FILE, authority.key()),
                 ])
             }
-            // A CA created by an earlier action of the same plan is not in `found`. The next plan adds its bundle.
+            // A CA created by an earlier action of the same plan is not in `found`. The next plan adds its
+            // bundle.
             SecretKind::NodeTls => self.bundle_data(),
             SecretKind::Administrator => {
                 let token = new_administrator_token().map_err(trust)?;
@@ -253,8 +255,8 @@ impl ClusterSecrets {
         }
     }
 
-    /// Appends keys until the ring has `generation` of them. The write names the version that was read, so it cannot
-    /// replace a key that another operator has just appended.
+    /// Appends keys until the ring has `generation` of them. The write names the version that was read, so it
+    /// cannot replace a key that another operator has just appended.
     pub(crate) async fn append_storage_keys(
         &self,
         context: &Context,

@@ -36,7 +36,8 @@ pub struct S3 {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 300), regex(pattern = r"^(https?://.+)?$"))]
     pub endpoint: Option<String>,
-    /// Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+    /// Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require
+    /// this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub virtual_hosted_style: bool,
     /// Region of the bucket. If omitted, `us-east-1`.
@@ -50,10 +51,12 @@ pub struct S3 {
     /// Source of the credentials. If omitted, Static. For a cloud role, see `pod.serviceAccountAnnotations`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<CredentialSource>,
-    /// Secret that contains the access keys, for Static credentials. Nodes reload its content without a restart.
+    /// Secret that contains the access keys, for Static credentials. Nodes reload its content without a
+    /// restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<S3Credentials>,
-    /// Checksum to send with each upload. On AWS, a bucket with a default Object Lock retention requires one. If omitted, None.
+    /// Checksum to send with each upload. On AWS, a bucket with a default Object Lock retention requires one.
+    /// If omitted, None.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum: Option<S3Checksum>,
 }

@@ -10,10 +10,11 @@ use crate::Time;
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Backup {
-    /// Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups where they are.
+    /// Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups
+    /// where they are.
     pub s3: S3,
-    /// Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted, backups are taken
-    /// only on request.
+    /// Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,
+    /// backups are taken only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 128),
@@ -23,11 +24,13 @@ pub struct Backup {
     /// Deletes old scheduled backups. If omitted, every completed backup is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup is overdue.
+    /// Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup
+    /// is overdue.
     #[serde(default = "timeout_seconds")]
     #[schemars(range(min = 60, max = 604800))]
     pub timeout_seconds: u32,
-    /// Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0 disables them.
+    /// Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0
+    /// disables them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 8760))]
     pub verify_interval_hours: Option<u32>,
@@ -59,7 +62,8 @@ pub struct Restore {
     pub backup_name: String,
     /// Bucket that holds the backup. Read access is enough.
     pub s3: S3,
-    /// Restores a damaged backup without its damaged parts. Needs nodes newer than 0.6.0. If omitted, any damage fails the restore.
+    /// Restores a damaged backup without its damaged parts. Needs nodes newer than 0.6.0. If omitted, any
+    /// damage fails the restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_damaged: Option<SkipDamaged>,
 }

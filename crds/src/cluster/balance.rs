@@ -24,7 +24,8 @@ pub struct Balance {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub maintenance_windows: Vec<MaintenanceWindow>,
-    /// A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults to 80.
+    /// A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults
+    /// to 80.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub spare_threshold_percent: Option<u32>,

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Calls {
-    /// Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy it.
+    /// Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub turn: Option<Turn>,
 }

@@ -24,15 +24,16 @@ pub struct DataCenter {
     /// The member that this cluster is. Immutable.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
-    /// Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints one. If
-    /// the manifests do not define it, `tim up` generates it.
+    /// Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints
+    /// one. If the manifests do not define it, `tim up` generates it.
     pub secret_ref: DataCenterSecret,
-    /// Raise this after restoring a backup. The nodes then stay unready until they have caught up with the peers.
+    /// Raise this after restoring a backup. The nodes then stay unready until they have caught up with the
+    /// peers.
     #[serde(default)]
     #[schemars(range(max = 1_000_000))]
     pub resync: u32,
-    /// All data centres, including this one and retired ones. At most 8 may be in service. A change triggers a
-    /// rolling restart.
+    /// All data centres, including this one and retired ones. At most 8 may be in service. A change triggers
+    /// a rolling restart.
     #[schemars(length(min = 2, max = 64))]
     #[x_kube(
         merge_strategy = ListMerge::Map(vec!["name".into()]),
@@ -83,19 +84,21 @@ pub struct DataCenterMember {
     /// Name of the data centre.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
-    /// Permanent number. The lowest number in service registers all accounts, so give 1 to a cluster that already
-    /// has data.
+    /// Permanent number. The lowest number in service registers all accounts, so give 1 to a cluster that
+    /// already has data.
     #[schemars(range(min = 1, max = 255))]
     pub number: u8,
-    /// HOST:PORT of its border listener. Defaults to the TimCluster of that name in the same namespace or `.tim`
-    /// directory. On Kubernetes, the default assumes that its listeners use the same ports as this cluster's.
+    /// HOST:PORT of its border listener. Defaults to the TimCluster of that name in the same namespace or
+    /// `.tim` directory. On Kubernetes, the default assumes that its listeners use the same ports as this
+    /// cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 261),
         regex(pattern = r"^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$")
     )]
     pub address: Option<String>,
-    /// The `ws://` or `wss://` URL that clients fail over to. Defaults like `address`, unless that names another host.
+    /// The `ws://` or `wss://` URL that clients fail over to. Defaults like `address`, unless that names
+    /// another host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^wss?://[^ ]+$"))]
     pub client_url: Option<String>,

@@ -31,14 +31,16 @@ pub struct Database {
     /// Database name used in the partition map.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
-    /// Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`
-    /// uses a SQLite file.
+    /// Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it,
+    /// `tim up` uses a SQLite file.
     pub dsn_secret_ref: SecretKey,
-    /// In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties it.
+    /// In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100))]
     pub weight: Option<u32>,
-    /// In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it is full.
+    /// In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it
+    /// is full.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 16),
@@ -69,8 +71,9 @@ pub struct Database {
 )]
 pub struct Partitioning {
     /// With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
-    /// LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.
-    /// With Balanced, it derives the layout from the databases' weights and measured data; that needs nodes of 0.6.0 or later.
+    /// LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches
+    /// `layout`. With Balanced, it derives the layout from the databases' weights and measured data; that
+    /// needs nodes of 0.6.0 or later.
     #[serde(default, skip_serializing_if = "PartitioningMode::is_manual")]
     pub mode: PartitioningMode,
     /// When the plans of Balanced mode run. By default, they run at once.
@@ -79,8 +82,8 @@ pub struct Partitioning {
     /// Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defaults: Option<RepartitionDefaults>,
-    /// Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly among
-    /// the databases at cluster creation.
+    /// Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly
+    /// among the databases at cluster creation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(
@@ -128,8 +131,8 @@ pub struct RepartitionDefaults {
     /// With Manual, each step that moves data waits for approval before its cutover.
     #[serde(default)]
     pub cutover: CutoverPolicy,
-    /// Seconds after each cutover during which the step can be rolled back. The next step waits for the window,
-    /// in Balanced mode for at most 300 seconds.
+    /// Seconds after each cutover during which the step can be rolled back. The next step waits for the
+    /// window, in Balanced mode for at most 300 seconds.
     #[serde(default)]
     #[schemars(range(min = 0, max = 604800))]
     pub rollback_window_seconds: u32,
@@ -156,8 +159,8 @@ pub struct Range {
 #[serde(rename_all = "camelCase")]
 pub struct Config {
     /// Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section
-    /// (`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses and
-    /// paths. A change triggers a rolling restart.
+    /// (`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses
+    /// and paths. A change triggers a rolling restart.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "crate::schema::open_object")]
     pub inline: serde_json::Map<String, serde_json::Value>,

@@ -4,7 +4,8 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Membership in a network of independent clusters. Only `network` and the listeners' ports need a rolling restart.
+/// Membership in a network of independent clusters. Only `network` and the listeners' ports need a rolling
+/// restart.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -19,7 +20,8 @@ pub struct Federation {
         regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")
     )]
     pub network: String,
-    /// Clusters through which this one first joins the directory. None is built in; an empty list starts a network.
+    /// Clusters through which this one first joins the directory. None is built in; an empty list starts a
+    /// network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(
@@ -46,8 +48,8 @@ pub struct Federation {
         inner(length(max = 64), regex(pattern = r"^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$"))
     )]
     pub deny: Vec<String>,
-    /// Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that are
-    /// dialled, so list only what the network needs.
+    /// Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that
+    /// are dialled, so list only what the network needs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(min = 1, max = 64)))]
     pub private_networks: Vec<String>,
@@ -77,8 +79,8 @@ pub struct BootstrapPeer {
     pub cluster: Option<String>,
 }
 
-/// Advertised addresses. Each defaults to the load balancer of the listener's Service, or else to the Service's DNS
-/// name. `tim up` uses the loopback address of the node that runs the directory.
+/// Advertised addresses. Each defaults to the load balancer of the listener's Service, or else to the
+/// Service's DNS name. `tim up` uses the loopback address of the node that runs the directory.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Advertise {
@@ -96,8 +98,8 @@ pub struct Advertise {
         regex(pattern = r"^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$")
     )]
     pub directory: Option<String>,
-    /// The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the border
-    /// listener is exposed and the client listener has no load balancer.
+    /// The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the
+    /// border listener is exposed and the client listener has no load balancer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256), regex(pattern = r"^wss?://[^ ]+$"))]
     pub client_url: Option<String>,
@@ -113,10 +115,12 @@ impl Advertise {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct FederationStatus {
-    /// The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or `deny`.
+    /// The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or
+    /// `deny`.
     #[schemars(length(max = 64))]
     pub id: String,
-    /// The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has an address.
+    /// The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has
+    /// an address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 400))]
     pub bootstrap_address: Option<String>,

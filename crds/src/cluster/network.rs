@@ -26,12 +26,13 @@ pub struct Listener {
     /// TCP port.
     #[schemars(range(min = 1, max = 65535))]
     pub port: u16,
-    /// Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate, which
-    /// browsers do not trust.
+    /// Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate,
+    /// which browsers do not trust.
     #[serde(default)]
     pub tls: bool,
-    /// TLS Secret with a certificate that clients trust, as created by cert-manager or `kubectl create secret tls`.
-    /// Reloaded without a restart. If the manifests do not define it, `tim up` uses the node certificate.
+    /// TLS Secret with a certificate that clients trust, as created by cert-manager or
+    /// `kubectl create secret tls`. Reloaded without a restart. If the manifests do not define it, `tim up`
+    /// uses the node certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_secret_ref: Option<CertificateSecret>,
     /// Service that exposes the listener.
@@ -129,7 +130,8 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::schema::labels")]
     pub labels: BTreeMap<String, String>,
-    /// Local preserves the clients' source addresses. Defaults to Cluster, and to Local for federation listeners.
+    /// Local preserves the clients' source addresses. Defaults to Cluster, and to Local for federation
+    /// listeners.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_traffic_policy: Option<TrafficPolicy>,
     /// Port on every Kubernetes node. If unset, Kubernetes allocates one.
@@ -228,8 +230,8 @@ pub struct NetworkPolicy {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub client_from: Vec<NetworkPeer>,
-    /// Sources allowed to connect to the admin port, in addition to all pods. Requires `enabled`. `kubectl tim status`
-    /// connects from the API server, which usually needs an `ipBlock`.
+    /// Sources allowed to connect to the admin port, in addition to all pods. Requires `enabled`.
+    /// `kubectl tim status` connects from the API server, which usually needs an `ipBlock`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]

@@ -15,8 +15,8 @@ pub struct Pod {
     #[serde(default = "default_grace_seconds")]
     #[schemars(range(min = 1, max = 86400))]
     pub termination_grace_period_seconds: i64,
-    /// Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless that
-    /// resource is set here.
+    /// Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless
+    /// that resource is set here.
     #[serde(default, skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
     /// Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.
@@ -26,9 +26,9 @@ pub struct Pod {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::schema::annotations")]
     pub service_account_annotations: BTreeMap<String, String>,
-    /// Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
-    /// volumes and environment variables merge by name, other fields by key. `$patch: delete` removes an object.
-    /// The node container is named `node`.
+    /// Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge.
+    /// Containers, volumes and environment variables merge by name, other fields by key. `$patch: delete`
+    /// removes an object. The node container is named `node`.
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "crate::schema::open_object")]
     pub overlay: serde_json::Map<String, serde_json::Value>,
@@ -96,10 +96,12 @@ impl Resources {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Rebalance {
-    /// Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the mean.
+    /// Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the
+    /// mean.
     #[serde(default)]
     pub enabled: bool,
-    /// Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults to 30.
+    /// Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults
+    /// to 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 5, max = 100))]
     pub percent_per_minute: Option<i64>,
@@ -113,8 +115,8 @@ pub struct Drain {
     #[serde(default = "default_timeout_seconds")]
     #[schemars(range(min = 1, max = 86400))]
     pub timeout_seconds: i64,
-    /// Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers time to
-    /// update.
+    /// Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers
+    /// time to update.
     #[serde(default = "default_settle_seconds")]
     #[schemars(range(min = 0, max = 3600))]
     pub settle_seconds: i64,
@@ -186,8 +188,8 @@ impl Default for Disruption {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Telemetry {
-    /// OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
-    /// export is disabled.
+    /// OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without
+    /// them, export is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^(https?://.+)?$"))]
     pub otlp_endpoint: Option<String>,

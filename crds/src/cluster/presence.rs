@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Presence {
-    /// Keeps sessions in Redis or Valkey, which can be one server, a primary that sentinels monitor, or a Redis Cluster.
+    /// Keeps sessions in Redis or Valkey, which can be one server, a primary that sentinels monitor, or a
+    /// Redis Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redis: Option<Redis>,
 }
@@ -23,7 +24,8 @@ impl Presence {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Redis {
-    /// Secret that contains the `redis://`, `redis+sentinel://` or `redis+cluster://` URL, with `rediss` for TLS. Nodes reload its content without a restart.
+    /// Secret that contains the `redis://`, `redis+sentinel://` or `redis+cluster://` URL, with `rediss` for
+    /// TLS. Nodes reload its content without a restart.
     pub url_secret_ref: UrlSecret,
 }
 

@@ -20,7 +20,8 @@ pub struct Rollout {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub maintenance_windows: Vec<MaintenanceWindow>,
-    /// Whether the Secret `NAME-last-working` keeps copies of the storage key and outbound credentials, for pods that start while one is wrong. Defaults to true; false deletes the copies.
+    /// Whether the Secret `NAME-last-working` keeps copies of the storage key and outbound credentials, for
+    /// pods that start while one is wrong. Defaults to true; false deletes the copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_secrets: Option<bool>,
 }
@@ -40,13 +41,13 @@ pub struct Canary {
     #[serde(default = "default_soak_seconds")]
     #[schemars(range(min = 1, max = 604800))]
     pub soak_seconds: u32,
-    /// Highest share of server errors during the soak time. It applies to the cluster's messages, and separately to the
-    /// canary's own messages, logins and other requests.
+    /// Highest share of server errors during the soak time. It applies to the cluster's messages, and
+    /// separately to the canary's own messages, logins and other requests.
     #[serde(default = "default_max_error_percent")]
     #[schemars(range(max = 100))]
     pub max_error_percent: u32,
-    /// Extends the soak time until the canary has stored this many messages of its own clients. If unset, a canary
-    /// without traffic passes, and the CanaryUntested condition reports it.
+    /// Extends the soak time until the canary has stored this many messages of its own clients. If unset, a
+    /// canary without traffic passes, and the CanaryUntested condition reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000000000))]
     pub min_messages: Option<u32>,

@@ -21,7 +21,8 @@ pub struct Ingress {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub ingress_class_name: Option<String>,
-    /// TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls` section.
+    /// TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`
+    /// section.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tls_secret_name: Option<String>,
@@ -42,8 +43,8 @@ pub struct HttpRoute {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 253), regex(pattern = HOST)))]
     pub hostnames: Vec<String>,
-    /// Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which may cut off
-    /// attachment transfers.
+    /// Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which
+    /// may cut off attachment transfers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<RouteTimeouts>,
     /// Annotations of the HTTPRoute.

@@ -52,7 +52,8 @@ pub struct TimClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub default_image: Option<String>,
-    /// Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this value.
+    /// Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this
+    /// value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub storage_size: Option<String>,

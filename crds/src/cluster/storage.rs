@@ -13,15 +13,16 @@ use serde::{Deserialize, Serialize};
     )
 )]
 pub struct Storage {
-    /// Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to
-    /// `status.storageSize` after a failed expansion.
+    /// Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back
+    /// to `status.storageSize` after a failed expansion.
     #[serde(default = "default_size")]
     #[schemars(
         length(max = 16),
         regex(pattern = r"^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$")
     )]
     pub size: String,
-    /// StorageClass of new volumes. If unset, the default class is used. `kubectl tim replace` moves a node to it.
+    /// StorageClass of new volumes. If unset, the default class is used. `kubectl tim replace` moves a node
+    /// to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
@@ -48,8 +49,9 @@ impl Default for Storage {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Retain {
-    /// Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if `databases`
-    /// is empty, because declared databases outlive the cluster and are unreadable without the key.
+    /// Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if
+    /// `databases` is empty, because declared databases outlive the cluster and are unreadable without the
+    /// key.
     #[serde(default)]
     pub when_deleted: RetainPolicy,
     /// Policy when `replicas` is reduced.

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct StorageKeyStatus {
     /// Phase of the latest rotation.
     pub phase: StorageKeyPhase,
-    /// Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to the next number.
+    /// Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to
+    /// the next number.
     pub generation: u32,
     /// Oldest key that any database uses for writes, or 0 if unknown.
     pub active_generation: u32,

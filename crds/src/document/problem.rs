@@ -31,8 +31,8 @@ impl Problem {
         }
     }
 
-    /// Converts to a report with a separate remedy. Some rules include a remedy in their message, because kubectl users
-    /// see nothing else.
+    /// Converts to a report with a separate remedy. Some rules include a remedy in their message, because
+    /// kubectl users see nothing else.
     #[must_use]
     pub fn report(&self) -> Report {
         let (observed, remedy) = match self.message.split_once(". try: ") {

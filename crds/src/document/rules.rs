@@ -36,7 +36,8 @@ pub(super) fn check(
     Err(Problems(problems))
 }
 
-/// Returns the path at which to report a rule on several fields: the field that its message begins with, if any.
+/// Returns the path at which to report a rule on several fields: the field that its message begins with, if
+/// any.
 fn field_of(path: &str, message: &str) -> String {
     let word = message.split([' ', ':']).next().unwrap_or_default();
     super::node::join(path, word)

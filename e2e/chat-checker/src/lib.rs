@@ -1,13 +1,13 @@
-//! Generates continuous chat between pairs of users while the cluster is disturbed, and checks with [`tim_checker`] that no
-//! message is lost, duplicated or reordered.
+//! Generates continuous chat between pairs of users while the cluster is disturbed, and checks with
+//! [`tim_checker`] that no message is lost, duplicated or reordered.
 //!
 //! ```text
 //! Chat::start ─▶ (scale, split, kill, …) ─▶ Chat::until_all_chat ─▶ Chat::end ─▶ Tally, or every violation
 //! ```
 //!
-//! The client's deduplication is off, so that every delivery is seen. A repeat with the same `mid` is a redelivery,
-//! which is allowed if its confirmation was not durable. A repeat with another `mid` was stored twice, which is a
-//! violation.
+//! The client's deduplication is off, so that every delivery is seen. A repeat with the same `mid` is a
+//! redelivery, which is allowed if its confirmation was not durable. A repeat with another `mid` was stored
+//! twice, which is a violation.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -119,8 +119,8 @@ enum Phase {
 }
 
 impl Chat {
-    /// Registers all users, makes each pair friends, and starts chatting. `server_of` returns the server for a user's
-    /// index; 0 and 1 are the first pair.
+    /// Registers all users, makes each pair friends, and starts chatting. `server_of` returns the server for
+    /// a user's index; 0 and 1 are the first pair.
     ///
     /// # Errors
     /// A user cannot register, log in or become a friend.
@@ -198,8 +198,8 @@ impl Chat {
         .await
     }
 
-    /// Stops sending, waits until every message has an outcome and every acknowledged one has arrived, and checks the
-    /// history.
+    /// Stops sending, waits until every message has an outcome and every acknowledged one has arrived, and
+    /// checks the history.
     ///
     /// # Errors
     /// Every violation, by user and message.

@@ -34,7 +34,8 @@ pub(super) struct UserSettings {
 /// A message in flight. Resolves to its index in the log, its send time and its outcome.
 type Flight = BoxFuture<'static, (usize, Instant, Result<Sent, SendError>)>;
 
-/// Sends mutual friend requests and waits until both users are notified, because they may be in different data centres.
+/// Sends mutual friend requests and waits until both users are notified, because they may be in different
+/// data centres.
 pub(super) async fn make_friends(pair: &mut [(Client, Events)]) -> anyhow::Result<()> {
     let names: Vec<String> = pair.iter().map(|(client, _)| client.node().to_owned()).collect();
     for (index, (client, _)) in pair.iter().enumerate() {
@@ -147,8 +148,8 @@ impl UserSettings {
             }
             Event::Reconnecting { attempt: 1, .. } => self.log.lock().breaks += 1,
             Event::Connected { .. } => {
-                // As an application would after a reconnect. Otherwise the server delivers offline messages only after
-                // a delay.
+                // As an application would after a reconnect. Otherwise the server delivers offline messages
+                // only after a delay.
                 let _ = client.request_offline().await;
             }
             Event::Closed(reason) => self.log.lock().ended = Some(reason.to_string()),
@@ -156,7 +157,8 @@ impl UserSettings {
         }
     }
 
-    /// Records a message from the partner. A user's own message also arrives if its echo was lost with a connection.
+    /// Records a message from the partner. A user's own message also arrives if its echo was lost with a
+    /// connection.
     fn note_message(&self, message: &TimMessage) {
         let from = message.from_node();
         if from != Some(self.partner.as_str()) {

@@ -1,4 +1,5 @@
-//! `docs/reference/custom-resources.md` from the schemas, and the YAML of the definitions for kubectl and the chart.
+//! `docs/reference/custom-resources.md` from the schemas, and the YAML of the definitions for kubectl and the
+//! chart.
 
 use super::{Generated, cell, page_head};
 use serde_json::Value;

@@ -63,8 +63,8 @@ impl Request {
         !matches!(self.verb.as_str(), "get" | "list" | "watch")
     }
 
-    /// Returns whether the authorizer denied the request. The status alone is ambiguous: creating an object in a
-    /// terminating namespace also returns 403.
+    /// Returns whether the authorizer denied the request. The status alone is ambiguous: creating an object
+    /// in a terminating namespace also returns 403.
     pub fn is_forbidden(&self) -> bool {
         self.annotations
             .get(DECISION)
@@ -106,7 +106,8 @@ pub fn requests_of(log: &str, user: &str) -> anyhow::Result<Vec<Request>> {
 /// A permission: API group, resource (with subresource) and verb.
 pub type Right = (String, String, String);
 
-/// Returns the permissions that these requests used. Applying an object that does not exist also needs `create`.
+/// Returns the permissions that these requests used. Applying an object that does not exist also needs
+/// `create`.
 pub fn rights_used<'a>(requests: impl IntoIterator<Item = &'a Request>) -> BTreeSet<Right> {
     let mut rights = BTreeSet::new();
     for request in requests {

@@ -1,5 +1,5 @@
-//! Diagnostics for a failed test. Everything is written to a directory, and a summary goes into the error, because a CI
-//! machine is gone by the time its output is read.
+//! Diagnostics for a failed test. Everything is written to a directory, and a summary goes into the error,
+//! because a CI machine is gone by the time its output is read.
 
 use std::path::PathBuf;
 

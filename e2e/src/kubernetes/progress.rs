@@ -1,4 +1,5 @@
-//! The one limit on waits for Kubernetes: they continue while pods, TimClusters, TimRepartitions or namespaces reach new states.
+//! The one limit on waits for Kubernetes: they continue while pods, TimClusters, TimRepartitions or
+//! namespaces reach new states.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
 /// An API server that takes longer than this shows no progress.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Disables the timeout of `kubectl`, `helm` or `tim`, which counts total time. [`super::command::run`] limits them instead.
+/// Disables the timeout of `kubectl`, `helm` or `tim`, which counts total time. [`super::command::run`]
+/// limits them instead.
 pub const NO_TIMEOUT: &str = "--timeout=86400s";
 
 /// Awaits `work` for as long as the cluster makes progress.

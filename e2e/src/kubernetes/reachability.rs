@@ -1,7 +1,7 @@
 //! Evaluates NetworkPolicies as an enforcing network plugin would, because the test cluster has none.
 //!
-//! A connection is allowed if both the sender's egress and the receiver's ingress allow it. A pod that no policy
-//! selects for a direction is open in that direction.
+//! A connection is allowed if both the sender's egress and the receiver's ingress allow it. A pod that no
+//! policy selects for a direction is open in that direction.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -43,7 +43,8 @@ pub fn is_allowed(policies: &[NetworkPolicy], from: &End, to: &End, protocol: &s
     })
 }
 
-/// Returns whether the policies that select a pod for a direction allow the connection. An unselected pod is open.
+/// Returns whether the policies that select a pod for a direction allow the connection. An unselected pod is
+/// open.
 fn direction(
     policies: &[NetworkPolicy],
     pod: &End,

@@ -18,8 +18,8 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// Runs a test in a new namespace, with the operator installed. If it fails, its objects and logs are saved to a
-    /// directory that the error names. `TIM_TEST_KEEP` then also keeps the namespace.
+    /// Runs a test in a new namespace, with the operator installed. If it fails, its objects and logs are
+    /// saved to a directory that the error names. `TIM_TEST_KEEP` then also keeps the namespace.
     ///
     /// # Errors
     /// The test's error.
@@ -87,8 +87,8 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Deletes the namespace and waits until it is gone. Kubernetes takes half of the pods' longest grace period for
-    /// that, however soon they stop, so the default one would look like a stall.
+    /// Deletes the namespace and waits until it is gone. Kubernetes takes half of the pods' longest grace
+    /// period for that, however soon they stop, so the default one would look like a stall.
     ///
     /// # Errors
     /// The API server refuses, or the deletion stalls.
@@ -120,7 +120,8 @@ impl Sandbox {
         kubectl(&all).await
     }
 
-    /// Runs the `tim` in `TIM_TEST_CLI`, or the one that was built together with this test, in this namespace.
+    /// Runs the `tim` in `TIM_TEST_CLI`, or the one that was built together with this test, in this
+    /// namespace.
     ///
     /// # Errors
     /// It cannot be started.

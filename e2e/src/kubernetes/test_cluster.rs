@@ -1,4 +1,5 @@
-//! The Kubernetes cluster under test, its operator, and control of its machine if it is the local test cluster.
+//! The Kubernetes cluster under test, its operator, and control of its machine if it is the local test
+//! cluster.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -39,7 +39,8 @@ impl Cluster {
         }
     }
 
-    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` unchanged, and waits for three serving nodes.
+    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` unchanged, and waits for three serving
+    /// nodes.
     ///
     /// # Errors
     /// The cluster stalls first.
@@ -104,7 +105,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Waits for a condition with that status, and with a message that begins with `code` if that is not empty.
+    /// Waits for a condition with that status, and with a message that begins with `code` if that is not
+    /// empty.
     ///
     /// # Errors
     /// The cluster stalls first.
@@ -177,8 +179,8 @@ impl Cluster {
         ]))
     }
 
-    /// Returns the client Service as a server, once it accepts connections. Kubernetes refuses them until shortly after
-    /// a pod has become ready.
+    /// Returns the client Service as a server, once it accepts connections. Kubernetes refuses them until
+    /// shortly after a pod has become ready.
     ///
     /// # Errors
     /// The Service is missing, has no address, or accepts no connection in time.

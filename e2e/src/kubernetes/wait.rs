@@ -60,7 +60,8 @@ pub async fn until_there<K: Watched>(
         .context("the object is gone")
 }
 
-/// Waits until the objects that match a label selector together satisfy a predicate, and returns them by name.
+/// Waits until the objects that match a label selector together satisfy a predicate, and returns them by
+/// name.
 ///
 /// # Errors
 /// The cluster stalls first; the error lists the objects.

@@ -1,8 +1,8 @@
 //! Real PostgreSQL and MariaDB servers for tests, started from the distribution's packages.
 //!
-//! A [`Server`] runs in a temporary directory on a free port of 127.0.0.1. It stops when the test process exits for any
-//! reason, because a shell wrapper waits on a pipe that only that process holds open. [`Server::crash`] kills it, and
-//! it can be restarted on the same data.
+//! A [`Server`] runs in a temporary directory on a free port of 127.0.0.1. It stops when the test process
+//! exits for any reason, because a shell wrapper waits on a pipe that only that process holds open.
+//! [`Server::crash`] kills it, and it can be restarted on the same data.
 //!
 //! A missing server never skips a test: the error names the package to install.
 
@@ -40,8 +40,8 @@ pub use seaweed::Seaweed;
 /// Poll interval while a server starts or stops.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// Shell wrapper that runs the server until the pipe closes, then stops it and, unless it will be restarted, removes
-/// its directory.
+/// Shell wrapper that runs the server until the pipe closes, then stops it and, unless it will be restarted,
+/// removes its directory.
 const SUPERVISOR: &str = r#"
 directory=$1; signal=$2; pidfile=$3; shift 3
 "$@" >> "$directory/log" 2>&1 &
@@ -133,7 +133,8 @@ impl Server {
         Self::start_in(kind, directory)
     }
 
-    /// Starts a hot standby of this PostgreSQL server, with streaming replication. `SELECT pg_promote()` promotes it.
+    /// Starts a hot standby of this PostgreSQL server, with streaming replication. `SELECT pg_promote()`
+    /// promotes it.
     pub fn standby(&self) -> Result<Self> {
         let directory = new_directory()?;
         give_to_postgres(&directory)?;

@@ -44,7 +44,8 @@ pub fn releases_with(name: &str) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Extracts one of a release's archives into `directory`, and returns its IDs, tokens and storage key by name.
+/// Extracts one of a release's archives into `directory`, and returns its IDs, tokens and storage key by
+/// name.
 pub fn extract(release: &Path, name: &str, directory: &Path) -> Result<HashMap<String, String>> {
     let archive = release.join(format!("{name}.tar.gz"));
     let mut tar = Command::new("tar");

@@ -7,14 +7,14 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use tokio::net::TcpSocket;
 
-/// Below the ephemeral range and the range in which `tim up` picks at random, so neither takes a reserved port.
-/// Above 10080, the highest port that browsers and `fetch` refuse.
+/// Below the ephemeral range and the range in which `tim up` picks at random, so neither takes a reserved
+/// port. Above 10080, the highest port that browsers and `fetch` refuse.
 const PORTS: Range<u16> = 10_081..20_000;
 
 /// Returns a port that is free for TCP and UDP.
 ///
-/// A user's test processes take ports in turn from one counter file. A port therefore stays reserved while its server
-/// starts or restarts, until the whole range has been handed out.
+/// A user's test processes take ports in turn from one counter file. A port therefore stays reserved while
+/// its server starts or restarts, until the whole range has been handed out.
 pub fn free_port() -> Result<u16> {
     // A new file's owner, because `USER` may be unset or inherited from another user.
     let user = tempfile::tempfile()?.metadata()?.uid();
@@ -42,8 +42,8 @@ pub fn free_port() -> Result<u16> {
 
 /// Checks a port without blocking it for its next user.
 ///
-/// A process that another thread starts shares every socket until its `exec`. A probe that listens, or binds for UDP,
-/// could therefore outlive this call and keep the port.
+/// A process that another thread starts shares every socket until its `exec`. A probe that listens, or binds
+/// for UDP, could therefore outlive this call and keep the port.
 fn is_free(port: u16) -> Result<bool> {
     let probe = TcpSocket::new_v4()?;
     probe.set_reuseaddr(true)?;

@@ -12,7 +12,8 @@ pub const STALL_LIMIT: Duration = Duration::from_secs(150);
 /// Ends a wait whose state changes forever, for example because it contains a counter.
 const STATES_MAX: usize = 1_000;
 
-/// The states that one wait has observed. Only a new state is progress, so a system that flaps counts as stalled.
+/// The states that one wait has observed. Only a new state is progress, so a system that flaps counts as
+/// stalled.
 #[derive(Debug)]
 pub struct Progress {
     seen: HashSet<u64>,

@@ -1,4 +1,5 @@
-//! The TCP proxy of the tests. A [`Link`] carries connections and injects faults, and a [`Proxy`] gives it a port.
+//! The TCP proxy of the tests. A [`Link`] carries connections and injects faults, and a [`Proxy`] gives it a
+//! port.
 
 mod connection;
 mod link;

@@ -10,7 +10,8 @@ use crate::Progress;
 
 /// Sends the signal with this name, and returns whether the process existed.
 ///
-/// The kernel delivers `STOP` to one thread, which then stops the others. This returns only once all have stopped.
+/// The kernel delivers `STOP` to one thread, which then stops the others. This returns only once all have
+/// stopped.
 ///
 /// # Errors
 /// `kill` cannot be run, or the process does not stop.

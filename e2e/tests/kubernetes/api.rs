@@ -154,8 +154,8 @@ async fn the_resources_are_found_by_their_short_names_and_show_their_columns() -
     Ok(())
 }
 
-/// Returns the upper-case columns of `kubectl get`, except the name. Columns with a priority above 0 appear only with
-/// `-o wide`.
+/// Returns the upper-case columns of `kubectl get`, except the name. Columns with a priority above 0 appear
+/// only with `-o wide`.
 async fn table_columns(kind: &str) -> anyhow::Result<String> {
     let name = format!("{kind}.timcluster.io");
     let definition = kubectl(&["get", "customresourcedefinition", &name, "-o=json"]).await?;

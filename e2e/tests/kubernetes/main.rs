@@ -1,4 +1,5 @@
-//! Scenarios on a real Kubernetes. `e2e/kubernetes/run` provides the cluster and the images, and sets the order:
+//! Scenarios on a real Kubernetes. `e2e/kubernetes/run` provides the cluster and the images, and sets the
+//! order:
 //!
 //! | module | runs | covers |
 //! |---|---|---|

@@ -1,6 +1,7 @@
 //! Every operation of a client is reachable from its app layer, or is listed as left out with a reason.
 //!
-//! These tests search the sources by name. They find an operation that was never wired up, but not one that is wired up wrongly.
+//! These tests search the sources by name. They find an operation that was never wired up, but not one that
+//! is wired up wrongly.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::error_codes::files;
@@ -11,7 +12,8 @@ use tim_e2e::generate::repository_root;
 
 const LEFT_OUT: &str = "node/clients/left_out.txt";
 
-/// Returns the sources below a directory of `node/clients`, without tests, comments and the conversions to released types.
+/// Returns the sources below a directory of `node/clients`, without tests, comments and the conversions to
+/// released types.
 fn code(directory: &str) -> String {
     let is_wanted = |path: &Path| !["tests", "compat"].contains(&path.file_stem().unwrap().to_str().unwrap());
     let mut paths = Vec::new();

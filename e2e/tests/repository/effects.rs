@@ -1,6 +1,7 @@
 //! Every documented configuration key is read by the node, and every documented metric is emitted.
 //!
-//! These tests search the sources. They find a key or metric that was never wired up, but not one that is wired up wrongly.
+//! These tests search the sources. They find a key or metric that was never wired up, but not one that is
+//! wired up wrongly.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::error_codes::{Source, capitalised_words, has_word, sources};
@@ -110,7 +111,8 @@ fn every_configuration_key_is_read_by_the_node() {
             .iter()
             .find(|(owner, name, _)| *owner == field.owner && *name == field.name);
         let member = method.map_or(field.name.as_str(), |(.., method)| *method);
-        // Several sections have a `connections_max`, so the reading file must also name the section or its type.
+        // Several sections have a `connections_max`, so the reading file must also name the section or its
+        // type.
         let is_unique = fields.iter().filter(|other| other.name == field.name).count() == 1;
         let section = path.rsplit('.').nth(1).unwrap();
         readers.iter().zip(&accessed).any(|(code, names)| {

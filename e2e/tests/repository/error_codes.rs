@@ -1,9 +1,9 @@
-//! Every error code in use is in the catalogue, every catalogue entry is used, and every user-visible failure has a
-//! code.
+//! Every error code in use is in the catalogue, every catalogue entry is used, and every user-visible failure
+//! has a code.
 //!
-//! The types `Failure`, `Refusal` and `Report` guarantee a catalogue entry. These tests search the sources for the
-//! paths that bypass them: bare exit codes, writes to standard error, error logs, HTTP error statuses and hand-written
-//! conditions. Each one without a code must be listed with a reason.
+//! The types `Failure`, `Refusal` and `Report` guarantee a catalogue entry. These tests search the sources
+//! for the paths that bypass them: bare exit codes, writes to standard error, error logs, HTTP error statuses
+//! and hand-written conditions. Each one without a code must be listed with a reason.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::HashSet;
@@ -12,7 +12,8 @@ use tim_e2e::generate::repository_root;
 
 /// The directories of the product's sources.
 const SOURCES: [&str; 3] = ["node", "operator", "crds"];
-/// Paths within them that users never encounter: the catalogue itself, procedural macros, generated code and test support.
+/// Paths within them that users never encounter: the catalogue itself, procedural macros, generated code and
+/// test support.
 const NOT_PROGRAMS: [&str; 6] = [
     "node/shared/catalogue",
     "node/shared/macros",

@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tim_e2e::generate::repository_root;
 
-/// Publishes a release in `directory`, whose `tim` prints `version` and whose node runs `node`. Returns the archive.
+/// Publishes a release in `directory`, whose `tim` prints `version` and whose node runs `node`. Returns the
+/// archive.
 fn publish(directory: &Path, version: &str, node: &str) -> PathBuf {
     let programs = tempfile::tempdir().unwrap();
     for (name, command) in [("tim", format!("echo {version}").as_str()), ("tim-node", node)] {

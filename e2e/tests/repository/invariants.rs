@@ -11,7 +11,8 @@ const TEST_ATTRIBUTES: [&str; 3] = ["#[test]", "#[tokio::test", "#[tim_macros::s
 #[derive(Default)]
 struct Functions {
     all: HashSet<String>,
-    /// The tests that plain `cargo test` runs. Of the macros that declare tests, only `on_every_engine!` is read.
+    /// The tests that plain `cargo test` runs. Of the macros that declare tests, only `on_every_engine!` is
+    /// read.
     default_tests: HashSet<String>,
 }
 

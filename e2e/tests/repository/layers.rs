@@ -125,7 +125,8 @@ impl Crate {
         Self(modules.collect())
     }
 
-    /// Returns the module that defines what `path` names in `module`, following re-exports. `None` is another crate.
+    /// Returns the module that defines what `path` names in `module`, following re-exports. `None` is another
+    /// crate.
     fn resolve(&self, module: &str, path: &str) -> Option<String> {
         let (name, rest) = path.split_once("::").unwrap_or((path, ""));
         let next = match name {
@@ -153,7 +154,8 @@ impl Crate {
         uses.find(|path| path.rsplit("::").next() == Some(name) && identifiers(path).next() != Some(name))
     }
 
-    /// Returns the modules that `module` imports or calls. Declaring a child or re-exporting from it does not count.
+    /// Returns the modules that `module` imports or calls. Declaring a child or re-exporting from it does not
+    /// count.
     fn dependencies(&self, module: &str) -> BTreeSet<String> {
         let Module { uses, code } = &self.0[module];
         let is_outward = |path: &&String| path.starts_with("crate::") || path.starts_with("super::");

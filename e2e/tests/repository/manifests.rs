@@ -10,7 +10,8 @@ use tim_e2e::generate::repository_root;
 /// The languages of code blocks that rustdoc does not run.
 const NOT_RUST: [&str; 5] = ["text", "sh", "toml", "json", "yaml"];
 
-/// Returns the source files that `has_test` accepts, of the libraries with `setting` in their section `[lib]`.
+/// Returns the source files that `has_test` accepts, of the libraries with `setting` in their section
+/// `[lib]`.
 fn hidden_by(setting: &str, has_test: fn(&str) -> bool) -> Vec<PathBuf> {
     let mut manifests = Vec::new();
     let mut sources = Vec::new();

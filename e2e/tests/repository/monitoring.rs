@@ -93,7 +93,8 @@ fn every_alert_has_a_runbook_and_a_firing_test() {
     }
 }
 
-/// Compares the alert with the causes that the store returns, and with those that the use cases name in an outage.
+/// Compares the alert with the causes that the store returns, and with those that the use cases name in an
+/// outage.
 #[test]
 fn message_alert_counts_every_server_error() {
     let rules = read(RULES);

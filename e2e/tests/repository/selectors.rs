@@ -1,6 +1,7 @@
 //! Documented and printed commands select only a cluster's own objects.
 //!
-//! A Helm release with the cluster's name puts the same instance label on its objects, such as the volume claim of a database.
+//! A Helm release with the cluster's name puts the same instance label on its objects, such as the volume
+//! claim of a database.
 
 use crate::error_codes::{files, sources};
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Checks the lists of background tasks against the code. The supervisor checks only the tasks that it starts.
+//! Checks the lists of background tasks against the code. The supervisor checks only the tasks that it
+//! starts.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

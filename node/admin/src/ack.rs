@@ -27,16 +27,17 @@ impl Ack {
         Self::Named(name.to_owned())
     }
 
-    /// Summarises a message to `count` accounts, of which `untold` failed. A retry with the same `message.id` creates
-    /// no duplicates.
+    /// Summarises a message to `count` accounts, of which `untold` failed. A retry with the same `message.id`
+    /// creates no duplicates.
     pub(super) fn of_untold(count: usize, untold: &[(AccountId, Problem)]) -> Self {
         Self::of_each(count, untold, "told")
     }
 
-    /// Summarises an operation on `count` accounts, of which `left` failed. `done` is the participle for the error
-    /// text.
+    /// Summarises an operation on `count` accounts, of which `left` failed. `done` is the participle for the
+    /// error text.
     pub(super) fn of_each(count: usize, left: &[(impl Display, Problem)], done: &str) -> Self {
-        // Only one error fits. Transient errors have the higher status, and the caller must see them to retry.
+        // Only one error fits. Transient errors have the higher status, and the caller must see them to
+        // retry.
         let told = left.iter().max_by_key(|(_, problem)| problem.status());
         let Some((account, problem)) = told else {
             return Self::Done;

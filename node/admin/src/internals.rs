@@ -1,4 +1,5 @@
-//! Exports for the unit tests in `node/tests/scenarios/units/admin`. A harness here would compile the crate a second time.
+//! Exports for the unit tests in `node/tests/scenarios/units/admin`. A harness here would compile the crate a
+//! second time.
 
 pub use crate::access::console::User;
 pub use crate::access::file::known;

@@ -24,8 +24,8 @@ pub(super) async fn within(State(state): State<AdminState>, request: Request, ne
     served.await.unwrap_or_else(IntoResponse::into_response)
 }
 
-/// Like [`within`], but waits for a permit, because tim 2.0 backends never retry. When a node restarts, they request
-/// tokens for all its users at once, and a user who gets none is logged out.
+/// Like [`within`], but waits for a permit, because tim 2.0 backends never retry. When a node restarts, they
+/// request tokens for all its users at once, and a user who gets none is logged out.
 pub(super) async fn in_turn(state: &AdminState, request: Request, next: Next) -> Result<Response, Problem> {
     in_time(state, async {
         let _place = match state.access.places.try_acquire() {

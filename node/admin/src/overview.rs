@@ -42,8 +42,8 @@ pub struct TrafficPoint {
 /// The progress of session rebalancing.
 #[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct RebalanceOverview {
-    /// `off`, `checking`, `moving`, `waiting`, `stalled` or `balanced`. Without `rebalance.enabled`, the last two are the
-    /// result of the last run.
+    /// `off`, `checking`, `moving`, `waiting`, `stalled` or `balanced`. Without `rebalance.enabled`, the last
+    /// two are the result of the last run.
     pub state: String,
     /// Sessions that the current or last run has closed.
     pub moved: u64,
@@ -72,9 +72,11 @@ pub struct ClusterOverview {
     pub balance: Option<serde_json::Value>,
     /// Null unless the cluster is one of several data centres.
     pub data_center: Option<DataCenterOverview>,
-    /// Settings of the serving node that are unsafe on the internet. Empty unless its configuration shows that it is exposed.
+    /// Settings of the serving node that are unsafe on the internet. Empty unless its configuration shows
+    /// that it is exposed.
     pub advice: Vec<Diagnosis>,
-    /// The same settings while its configuration does not show that. A node cannot see a load balancer in front of it.
+    /// The same settings while its configuration does not show that. A node cannot see a load balancer in
+    /// front of it.
     pub advice_if_exposed: Vec<Diagnosis>,
     /// The latest rewind that any node knows. Null after a week, if it is repaired and confirmed.
     pub rewind: Option<RewindOverview>,

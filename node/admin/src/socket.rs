@@ -1,8 +1,8 @@
-//! The admin WebSocket of tim 2.1 (`docs/how-to/administer.md#tim-21-admin-websocket`). Console users receive the
-//! cluster's presence events, and push to virtual rooms.
+//! The admin WebSocket of tim 2.1 (`docs/how-to/administer.md#tim-21-admin-websocket`). Console users receive
+//! the cluster's presence events, and push to virtual rooms.
 //!
-//! The connection's task handles frames in order. Events wait in a bounded queue per connection, and a connection that
-//! falls further behind is closed, so that it delays no other.
+//! The connection's task handles frames in order. Events wait in a bounded queue per connection, and a
+//! connection that falls further behind is closed, so that it delays no other.
 
 use crate::access::{AdminState, Concerned, Credential, Interface, Observed, address};
 use crate::operations;
@@ -39,7 +39,8 @@ const SEND_LIMIT: Duration = Duration::from_secs(10);
 const UNREADABLE_LINGER: Duration = Duration::from_millis(500);
 /// Maximum accounts on whose behalf one connection pushes.
 const PUSHERS_MAX: usize = 256;
-/// Maximum cached pairs of account and room that are already in the audit log. Beyond this, pairs are logged again.
+/// Maximum cached pairs of account and room that are already in the audit log. Beyond this, pairs are logged
+/// again.
 const AUDITED_MAX: usize = 1_024;
 /// The `subType` for presence events.
 const ONLINE: i8 = 1;
@@ -98,8 +99,8 @@ struct AdminSocket {
     state: AdminState,
     service: Arc<Service>,
     from: IpAddr,
-    /// A stream session ID for each account that it pushes for, because permissions are looked up once per publisher
-    /// and room.
+    /// A stream session ID for each account that it pushes for, because permissions are looked up once per
+    /// publisher and room.
     guests: HashMap<AccountId, SessionId>,
     mailbox: Arc<Mailbox>,
     begun: Instant,

@@ -1,11 +1,13 @@
-//! Serves the files of `/console`. They are public and hold no cluster data: the page fetches that with a token.
+//! Serves the files of `/console`. They are public and hold no cluster data: the page fetches that with a
+//! token.
 
 use axum::Router;
 use axum::http::{HeaderName, header};
 use axum::response::Redirect;
 use axum::routing::get;
 
-/// Allows only the page's own files and API. Trusted Types make the browser refuse to parse any string as markup.
+/// Allows only the page's own files and API. Trusted Types make the browser refuse to parse any string as
+/// markup.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; \
      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 

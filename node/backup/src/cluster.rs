@@ -5,7 +5,8 @@ use std::sync::Arc;
 use tim_blobs::Retries;
 use tim_catalogue::{Report, storage};
 
-/// Takes the copies of a data centre's record, and returns the record to restore. Fails if they cannot be restored here.
+/// Takes the copies of a data centre's record, and returns the record to restore. Fails if they cannot be
+/// restored here.
 pub type DataCenterRule = Arc<dyn Fn(&[String]) -> Result<Option<Vec<u8>>, Report> + Send + Sync>;
 
 /// The cluster that is backed up or restored.

@@ -132,7 +132,8 @@ pub(crate) struct Contents<'a> {
 }
 
 impl Contents<'_> {
-    /// Decrypts and decodes what has not been `checked`, for about `limit`. Returns whether it has reached the end.
+    /// Decrypts and decodes what has not been `checked`, for about `limit`. Returns whether it has reached
+    /// the end.
     #[crate::boxed]
     pub(crate) async fn check(&self, checked: &mut Checked, limit: Duration) -> Result<bool, Report> {
         let started = Instant::now();
@@ -248,7 +249,8 @@ impl Contents<'_> {
         self.pool.rows_of(&layers).await
     }
 
-    /// Identifies the rows that a restore writes, so that an attempt does not continue one that has left out others.
+    /// Identifies the rows that a restore writes, so that an attempt does not continue one that has left out
+    /// others.
     async fn identity(&self) -> String {
         let damage = self.damage.lock().await;
         let objects = self.catalogue.chunks.values().flat_map(layer_objects);
@@ -325,7 +327,8 @@ impl Contents<'_> {
         Ok(())
     }
 
-    /// Writes the files that the store lacks. No position is recorded, because the next attempt may have another store.
+    /// Writes the files that the store lacks. No position is recorded, because the next attempt may have
+    /// another store.
     #[crate::boxed]
     pub(crate) async fn restore_files(&self, files: Option<&Objects>) -> Result<(), Report> {
         let Some(files) = files else {

@@ -1,7 +1,8 @@
-//! Takes a backup: it makes a catalogue's [`rows`] equal to one snapshot, and then copies the [`files`] that it lacks.
+//! Takes a backup: it makes a catalogue's [`rows`] equal to one snapshot, and then copies the [`files`] that
+//! it lacks.
 //!
-//! The catalogue starts empty, from a checkpoint, or from an earlier backup. Nothing else distinguishes a full, a resumed and an
-//! incremental backup. `docs/design/backups.md` has the reasons.
+//! The catalogue starts empty, from a checkpoint, or from an earlier backup. Nothing else distinguishes a
+//! full, a resumed and an incremental backup. `docs/design/backups.md` has the reasons.
 
 mod files;
 mod format_1;
@@ -65,7 +66,8 @@ pub struct Progress {
     pub checkpoints: AtomicU64,
 }
 
-/// Backs a cluster up while it runs. After an error, or if the future is dropped, the next backup to this place continues it.
+/// Backs a cluster up while it runs. After an error, or if the future is dropped, the next backup to this
+/// place continues it.
 ///
 /// Lost or damaged data does not stop a backup. The manifest counts it; see [`check_whole`].
 ///

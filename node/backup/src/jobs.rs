@@ -1,6 +1,7 @@
 //! Runs named backups and their deletions in the background, for the operator's control API.
 //!
-//! A complete backup is known from its manifest. Everything else is kept in memory, so after a restart it is absent.
+//! A complete backup is known from its manifest. Everything else is kept in memory, so after a restart it is
+//! absent.
 
 use crate::cluster::Cluster;
 use crate::create::{Progress, create};
@@ -206,8 +207,8 @@ impl Jobs {
         Ok((place, Status::Running(progress)))
     }
 
-    /// Stops a backup. An incremental one keeps its checkpoint for the next backup. Any other is [deleted](Self::delete), because
-    /// a backup with another name cannot use its files.
+    /// Stops a backup. An incremental one keeps its checkpoint for the next backup. Any other is
+    /// [deleted](Self::delete), because a backup with another name cannot use its files.
     ///
     /// # Errors
     /// As for a deletion.

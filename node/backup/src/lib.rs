@@ -1,7 +1,7 @@
 //! Takes, lists, verifies and restores backups of a cluster's databases and attachments.
 //!
-//! `tim-store` provides the snapshot and writes the rows, and `tim-backup-format` encodes the files. This crate moves them
-//! between the two and an object store.
+//! `tim-store` provides the snapshot and writes the rows, and `tim-backup-format` encodes the files. This
+//! crate moves them between the two and an object store.
 
 #![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]

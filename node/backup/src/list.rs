@@ -23,7 +23,8 @@ pub struct Listed {
     pub problem: Option<Report>,
 }
 
-/// Returns the backups at `place` and in its direct subdirectories. It reads only the objects that are marked as damaged.
+/// Returns the backups at `place` and in its direct subdirectories. It reads only the objects that are marked
+/// as damaged.
 ///
 /// # Errors
 /// The place does not exist or cannot be read.

@@ -1,8 +1,8 @@
-//! The files of one backup: `manifest.jsonl`, the checkpoints, and the segments in `segments-ID/`. Those of an incremental
-//! backup are in the *shared pool*, `.shared` beside it.
+//! The files of one backup: `manifest.jsonl`, the checkpoints, and the segments in `segments-ID/`. Those of
+//! an incremental backup are in the *shared pool*, `.shared` beside it.
 //!
-//! Every attempt has its own ID, and writes the manifest last. So a place with a manifest holds a complete backup, whatever
-//! other attempts have left there.
+//! Every attempt has its own ID, and writes the manifest last. So a place with a manifest holds a complete
+//! backup, whatever other attempts have left there.
 
 use crate::objects::{Objects, if_found};
 use futures::TryStreamExt as _;
@@ -56,8 +56,8 @@ fn is_harmless(name: &str) -> bool {
 }
 
 impl Place {
-    /// Opens the directory or prefix of `config`, which holds the backup itself. It neither connects nor creates anything.
-    /// Requests to a bucket are retried for minutes.
+    /// Opens the directory or prefix of `config`, which holds the backup itself. It neither connects nor
+    /// creates anything. Requests to a bucket are retried for minutes.
     ///
     /// # Errors
     /// The path or the S3 settings are unusable.
@@ -211,7 +211,8 @@ impl Place {
             .collect())
     }
 
-    /// Returns the size of an attempt's segments, or `only` of some, and when the last was written, in Unix milliseconds.
+    /// Returns the size of an attempt's segments, or `only` of some, and when the last was written, in Unix
+    /// milliseconds.
     pub(crate) async fn measure(
         &self,
         id: RunId,

@@ -1,4 +1,5 @@
-//! Restores a backup into empty databases. Several processes may try at once: one takes the lease, and the others wait.
+//! Restores a backup into empty databases. Several processes may try at once: one takes the lease, and the
+//! others wait.
 
 use crate::cluster::Cluster;
 use crate::contents::Contents;
@@ -44,11 +45,12 @@ pub struct Target {
     pub skip: Skip,
 }
 
-/// Checks the whole backup, and then restores it. Returns `None` if the databases have already been restored from this place.
+/// Checks the whole backup, and then restores it. Returns `None` if the databases have already been restored
+/// from this place.
 ///
 /// # Errors
-/// The backup is unusable or does not fit, or a database is not empty: no row or file was written. After any other error
-/// the databases are not served, and the next attempt continues the restore.
+/// The backup is unusable or does not fit, or a database is not empty: no row or file was written. After any
+/// other error the databases are not served, and the next attempt continues the restore.
 #[crate::boxed]
 pub async fn restore(target: &Target, place: &Place) -> Result<Option<Manifest>, Report> {
     let mut span = Span::root_always(&names::BACKUP_RESTORE, Kind::Internal);
@@ -159,7 +161,8 @@ impl Target {
         files: Option<&Objects>,
     ) -> Result<Skipped, Report> {
         let manifest = contents.manifest;
-        // The record has no room for the damage, so a restore that skips it checks everything in each attempt.
+        // The record has no room for the damage, so a restore that skips it checks everything in each
+        // attempt.
         let is_recorded = self.skip == Skip::Nothing;
         if is_recorded {
             checked = writer.checked(&manifest.id).await?.unwrap_or(checked);
@@ -332,7 +335,8 @@ async fn copy_format_1(
     }
 }
 
-/// Gives every failure of the last step one code. The databases may be committed then, so the caller must keep the files.
+/// Gives every failure of the last step one code. The databases may be committed then, so the caller must
+/// keep the files.
 fn unfinished(report: Report) -> Report {
     if *report.cause() == storage::RESTORE_FAILED {
         return report;

@@ -1,7 +1,9 @@
-//! Manifests and checkpoints are the *roots* that keep objects from being deleted. There are no locks, and three rules:
+//! Manifests and checkpoints are the *roots* that keep objects from being deleted. There are no locks, and
+//! three rules:
 //!
 //! 1. A run writes its checkpoint before any object, and the checkpoint protects all of the run's objects.
-//! 2. A run builds on another root only if that still exists after the run has copied it as its own checkpoint.
+//! 2. A run builds on another root only if that still exists after the run has copied it as its own
+//!    checkpoint.
 //! 3. A sweep lists the runs before it reads the roots, and reads those until two results agree.
 
 use crate::place::{CHECKPOINT, MANIFEST, Place};
@@ -16,7 +18,8 @@ use tim_backup_format::{
 use tim_catalogue::{Report, storage};
 use tim_store::Store;
 
-/// A checkpoint that has not been renewed for this long protects nothing, so that an abandoned backup retains no erased data.
+/// A checkpoint that has not been renewed for this long protects nothing, so that an abandoned backup retains
+/// no erased data.
 const CHECKPOINT_LIFETIME: Duration = Duration::from_secs(3 * 24 * 60 * 60);
 /// No run builds on an older checkpoint. The difference allows for the clocks.
 const RESUMABLE_AGE: Duration = Duration::from_secs(2 * 24 * 60 * 60);
@@ -131,7 +134,8 @@ impl Place {
         Ok(inventory)
     }
 
-    /// Writes a run's first checkpoint. Returns the newest backup or checkpoint of the cluster that the run can build on.
+    /// Writes a run's first checkpoint. Returns the newest backup or checkpoint of the cluster that the run
+    /// can build on.
     #[crate::boxed]
     pub(crate) async fn begin(
         &self,

@@ -1,4 +1,5 @@
-//! Reads the one stream of records that a backup of format 1 is, and has the conversions that both formats share.
+//! Reads the one stream of records that a backup of format 1 is, and has the conversions that both formats
+//! share.
 
 use crate::damage::is_damage;
 use crate::place::{Place, segment_name};

@@ -1,7 +1,8 @@
 //! What a listing shows of a backup's objects: their sizes, their ages and their *marks*.
 //!
-//! A mark is an empty file beside a shared object that was found damaged. It only makes others read that object, so it is harmless
-//! once the object has been replaced from a copy. Its name has the object's number, so every release deletes the two together.
+//! A mark is an empty file beside a shared object that was found damaged. It only makes others read that
+//! object, so it is harmless once the object has been replaced from a copy. Its name has the object's number,
+//! so every release deletes the two together.
 
 use crate::objects::if_found;
 use crate::place::{Place, SEGMENTS};

@@ -27,9 +27,9 @@ pub(crate) struct Opened<'a> {
     store: Option<Store>,
 }
 
-/// Reads a whole backup. With the keys of a `store` it decrypts and decodes everything; without, it compares checksums.
-/// The keys also reveal the loss that a manifest of version 0.3.0 does not record. Damaged objects in the shared pool are
-/// marked, so that the next backup does not reuse them.
+/// Reads a whole backup. With the keys of a `store` it decrypts and decodes everything; without, it compares
+/// checksums. The keys also reveal the loss that a manifest of version 0.3.0 does not record. Damaged objects
+/// in the shared pool are marked, so that the next backup does not reuse them.
 ///
 /// # Errors
 /// The backup is missing, damaged or too new, or the keys do not open it.

@@ -1,4 +1,5 @@
-//! An account's end-to-end encryption keys: a public record and an encrypted vault, which nodes store without parsing.
+//! An account's end-to-end encryption keys: a public record and an encrypted vault, which nodes store without
+//! parsing.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,8 @@ pub const RECORD_BYTES_MAX: usize = 16 << 10;
 /// The maximum size of a vault in bytes.
 pub const VAULT_BYTES_MAX: usize = 1 << 20;
 
-/// Identifies the latest change that required new key epochs. Concurrent changes in two data centres differ in `record`.
+/// Identifies the latest change that required new key epochs. Concurrent changes in two data centres differ
+/// in `record`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyGeneration {
     count: u64,
@@ -17,8 +19,8 @@ pub struct KeyGeneration {
     record: u128,
 }
 
-/// The version of an account's keys. The order of the fields is their precedence in a merge, so that a vault update cannot undo a
-/// concurrent new device, and neither can undo a removal.
+/// The version of an account's keys. The order of the fields is their precedence in a merge, so that a vault
+/// update cannot undo a concurrent new device, and neither can undo a removal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct KeysVersion {
     generations: u64,
@@ -30,7 +32,8 @@ pub struct KeysVersion {
 }
 
 impl KeysVersion {
-    /// The version of a record that is cached from another cluster. Any keys that an account has stored are greater.
+    /// The version of a record that is cached from another cluster. Any keys that an account has stored are
+    /// greater.
     pub const CACHED: Self = Self {
         generations: 0,
         record_changes: 0,
@@ -40,7 +43,8 @@ impl KeysVersion {
         generation_hash: 0,
     };
 
-    /// Returns the token for the next compare-and-swap. It depends only on the bytes, so it is valid in every data centre.
+    /// Returns the token for the next compare-and-swap. It depends only on the bytes, so it is valid in every
+    /// data centre.
     #[must_use]
     pub fn token(&self) -> String {
         let hashes = [self.record_hash.to_be_bytes(), self.vault_hash.to_be_bytes()];
@@ -63,7 +67,8 @@ impl KeysVersion {
     }
 }
 
-/// An account's keys. A merge keeps the greater of two values whole, because the record commits to the vault's key.
+/// An account's keys. A merge keeps the greater of two values whole, because the record commits to the
+/// vault's key.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AccountKeys {
     pub version: KeysVersion,

@@ -1,7 +1,8 @@
 //! Decides what entitles one account to send to another.
 //!
-//! Every sender and every kind of direct message goes through [`basis`]. The caller verifies the basis; the conversation's home
-//! then checks the friendship or, for any other basis, only that the recipient has not blocked the sender.
+//! Every sender and every kind of direct message goes through [`basis`]. The caller verifies the basis; the
+//! conversation's home then checks the friendship or, for any other basis, only that the recipient has not
+//! blocked the sender.
 
 /// The facts about a direct message that the decision depends on.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -1,7 +1,8 @@
 //! Storage budgets of accounts, and ceilings for the whole cluster. `docs/design/budgets.md` has the reasons.
 //!
-//! A node adds a generous estimate to an account's [`Usage`] before it stores anything, and nothing is ever subtracted. Instead, a
-//! *count* of the account's rows replaces the estimates before they can cause a refusal.
+//! A node adds a generous estimate to an account's [`Usage`] before it stores anything, and nothing is ever
+//! subtracted. Instead, a *count* of the account's rows replaces the estimates before they can cause a
+//! refusal.
 
 mod ceiling;
 mod local;
@@ -29,7 +30,8 @@ const HANDOVER_BYTES_MAX: usize = 1 << 10;
 pub enum Purpose {
     /// It must fit in the budget.
     Content,
-    /// It protects the account or a room, but can be repeated without end. It may use [`RESERVE_BYTES`] beyond the limit.
+    /// It protects the account or a room, but can be repeated without end. It may use [`RESERVE_BYTES`]
+    /// beyond the limit.
     Protection,
     /// It undoes an operation that was paid for, at most once. It is never refused.
     Removal,

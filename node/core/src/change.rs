@@ -1,4 +1,5 @@
-//! Decides which accounts to notify when a committed operation changes a conversation other than by a message.
+//! Decides which accounts to notify when a committed operation changes a conversation other than by a
+//! message.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +47,8 @@ impl Change {
     #[must_use]
     pub fn of(submission: &Submission, outcome: Outcome<'_>) -> Option<Self> {
         match submission.operation {
-            // Replication resends old events. Notifying again could reveal the silent change that caused the resend.
+            // Replication resends old events. Notifying again could reveal the silent change that caused the
+            // resend.
             _ if outcome.is_retry && submission.replicated.is_some() => None,
             Operation::AddFriend | Operation::RemoveFriend | Operation::BlockAccount => {
                 Some(Self::of_contact(submission, outcome.kind))
@@ -85,8 +87,8 @@ impl Change {
         }
     }
 
-    /// Returns the change to a friendship or block. The peer is notified only if it also gets a notice, so that a
-    /// silent block stays silent.
+    /// Returns the change to a friendship or block. The peer is notified only if it also gets a notice, so
+    /// that a silent block stays silent.
     fn of_contact(submission: &Submission, kind: EntryKind) -> Self {
         let sender = submission.sender.clone();
         let peer = submission.peer.clone();
@@ -133,7 +135,8 @@ impl Change {
         })
     }
 
-    /// Adds another change to the same conversation. Returns false if affected accounts were left out to keep `affected_max`.
+    /// Adds another change to the same conversation. Returns false if affected accounts were left out to keep
+    /// `affected_max`.
     pub fn absorb(&mut self, other: Self, affected_max: usize) -> bool {
         self.scope = self.scope.max(other.scope);
         self.parties = self.parties.take().or(other.parties);

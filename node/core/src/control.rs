@@ -1,8 +1,8 @@
 //! The state that the control group replicates: the partition map, the repartitions and the cluster settings.
 //!
-//! This is a deterministic state machine on a replicated log, changed only by [`ControlState::apply`]. The map is an
-//! ordered directory of the fences. A range's fence row is authoritative, so the map can be rebuilt from the fences if
-//! the group loses its state.
+//! This is a deterministic state machine on a replicated log, changed only by [`ControlState::apply`]. The
+//! map is an ordered directory of the fences. A range's fence row is authoritative, so the map can be rebuilt
+//! from the fences if the group loses its state.
 
 mod layout;
 mod settings;
@@ -67,8 +67,8 @@ impl Repartition {
     }
 }
 
-/// Parameters of a repartition that older nodes ignore. They are not part of the [`Plan`], which every node must store
-/// identically.
+/// Parameters of a repartition that older nodes ignore. They are not part of the [`Plan`], which every node
+/// must store identically.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StartOptions {
@@ -147,8 +147,8 @@ impl Command {
         }
     }
 
-    /// Returns the feature that must be enabled before an administrator's request is proposed. A coordinator's commands
-    /// need no check: they use new forms only for a repartition that has passed it.
+    /// Returns the feature that must be enabled before an administrator's request is proposed. A
+    /// coordinator's commands need no check: they use new forms only for a repartition that has passed it.
     #[must_use]
     pub fn required_feature(&self) -> Option<Feature> {
         let is_new = match self {
@@ -290,7 +290,8 @@ impl ControlState {
         Ok(())
     }
 
-    /// Records a repartition without validating it. Recovery uses this for one that is recorded only in the fences.
+    /// Records a repartition without validating it. Recovery uses this for one that is recorded only in the
+    /// fences.
     pub fn insert(&mut self, progress: Progress, options: StartOptions) {
         self.insert_with(progress, options, Settings::default());
     }

@@ -2,28 +2,30 @@
 //!
 //! # Contract for the store
 //!
-//! The home (the node that owns a conversation) passes the store [`ConversationBatch`]es of one database. The store
-//! processes all of them in **one** transaction:
+//! The home (the node that owns a conversation) passes the store [`ConversationBatch`]es of one database. The
+//! store processes all of them in **one** transaction:
 //!
-//! 1. Take the fences of their ranges. A conversation that a fence refuses becomes [`ConversationOutcome::Fenced`] and
-//!    is left out; the others continue.
-//! 2. Lock the conversation rows in key order (`SELECT … FOR UPDATE`; SQLite locks the whole file). A conversation
-//!    without a row is [`ConversationState::default`]. Create its row first (insert-or-ignore), so that there is a row
-//!    to lock.
-//! 3. Load the [`ConversationState`] and, **under the lock**, the [`KnownEntry`]s: every entry whose key is among the
-//!    batch's [`Submission::key`]s, or whose (sender, client ID, content hash) matches a submission that has a client
-//!    ID. Also load the targets: the entries that operations refer to ([`Operation::target`]), with their
-//!    [`Annotations`].
-//! 4. Call [`decide`]. It compares the version, detects duplicates, checks permissions and assigns sequence numbers.
-//! 5. Write the result. For [`Decision::Conflict`], or [`Decision::Apply`] with `changed == false`, there is nothing to
-//!    write. Otherwise update the row to `state` (head, version, timestamp, relations) and insert the entry of each
-//!    [`Verdict::Store`]. Entries that it erases become tombstones: the body is removed, and the fields that identify a
-//!    retry stay. If a verdict has `becomes_friends`, both accounts' conversation lists must already be durable in
-//!    their own partitions (see [`Operation`]). Also write a changed room, the rows in `members`, the changed
-//!    `annotations`, a changed key epoch, and the [`Grants`] or [`MemberList`] in the body of a stored submission.
+//! 1. Take the fences of their ranges. A conversation that a fence refuses becomes
+//!    [`ConversationOutcome::Fenced`] and is left out; the others continue.
+//! 2. Lock the conversation rows in key order (`SELECT … FOR UPDATE`; SQLite locks the whole file). A
+//!    conversation without a row is [`ConversationState::default`]. Create its row first (insert-or-ignore),
+//!    so that there is a row to lock.
+//! 3. Load the [`ConversationState`] and, **under the lock**, the [`KnownEntry`]s: every entry whose key is
+//!    among the batch's [`Submission::key`]s, or whose (sender, client ID, content hash) matches a submission
+//!    that has a client ID. Also load the targets: the entries that operations refer to
+//!    ([`Operation::target`]), with their [`Annotations`].
+//! 4. Call [`decide`]. It compares the version, detects duplicates, checks permissions and assigns sequence
+//!    numbers.
+//! 5. Write the result. For [`Decision::Conflict`], or [`Decision::Apply`] with `changed == false`, there is
+//!    nothing to write. Otherwise update the row to `state` (head, version, timestamp, relations) and insert
+//!    the entry of each [`Verdict::Store`]. Entries that it erases become tombstones: the body is removed,
+//!    and the fields that identify a retry stay. If a verdict has `becomes_friends`, both accounts'
+//!    conversation lists must already be durable in their own partitions (see [`Operation`]). Also write a
+//!    changed room, the rows in `members`, the changed `annotations`, a changed key epoch, and the [`Grants`]
+//!    or [`MemberList`] in the body of a stored submission.
 //! 6. Read the member rows of the conversation's accounts, for the cursors in [`ConversationOutcome::Done`];
-//!    [`starting_cursor`] finds the position of an account and class. Skip this for a room, which may have any number
-//!    of members.
+//!    [`starting_cursor`] finds the position of an account and class. Skip this for a room, which may have
+//!    any number of members.
 //! 7. Commit. If the outcome of the commit is unknown, return only [`BatchResult::Unknown`].
 
 mod annotations;
@@ -112,9 +114,9 @@ pub fn starting_cursor(cursors: &[MemberCursor], account: &AccountId, class: Dev
     own_cursor(cursors, account, class).unwrap_or_default()
 }
 
-/// Returns the initial cursor of a device class at its first login: the furthest cursor of the account's other classes,
-/// so that it does not receive messages that were read long ago. A cursor of its own, left by an interrupted login,
-/// takes precedence.
+/// Returns the initial cursor of a device class at its first login: the furthest cursor of the account's
+/// other classes, so that it does not receive messages that were read long ago. A cursor of its own, left by
+/// an interrupted login, takes precedence.
 #[must_use]
 pub fn initial_cursor(cursors: &[MemberCursor], account: &AccountId, class: DeviceClass) -> Seq {
     let of_account = cursors.iter().filter(|cursor| cursor.account == *account);

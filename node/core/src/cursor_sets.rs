@@ -1,7 +1,8 @@
 //! Groups of device classes that share a delivery cursor.
 //!
-//! By default each class has its own, so a message that a phone has acknowledged is still delivered to the laptop.
-//! Within a group, a message that one device has acknowledged is not delivered to the others again, as in upstream tim.
+//! By default each class has its own, so a message that a phone has acknowledged is still delivered to the
+//! laptop. Within a group, a message that one device has acknowledged is not delivered to the others again,
+//! as in upstream tim.
 
 use crate::id::DeviceClass;
 
@@ -37,8 +38,8 @@ impl CursorSets {
         Self([0; CLASSES])
     }
 
-    /// Makes the classes of each set share one cursor, stored under the set's smallest class. All other classes have
-    /// their own.
+    /// Makes the classes of each set share one cursor, stored under the set's smallest class. All other
+    /// classes have their own.
     #[must_use]
     pub fn shared(sets: &[Vec<i8>]) -> Self {
         let mut shared = Self::default();

@@ -1,18 +1,19 @@
 //! Gives a busy node a constant budget of batches for `typing`, `read` and list syncs.
 //!
-//! These requests wait for the start of the next *cycle*, and then share one batch per database. A cycle grows with the number
-//! of databases, so batches are at least as large as with one.
+//! These requests wait for the start of the next *cycle*, and then share one batch per database. A cycle
+//! grows with the number of databases, so batches are at least as large as with one.
 
 use crate::time::Moment;
 
 const WINDOW_MS: u64 = 2_000;
-/// The node is busy after this many accounts have sent a request within one window. A few clients that each await their
-/// response would only be slowed down.
+/// The node is busy after this many accounts have sent a request within one window. A few clients that each
+/// await their response would only be slowed down.
 const BUSY_ACCOUNTS: usize = 24;
 /// It outlasts one quiet window.
 const BUSY_MS: u64 = 3 * WINDOW_MS;
 const LENGTH_MIN_MS: u64 = 50;
-/// More than keeps the number of batches constant, because nodes with several databases also spend time on their peers.
+/// More than keeps the number of batches constant, because nodes with several databases also spend time on
+/// their peers.
 const MS_PER_FURTHER_DATABASE: u64 = 150;
 const LENGTH_MAX_MS: u64 = 1_000;
 

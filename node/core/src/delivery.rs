@@ -1,11 +1,11 @@
 //! Delivers committed entries: looks up the recipients' sessions, and then pushes the entries to their nodes.
 //!
-//! The home commits and then looks up; a session registers and then searches for undelivered messages. Both use the
-//! same copy of the presence shard, so at least one of them sees the other. An offline result is never cached. An
-//! unknown result is retried for a while, and then left to the [repair](crate::dispatch).
+//! The home commits and then looks up; a session registers and then searches for undelivered messages. Both
+//! use the same copy of the presence shard, so at least one of them sees the other. An offline result is
+//! never cached. An unknown result is retried for a while, and then left to the [repair](crate::dispatch).
 //!
-//! Under load, a direct message first goes to the sessions that a recent lookup found. Its own lookup follows in a
-//! later batch, and serves any other session.
+//! Under load, a direct message first goes to the sessions that a recent lookup found. Its own lookup follows
+//! in a later batch, and serves any other session.
 //!
 //! Most rooms need no lookup: every node gets one copy, and finds the sessions itself.
 
@@ -42,14 +42,15 @@ pub struct Committed {
     /// The entries in order, each with the session that submitted it. That session gets the entry in its
     /// acknowledgement.
     pub entries: Vec<(Arc<Entry>, SessionId)>,
-    /// The `seq`s of the messages that these entries erased. Pending deliveries of those messages become tombstones.
+    /// The `seq`s of the messages that these entries erased. Pending deliveries of those messages become
+    /// tombstones.
     pub erased: Vec<Seq>,
     /// The delivery cursors as of the commit. Empty if they are unknown, and in rooms.
     pub cursors: Vec<MemberCursor>,
 }
 
-/// Shows who may receive a room's entries without naming its members: an account that was a member after the entry `since` or
-/// a later one, unless it is among `accounts`.
+/// Shows who may receive a room's entries without naming its members: an account that was a member after the
+/// entry `since` or a later one, unless it is among `accounts`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removals {
     pub since: Seq,
@@ -73,7 +74,8 @@ pub enum Addressee {
     },
 }
 
-/// Whether a copy for every node costs less than looking up a room's members, each with a request, a response and a push.
+/// Whether a copy for every node costs less than looking up a room's members, each with a request, a response
+/// and a push.
 #[must_use]
 pub fn goes_to_nodes(nodes: usize, members: usize) -> bool {
     nodes <= 2 * members
@@ -130,7 +132,8 @@ pub struct Config {
     pub max_pending: usize,
     /// The maximum number of accounts in one lookup request. A larger room uses several requests in parallel.
     pub max_accounts_per_ask: usize,
-    /// The timeout of a lookup, in milliseconds. It is long, because repeating a slow one would add to the load that delays it.
+    /// The timeout of a lookup, in milliseconds. It is long, because repeating a slow one would add to the
+    /// load that delays it.
     pub ask_timeout_ms: u64,
     /// The first backoff after an unknown result, in milliseconds. It doubles with each retry.
     pub retry_min_ms: u64,

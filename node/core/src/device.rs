@@ -1,7 +1,9 @@
-//! Named devices: gives each device of an account its own [`DeviceClass`], and with it its own delivery cursors.
+//! Named devices: gives each device of an account its own [`DeviceClass`], and with it its own delivery
+//! cursors.
 //!
-//! Each class is a last-writer-wins register. Two data centres rarely choose the same class for different devices, because
-//! the search starts at a hash of the device ID. If they do, one device loses it and registers again at its next login.
+//! Each class is a last-writer-wins register. Two data centres rarely choose the same class for different
+//! devices, because the search starts at a hash of the device ID. If they do, one device loses it and
+//! registers again at its next login.
 
 pub mod credential;
 pub mod sign_on;
@@ -20,7 +22,8 @@ use sign_on::SignOns;
 
 /// The maximum length of a device ID in bytes.
 pub const ID_BYTES_MAX: usize = 64;
-/// The maximum number of devices per account. Half of the classes stay free, so a removed device's class is rarely reused soon.
+/// The maximum number of devices per account. Half of the classes stay free, so a removed device's class is
+/// rarely reused soon.
 pub const DEVICES_MAX: usize = 32;
 const RESOURCE_BYTES_MAX: usize = 128;
 const CLASSES: RangeInclusive<i8> = 64..=127;
@@ -162,7 +165,8 @@ impl DeviceList {
         device.map(|device| device.changed_ms)
     }
 
-    /// Returns whether a class has recorded a removal or another login since [`Self::login_ms`]. A later login may hide a removal.
+    /// Returns whether a class has recorded a removal or another login since [`Self::login_ms`]. A later
+    /// login may hide a removal.
     #[must_use]
     pub fn has_changed_since(&self, class: DeviceClass, login_ms: i64) -> bool {
         self.devices
@@ -179,7 +183,8 @@ impl DeviceList {
         (is_fresh && device.identity == *identity).then_some(class)
     }
 
-    /// Records a login, and assigns a class to a new device. Returns `None`, with nothing changed, if no class is available.
+    /// Records a login, and assigns a class to a new device. Returns `None`, with nothing changed, if no
+    /// class is available.
     pub fn register(
         &mut self,
         identity: &Identity,
@@ -274,7 +279,8 @@ impl DeviceList {
         })
     }
 
-    /// Removes the least recently used devices until `kept` remain. Those with a credential go last, because a bot need not log in.
+    /// Removes the least recently used devices until `kept` remain. Those with a credential go last, because
+    /// a bot need not log in.
     fn evict(&mut self, kept: usize, online: &BTreeSet<DeviceClass>, now_ms: i64) -> Vec<DeviceClass> {
         let mut live: Vec<_> = self.live().collect();
         live.sort_by_key(|(class, device)| {

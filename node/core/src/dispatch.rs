@@ -1,7 +1,8 @@
-//! The receiving side of delivery: routes pushes to a node's sessions, and repairs lost ones from the [journal](crate::journal).
+//! The receiving side of delivery: routes pushes to a node's sessions, and repairs lost ones from the
+//! [journal](crate::journal).
 //!
-//! A session is indexed by its account from its login, and by a room from before it reads its position there. An entry is
-//! therefore either found by that read, or its delivery record finds the session.
+//! A session is indexed by its account from its login, and by a room from before it reads its position there.
+//! An entry is therefore either found by that read, or its delivery record finds the session.
 //!
 //! Time is counted in calls of [`Dispatcher::tick`], so the grace period of a stalled node does not run out.
 
@@ -244,7 +245,8 @@ impl Dispatcher {
         }
     }
 
-    /// Posts entries to the followers that were certainly members. The others read the database, which knows their windows.
+    /// Posts entries to the followers that were certainly members. The others read the database, which knows
+    /// their windows.
     fn route_to_room(
         &mut self,
         conversation: ConversationId,

@@ -1,8 +1,9 @@
 //! Takes a node out of service without losing or duplicating messages.
 //!
-//! First the node leaves the view, so that homes, presence shards and leadership move. Then, for each session, it stops
-//! new deliveries, waits a bounded time for outstanding acknowledgements, makes the cursors durable and closes the
-//! connection with code 1012. A drain is a lease: unless it is renewed, the node serves again.
+//! First the node leaves the view, so that homes, presence shards and leadership move. Then, for each
+//! session, it stops new deliveries, waits a bounded time for outstanding acknowledgements, makes the cursors
+//! durable and closes the connection with code 1012. A drain is a lease: unless it is renewed, the node
+//! serves again.
 
 mod machine;
 #[cfg(test)]
@@ -82,7 +83,8 @@ pub struct Config {
     pub settle_timeout_ms: u64,
     /// The maximum number of sessions that settle concurrently.
     pub parallel_sessions: usize,
-    /// The time limit of the whole drain, in milliseconds. After it, the remaining sessions are closed at once.
+    /// The time limit of the whole drain, in milliseconds. After it, the remaining sessions are closed at
+    /// once.
     pub deadline_ms: u64,
 }
 

@@ -1,5 +1,5 @@
-//! The work that nodes are assigned, and what each kind must reach. Like [`crate::placement`], this is a contract between
-//! nodes and versions.
+//! The work that nodes are assigned, and what each kind must reach. Like [`crate::placement`], this is a
+//! contract between nodes and versions.
 
 use crate::id::{AccountId, DataCenterNumber, DatabaseName, NodeName};
 use crate::placement;
@@ -112,7 +112,8 @@ impl Duty<'_> {
     }
 }
 
-/// What a node must reach for some work. Work with a placement of its own, such as homes, chooses among the candidates.
+/// What a node must reach for some work. Work with a placement of its own, such as homes, chooses among the
+/// candidates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Needs {
     /// Without one of these, none of the work can be done.
@@ -133,7 +134,8 @@ struct Handicap {
 impl Needs {
     /// For presence shards, whose owners notify friends and webhooks, and for incoming replication.
     pub const DATABASES: Self = Self::every(&[Kind::Database]);
-    /// For the control group's leader, which coordinates repartitions, key rotations and the join of a data centre.
+    /// For the control group's leader, which coordinates repartitions, key rotations and the join of a data
+    /// centre.
     pub const LEADER: Self = Self::every(&[Kind::Database, Kind::DataCenter]);
     /// For the federation's directory.
     pub const DIRECTORY: Self = Self::every(&[Kind::Database, Kind::FederatedCluster]);

@@ -1,12 +1,13 @@
 //! The message path of a node: lanes, homes, deliveries and presence, connected to each other and to peers.
 //!
-//! The engine consists of one or more [`Shard`]s that can run in parallel. A conversation belongs to one shard, which
-//! holds its lanes, its home and its deliveries, so shards never send to each other. Shard 0 also runs the registrar
-//! and makes all writes to the presence registry. Every shard reads the registry directly, under a lock. A session is
-//! reported as registered only after that write, so it is either found by a lookup or finds the message itself.
+//! The engine consists of one or more [`Shard`]s that can run in parallel. A conversation belongs to one
+//! shard, which holds its lanes, its home and its deliveries, so shards never send to each other. Shard 0
+//! also runs the registrar and makes all writes to the presence registry. Every shard reads the registry
+//! directly, under a lock. A session is reported as registered only after that write, so it is either found
+//! by a lookup or finds the message itself.
 //!
-//! The driver passes each [`Input`] to the shard that [`Input::shard`] names, in order, and carries out the [`Effect`]s.
-//! Peers do not know how many shards a node has.
+//! The driver passes each [`Input`] to the shard that [`Input::shard`] names, in order, and carries out the
+//! [`Effect`]s. Peers do not know how many shards a node has.
 
 mod message;
 mod presence;
@@ -73,7 +74,8 @@ pub enum Input {
     Level(FeatureLevel),
     /// This node stalled, was marked as failed or is draining: it gives up its homes and presence shards.
     GiveUp,
-    /// A database has gone back in time, so a version may stand for another state: the homes reload their conversations.
+    /// A database has gone back in time, so a version may stand for another state: the homes reload their
+    /// conversations.
     Rewound,
     /// [`Shard::deadline`] may have passed.
     Timer,
@@ -128,7 +130,8 @@ pub enum Effect {
     PresenceStore(StoreRequest),
 }
 
-/// Receives effects as they arise, so that the next transaction starts while the results of the last are processed.
+/// Receives effects as they arise, so that the next transaction starts while the results of the last are
+/// processed.
 pub trait Sink {
     /// Carries out or queues an effect. Must not block.
     fn effect(&mut self, effect: Effect);

@@ -1,8 +1,9 @@
 //! The time by which stored data expires.
 //!
-//! A clock that is a year ahead would make retention delete a year of messages. So each database records the time, and nodes
-//! advance it by their monotonic clocks. A system clock that differs is believed only when no node's clock has agreed with the record
-//! for a grace period. A long stop of all nodes looks the same, and delays expiry by that period.
+//! A clock that is a year ahead would make retention delete a year of messages. So each database records the
+//! time, and nodes advance it by their monotonic clocks. A system clock that differs is believed only when no
+//! node's clock has agreed with the record for a grace period. A long stop of all nodes looks the same, and
+//! delays expiry by that period.
 
 /// Times that differ by no more than an hour agree.
 const TOLERANCE_MS: i64 = 3_600_000;
@@ -17,7 +18,8 @@ pub struct RecordedTime {
 }
 
 impl RecordedTime {
-    /// Returns the next record. `counted_ms` is this node's previous `now_ms`, with the monotonic time since then.
+    /// Returns the next record. `counted_ms` is this node's previous `now_ms`, with the monotonic time since
+    /// then.
     #[must_use]
     pub fn next(stored: Option<Self>, counted_ms: Option<(i64, i64)>, wall_ms: i64, grace_ms: i64) -> Self {
         let believed = Self {

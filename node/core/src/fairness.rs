@@ -1,7 +1,8 @@
 //! Keeps a flooding tenant from building the queues in which other tenants' messages would wait.
 //!
-//! While several tenants are active, each may have a *window* of requests in flight, which [`limit`] adapts to the latency of
-//! commits. A finished request makes room for the next at once, so the node never idles while a tenant waits.
+//! While several tenants are active, each may have a *window* of requests in flight, which [`limit`] adapts
+//! to the latency of commits. A finished request makes room for the next at once, so the node never idles
+//! while a tenant waits.
 //!
 //! Times are microseconds on a monotonic clock, because a commit can take less than a millisecond.
 
@@ -23,7 +24,8 @@ const TENANTS_MAX: usize = 1_024;
 /// `None` stands for the tenants beyond [`TENANTS_MAX`].
 type Key = Option<Tenant>;
 
-/// Places in a tenant's window, one per request. They are taken until they are [released](Fairness::release) or expire.
+/// Places in a tenant's window, one per request. They are taken until they are [released](Fairness::release)
+/// or expire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Grant {
     id: u64,
@@ -85,7 +87,8 @@ impl<W> Fairness<W> {
         None
     }
 
-    /// Returns `grant.places` of a grant, and passes the requests that now fit to `resume`. That returns false for an abandoned one.
+    /// Returns `grant.places` of a grant, and passes the requests that now fit to `resume`. That returns
+    /// false for an abandoned one.
     pub fn release(&mut self, now_us: u64, grant: Grant, resume: impl FnMut(W, Grant) -> bool) {
         if let Some(key) = self.free(grant) {
             self.resume(now_us, &key, resume);
@@ -125,7 +128,8 @@ impl<W> Fairness<W> {
         }
     }
 
-    /// Grants all that is wanted, or a whole window. Messages of one connection are much cheaper to commit together than apart.
+    /// Grants all that is wanted, or a whole window. Messages of one connection are much cheaper to commit
+    /// together than apart.
     fn grant(&mut self, now_us: u64, key: &Key, wanted: u64) -> Option<Grant> {
         let window = if self.shares.len() > 1 {
             self.limit.window()

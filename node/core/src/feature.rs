@@ -1,7 +1,7 @@
 //! The cluster's feature level: the formats that every node can read, and that may therefore be written.
 //!
-//! Code that writes a new format checks [`FeatureGate::enables`] first. [`upgrade`] decides when the level rises.
-//! `docs/contributing/recipes.md#add-a-format` explains how to add a feature.
+//! Code that writes a new format checks [`FeatureGate::enables`] first. [`upgrade`] decides when the level
+//! rises. `docs/contributing/recipes.md#add-a-format` explains how to add a feature.
 
 pub mod upgrade;
 
@@ -26,8 +26,8 @@ pub enum Feature {
     Federation,
     /// A home's response that a request changed nothing and was not stored.
     UnchangedRequests,
-    /// Separate registers for a room's founder and managers, read positions per origin, the sweep of registers, and key epochs
-    /// that ignore outsiders.
+    /// Separate registers for a room's founder and managers, read positions per origin, the sweep of
+    /// registers, and key epochs that ignore outsiders.
     Convergence,
     /// Queued webhook events refer to their message instead of holding a copy of it.
     WebhookReferences,
@@ -68,7 +68,8 @@ pub enum Feature {
     TenantCodes,
     /// Every node maintains the account index.
     AccountIndex,
-    /// Every node lists itself in each database and keeps receipts, which prove that another server has its commits.
+    /// Every node lists itself in each database and keeps receipts, which prove that another server has its
+    /// commits.
     Continuity,
     /// Sync tokens with appended patches.
     TokenSuffixes,
@@ -86,7 +87,8 @@ pub enum Feature {
     ImportedViews,
     /// Password hashes with the flag that their user should replace them.
     TemporaryPasswords,
-    /// Background jobs store their positions, and rooms have an index of the accounts that their entries name.
+    /// Background jobs store their positions, and rooms have an index of the accounts that their entries
+    /// name.
     Jobs,
 }
 

@@ -1,10 +1,11 @@
-//! The home (owner node) of conversations. It numbers and stores submissions, many conversations per transaction.
+//! The home (owner node) of conversations. It numbers and stores submissions, many conversations per
+//! transaction.
 //!
-//! A *tenure* is the period from loading a conversation until the home gives it up. During it, the home knows the
-//! version that the database must have. A commit that finds another version is a conflict, which ends the tenure. The
-//! home never retries a conflict or resolves an unknown outcome itself: it responds to every submission without an
-//! outcome with [`crate::submit::Answer::Conflict`], in order, and the lanes reopen and resend. A home that resumes
-//! after stalling for an hour can therefore only hit conflicts.
+//! A *tenure* is the period from loading a conversation until the home gives it up. During it, the home knows
+//! the version that the database must have. A commit that finds another version is a conflict, which ends the
+//! tenure. The home never retries a conflict or resolves an unknown outcome itself: it responds to every
+//! submission without an outcome with [`crate::submit::Answer::Conflict`], in order, and the lanes reopen and
+//! resend. A home that resumes after stalling for an hour can therefore only hit conflicts.
 
 mod batch;
 mod held_back;
@@ -42,7 +43,8 @@ pub enum Load {
     Room {
         /// The row's version.
         version: Version,
-        /// The members, sorted. They may have been read at a later version, in which case the next commit conflicts.
+        /// The members, sorted. They may have been read at a later version, in which case the next commit
+        /// conflicts.
         members: Vec<AccountId>,
         /// [`crate::conversation::Room::members_since`].
         members_since: Seq,
@@ -149,15 +151,17 @@ pub struct Config {
     pub max_queue_per_conversation: usize,
     /// The maximum total of queued submissions. Further ones get a busy response.
     pub max_queue: usize,
-    /// The limit on concurrent transactions for a database whose conversations share one home (SQLite has one writer).
+    /// The limit on concurrent transactions for a database whose conversations share one home (SQLite has one
+    /// writer).
     pub in_flight_per_database: usize,
     /// The limit on concurrent transactions for a database whose conversations are spread over homes.
     pub in_flight_per_server: usize,
-    /// The number of ready conversations at which a transaction starts while another is in flight. Fewer wait for it to
-    /// end and are batched: several small transactions cost more than one, and are no faster on a busy server.
+    /// The number of ready conversations at which a transaction starts while another is in flight. Fewer wait
+    /// for it to end and are batched: several small transactions cost more than one, and are no faster on a
+    /// busy server.
     pub ready_for_another: usize,
-    /// After this many milliseconds another transaction starts anyway, because the one in flight may be waiting for a
-    /// lock.
+    /// After this many milliseconds another transaction starts anyway, because the one in flight may be
+    /// waiting for a lock.
     pub another_after_ms: u64,
     /// The wait between transactions under load.
     pub pacing: PacingConfig,
@@ -171,10 +175,11 @@ pub struct Config {
     pub room_members_max: u32,
     /// The same limit for an encrypted room.
     pub encrypted_members_max: u32,
-    /// The maximum number of cached conversations. If none can be evicted, opening another gets a busy response.
+    /// The maximum number of cached conversations. If none can be evicted, opening another gets a busy
+    /// response.
     pub max_conversations: usize,
-    /// The maximum total of cached room members. If no room can be evicted, opening another gets a busy response. A
-    /// single room may exceed the limit.
+    /// The maximum total of cached room members. If no room can be evicted, opening another gets a busy
+    /// response. A single room may exceed the limit.
     pub max_room_members_held: usize,
     /// A conversation is evicted after being idle for this many milliseconds.
     pub idle_ms: u64,

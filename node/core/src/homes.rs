@@ -1,7 +1,9 @@
-//! Chooses the home of each conversation. Like [`crate::placement`], this is a contract between nodes and versions.
+//! Chooses the home of each conversation. Like [`crate::placement`], this is a contract between nodes and
+//! versions.
 //!
-//! A database's *writers* are the nodes that hold its homes. Each database server gets a share of the nodes equal to
-//! its share of the slots, so its transactions stay large when nodes and databases are added together.
+//! A database's *writers* are the nodes that hold its homes. Each database server gets a share of the nodes
+//! equal to its share of the slots, so its transactions stay large when nodes and databases are added
+//! together.
 
 mod weights;
 
@@ -71,8 +73,8 @@ impl Homes {
         }
     }
 
-    /// Assigns the writers of feature level 3, by rendezvous hashing with bounded loads: no node gets another database while an
-    /// eligible node has fewer.
+    /// Assigns the writers of feature level 3, by rendezvous hashing with bounded loads: no node gets another
+    /// database while an eligible node has fewer.
     fn fill_vacancies(&mut self, nodes: &[NodeInfo]) {
         let mut candidates = Vec::new();
         for (database, writers) in self.databases.iter().enumerate() {

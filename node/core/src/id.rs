@@ -116,7 +116,8 @@ name_type!(
     RoomId
 );
 name_type!(
-    /// A virtual room: the channel of a live stream. It is not stored, and expires some time after the last push.
+    /// A virtual room: the channel of a live stream. It is not stored, and expires some time after the last
+    /// push.
     VirtualRoomId
 );
 name_type!(
@@ -157,7 +158,8 @@ number_type!(
     Seq(u64)
 );
 number_type!(
-    /// The number by which clients know an entry. It is the [`Seq`], except in a cluster with several data centres.
+    /// The number by which clients know an entry. It is the [`Seq`], except in a cluster with several data
+    /// centres.
     Mid(u64)
 );
 number_type!(
@@ -165,7 +167,8 @@ number_type!(
     DataCenterNumber(u8)
 );
 number_type!(
-    /// Counts the committed changes of a conversation. A commit that expected another version changes nothing.
+    /// Counts the committed changes of a conversation. A commit that expected another version changes
+    /// nothing.
     Version(u64)
 );
 number_type!(
@@ -193,7 +196,8 @@ number_type!(
     Term(u64)
 );
 number_type!(
-    /// Identifies one period of a home's ownership of a conversation. It is random, and chosen when the home loads it.
+    /// Identifies one period of a home's ownership of a conversation. It is random, and chosen when the home
+    /// loads it.
     Tenure(u64)
 );
 
@@ -249,13 +253,13 @@ bytes16_type!(
     ConversationId
 );
 bytes16_type!(
-    /// The idempotency key of one message: a millisecond timestamp and random bits, chosen by the sending session's
-    /// node. Like the client's own ID, it is the same in every attempt.
+    /// The idempotency key of one message: a millisecond timestamp and random bits, chosen by the sending
+    /// session's node. Like the client's own ID, it is the same in every attempt.
     MessageKey
 );
 bytes16_type!(
-    /// Distinguishes two messages with the same client ID. The store keys it before writing it, so that the database
-    /// cannot be searched for guessed texts.
+    /// Distinguishes two messages with the same client ID. The store keys it before writing it, so that the
+    /// database cannot be searched for guessed texts.
     ContentHash
 );
 
@@ -268,7 +272,8 @@ impl MessageKey {
     /// The mark of an administrator's key. It follows the timestamp with which keys begin.
     const ADMINISTRATOR: [u8; 4] = *b"admn";
 
-    /// Marks the key of an administrator's moderation. The mark reaches other data centres in the stamps of registers.
+    /// Marks the key of an administrator's moderation. The mark reaches other data centres in the stamps of
+    /// registers.
     #[must_use]
     pub fn by_administrator(mut self) -> Self {
         self.0[6..10].copy_from_slice(&Self::ADMINISTRATOR);

@@ -1,8 +1,9 @@
 //! An account's conversation list: its order, its paging, its unread counts and its search.
 //!
-//! The server keeps no state about a client's copy of the list. The client's [`Token`] holds a fingerprint of each conversation
-//! that it has, and a page is the top of those that the token does not cover. Paging and syncing are therefore the same request,
-//! and a conversation that moves between two requests cannot be skipped.
+//! The server keeps no state about a client's copy of the list. The client's [`Token`] holds a fingerprint of
+//! each conversation that it has, and a page is the top of those that the token does not cover. Paging and
+//! syncing are therefore the same request, and a conversation that moves between two requests cannot be
+//! skipped.
 
 mod scan;
 pub mod search;
@@ -62,7 +63,8 @@ pub struct Item {
     pub fingerprint: u32,
     /// Pinned items come first.
     pub pinned: bool,
-    /// Later items come first. A summary has only an upper bound: the time of the newest entry, which may be invisible.
+    /// Later items come first. A summary has only an upper bound: the time of the newest entry, which may be
+    /// invisible.
     pub timestamp_ns: i64,
 }
 

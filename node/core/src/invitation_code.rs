@@ -1,7 +1,7 @@
 //! Invitation codes, which admit new accounts, and the rules that count their uses.
 //!
-//! The codes and an account can be in different databases. A registration therefore reserves a use, creates the account, and
-//! then settles the reservation. Every change is safe to repeat.
+//! The codes and an account can be in different databases. A registration therefore reserves a use, creates
+//! the account, and then settles the reservation. Every change is safe to repeat.
 
 use crate::id::AccountId;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The change journal: what each commit has changed, stored in the commit's own transaction.
 //!
-//! Every node follows the journal of every database. That keeps its caches exact and reveals lost deliveries, whatever happens
-//! to the other nodes.
+//! Every node follows the journal of every database. That keeps its caches exact and reveals lost deliveries,
+//! whatever happens to the other nodes.
 
 mod index;
 mod reader;
@@ -77,7 +77,8 @@ pub struct Queue {
 pub struct Record {
     pub invalidations: Vec<Invalidation>,
     pub deliveries: Vec<DeliveryRecord>,
-    /// The earliest time of the rows that each queue has gained, in that queue's unit. Complete from feature level 5 on.
+    /// The earliest time of the rows that each queue has gained, in that queue's unit. Complete from feature
+    /// level 5 on.
     pub queued: BTreeMap<Queue, i64>,
 }
 

@@ -3,8 +3,8 @@
 //! Nothing here reads a clock, a socket or a random number. The crate has two kinds of code:
 //!
 //! - **Functions over values**: [`placement`], [`view`], [`map`], [`conversation`].
-//! - **State machines**: `home`, `submit`, `delivery`, `session`, `presence`, `stream`, `drain`, `repartition`,
-//!   `control`. [`engine`] connects those of the message path.
+//! - **State machines**: `home`, `submit`, `delivery`, `session`, `presence`, `stream`, `drain`,
+//!   `repartition`, `control`. [`engine`] connects those of the message path.
 //!
 //! # The pattern of the state machines
 //!
@@ -14,13 +14,14 @@
 //! fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>)
 //! ```
 //!
-//! The *shell* (the code that does the I/O) calls it with the current [`time::Moment`], and then carries out the
-//! effects **in order**. The result of an effect comes back as another event, never as a return value. A lost effect (a
-//! peer died, a query failed) is reported as a failure event, and no machine waits for a response without a deadline.
+//! The *shell* (the code that does the I/O) calls it with the current [`time::Moment`], and then carries out
+//! the effects **in order**. The result of an effect comes back as another event, never as a return value. A
+//! lost effect (a peer died, a query failed) is reported as a failure event, and no machine waits for a
+//! response without a deadline.
 //!
-//! A machine with timers also has `fn deadline(&self) -> Option<Moment>`. The shell passes the machine's `Timer` event
-//! at or after that moment. A late timer is harmless, and an early one does nothing. If a machine needs a random number
-//! (a tenure, a jitter), the event carries it.
+//! A machine with timers also has `fn deadline(&self) -> Option<Moment>`. The shell passes the machine's
+//! `Timer` event at or after that moment. A late timer is harmless, and an early one does nothing. If a
+//! machine needs a random number (a tenure, a jitter), the event carries it.
 //!
 //! The same machines run in the node and, on virtual time, in `tim-simulator`.
 

@@ -1,7 +1,8 @@
 //! Mailboxes: one-way logs that belong to keys instead of accounts.
 //!
-//! A mailbox has one log per data centre of origin, and a [`Position`] has one number per log. Each log arrives everywhere in
-//! order, so a position never skips an entry. The rest of the state merges by union or maximum.
+//! A mailbox has one log per data centre of origin, and a [`Position`] has one number per log. Each log
+//! arrives everywhere in order, so a position never skips an entry. The rest of the state merges by union or
+//! maximum.
 //!
 //! Nothing here records a time finer than a day, which could link a mailbox to an account's activity.
 
@@ -108,8 +109,8 @@ pub struct Context {
     pub origin: u8,
     /// The current day.
     pub today: u32,
-    /// When this process started, in Unix seconds. New entries are numbered from here, so that a database that was restored from
-    /// a backup does not repeat numbers that readers have passed.
+    /// When this process started, in Unix seconds. New entries are numbered from here, so that a database
+    /// that was restored from a backup does not repeat numbers that readers have passed.
     pub started_seconds: u64,
     pub limits: Limits,
 }
@@ -142,7 +143,8 @@ pub enum Operation {
     Expire,
     /// Merges another data centre's copy.
     Merge(Box<Shipment>),
-    /// Applies an operation unless it would add a mailbox or an entry, which is [`Refusal::Full`]. A retry thus succeeds.
+    /// Applies an operation unless it would add a mailbox or an entry, which is [`Refusal::Full`]. A retry
+    /// thus succeeds.
     WithoutGrowth(Box<Operation>),
 }
 

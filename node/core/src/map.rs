@@ -71,7 +71,8 @@ impl PartitionMap {
     /// Builds a map from ranges in any order.
     ///
     /// # Errors
-    /// [`BadMap`] if no range begins at slot 0, two begin at the same slot, or one begins after the last slot.
+    /// [`BadMap`] if no range begins at slot 0, two begin at the same slot, or one begins after the last
+    /// slot.
     pub fn new(mut ranges: Vec<Range>, version: u64) -> Result<Self, BadMap> {
         ranges.sort_by_key(|range| range.from);
         if ranges.first().is_none_or(|range| range.from != Slot(0)) {
@@ -146,7 +147,8 @@ impl PartitionMap {
             .filter(move |range| range.database == *database)
     }
 
-    /// Returns whether a database holds a slot that has moved since the `previous` map, even if it has moved back.
+    /// Returns whether a database holds a slot that has moved since the `previous` map, even if it has moved
+    /// back.
     #[must_use]
     pub fn has_new_slots(&self, database: &DatabaseName, previous: &Self) -> bool {
         self.ranges().iter().chain(previous.ranges()).any(|start| {
@@ -170,11 +172,12 @@ impl PartitionMap {
 
     /// Returns the map after splitting a range at `at` and moving the upper part to `database`.
     ///
-    /// The moved range gets `epoch`. The lower part keeps its own, so that a split fences only the slots that move.
+    /// The moved range gets `epoch`. The lower part keeps its own, so that a split fences only the slots that
+    /// move.
     ///
     /// # Errors
-    /// [`BadMap::NothingToSplit`] if a range already begins at `at`, and [`BadMap::Beyond`] if `at` is after the last
-    /// slot.
+    /// [`BadMap::NothingToSplit`] if a range already begins at `at`, and [`BadMap::Beyond`] if `at` is after
+    /// the last slot.
     pub fn split(
         &self,
         at: Slot,
@@ -195,13 +198,14 @@ impl PartitionMap {
         Self::new(ranges, self.version.saturating_add(1))
     }
 
-    /// Returns the map in which `range` replaces whatever held the slots from its start to `until`. This describes a move,
-    /// a rollback and a join.
+    /// Returns the map in which `range` replaces whatever held the slots from its start to `until`. This
+    /// describes a move, a rollback and a join.
     ///
     /// # Errors
     /// [`BadMap::Beyond`] if the range starts after the last slot.
     pub fn assign(&self, range: Range, until: Slot) -> Result<Self, BadMap> {
-        // A map read from the fences has the highest epoch as its version, and must not look newer than this one.
+        // A map read from the fences has the highest epoch as its version, and must not look newer than this
+        // one.
         let version = self.version.saturating_add(1).max(range.epoch.0);
         let mut ranges = self.ranges.clone();
         ranges.retain(|other| other.from < range.from || other.from > until);

@@ -1,4 +1,5 @@
-//! Planted bugs, for the simulator to find. The switches exist only with debug assertions, so no shipped binary has them.
+//! Planted bugs, for the simulator to find. The switches exist only with debug assertions, so no shipped
+//! binary has them.
 
 /// Which bugs are planted. The default is none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -33,8 +34,8 @@ pub struct Mutations {
     /// A home keeps delivering to the members that a room had when its tenure began.
     #[cfg(debug_assertions)]
     pub keep_members: bool,
-    /// A session forgets that its client is waiting for the echo of a stored submission that has not been delivered
-    /// yet.
+    /// A session forgets that its client is waiting for the echo of a stored submission that has not been
+    /// delivered yet.
     #[cfg(debug_assertions)]
     pub forget_echoes: bool,
     /// Any frame from a client acknowledges the messages that the account sent from its other devices.

@@ -1,7 +1,7 @@
 //! How a search matches a display name, and the *terms* under which the name index stores one.
 //!
-//! A query reads the names of a single term, and then checks each. Terms are stored as hashes, so any change to them must raise
-//! [`VERSION`], which rebuilds the index.
+//! A query reads the names of a single term, and then checks each. Terms are stored as hashes, so any change
+//! to them must raise [`VERSION`], which rebuilds the index.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -48,8 +48,8 @@ pub fn folded(name: &str) -> String {
     Needle::fold(shortened(name))
 }
 
-/// Whether a character belongs to a script that writes names without spaces: Thai, Lao, Burmese, Korean, Khmer, Japanese or Chinese.
-/// Folding splits a Korean syllable into letters, of which only the first counts.
+/// Whether a character belongs to a script that writes names without spaces: Thai, Lao, Burmese, Korean,
+/// Khmer, Japanese or Chinese. Folding splits a Korean syllable into letters, of which only the first counts.
 fn is_unspaced(character: char) -> bool {
     matches!(
         u32::from(character),
@@ -63,7 +63,8 @@ fn runs(folded: &str) -> impl Iterator<Item = &str> {
         .filter(|run| !run.is_empty())
 }
 
-/// Returns the words of a name. Without spaces a word can start anywhere, so `王小明` also has the words `小明` and `明`.
+/// Returns the words of a name. Without spaces a word can start anywhere, so `王小明` also has the words `小明`
+/// and `明`.
 fn words(folded: &str) -> Vec<&str> {
     let mut words = Vec::new();
     for run in runs(folded) {
@@ -142,7 +143,8 @@ impl NameQuery {
         Some(Self { text, words })
     }
 
-    /// Returns whether each word starts a word of the name. A query without words, such as an emoji, matches anywhere.
+    /// Returns whether each word starts a word of the name. A query without words, such as an emoji, matches
+    /// anywhere.
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         let name = folded(name);

@@ -82,15 +82,15 @@ pub fn score(key: &[u8], node: &NodeName) -> u64 {
     hasher.digest()
 }
 
-/// Returns the node with the highest score; `None` only for an empty view. It ignores cutoffs, so work that must reach anything
-/// outside the cluster is a [`crate::duty::Duty`] instead.
+/// Returns the node with the highest score; `None` only for an empty view. It ignores cutoffs, so work that
+/// must reach anything outside the cluster is a [`crate::duty::Duty`] instead.
 #[must_use]
 pub fn best<'a>(key: &[u8], view: &'a View) -> Option<&'a NodeInfo> {
     highest(key, view.nodes().iter())
 }
 
-/// Returns the two owners of a presence shard: the node with the best score, and then the best other node, in another
-/// zone if possible. A smaller view gives fewer.
+/// Returns the two owners of a presence shard: the node with the best score, and then the best other node, in
+/// another zone if possible. A smaller view gives fewer.
 #[must_use]
 pub fn shard_owners(shard: ShardId, view: &View) -> SmallVec<[NodeName; SHARD_REPLICAS]> {
     two_best(&shard.to_bytes(), view.with_shards())
@@ -149,7 +149,8 @@ pub fn owners_at(place: AccountHash, view: &View) -> AccountOwners<'_> {
     }
 }
 
-/// Returns the conversation of two accounts: the first 16 bytes of SHA-256 of "d" ‖ 0 ‖ smaller ID ‖ 0 ‖ larger ID.
+/// Returns the conversation of two accounts: the first 16 bytes of SHA-256 of "d" ‖ 0 ‖ smaller ID ‖ 0 ‖
+/// larger ID.
 #[must_use]
 pub fn direct_conversation(one: &AccountId, other: &AccountId) -> ConversationId {
     let (smaller, larger) = if one <= other { (one, other) } else { (other, one) };

@@ -1,9 +1,10 @@
 //! Presence: the sessions of each account, and their nodes.
 //!
-//! The registry has 4,096 shards, each held in memory by two owners. Each owner is the *primary* for half of the
-//! shard's accounts ([`crate::placement::writer`]) and receives their writes and lookups. For the other half it is the
-//! *follower*, which replicates the primary and takes over from it. [`Owner`] holds a node's shards, and [`Registrar`]
-//! registers the node's own sessions. An owner can keep its sessions in an external store instead; see [`StoreEvent`].
+//! The registry has 4,096 shards, each held in memory by two owners. Each owner is the *primary* for half of
+//! the shard's accounts ([`crate::placement::writer`]) and receives their writes and lookups. For the other
+//! half it is the *follower*, which replicates the primary and takes over from it. [`Owner`] holds a node's
+//! shards, and [`Registrar`] registers the node's own sessions. An owner can keep its sessions in an external
+//! store instead; see [`StoreEvent`].
 
 mod devices;
 mod external;
@@ -38,10 +39,11 @@ pub struct SessionEntry {
     pub class: DeviceClass,
     /// Of two entries for one session, the higher generation wins.
     pub generation: Generation,
-    /// The login time in Unix milliseconds. It is always later than those of the account's sessions that its node knew
-    /// of.
+    /// The login time in Unix milliseconds. It is always later than those of the account's sessions that its
+    /// node knew of.
     pub logged_in_ms: u64,
-    /// Set for a session in another data centre. `node` is then the gateway that imported it, and `session` an alias.
+    /// Set for a session in another data centre. `node` is then the gateway that imported it, and `session`
+    /// an alias.
     pub foreign: Option<Box<ForeignSession>>,
 }
 
@@ -170,15 +172,16 @@ pub enum OwnerEvent {
     Timer,
 }
 
-/// An action that the shell performs for [`Owner`]. Any of them may be lost: heartbeats repair the registry, and
-/// [`Self::Gone`] is repeated.
+/// An action that the shell performs for [`Owner`]. Any of them may be lost: heartbeats repair the registry,
+/// and [`Self::Gone`] is repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OwnerEffect {
     /// Respond to a registration.
     Registered {
         to: NodeName,
         request: u64,
-        /// Sessions that this node's view does not let it accept. They must be registered again, elsewhere or later.
+        /// Sessions that this node's view does not let it accept. They must be registered again, elsewhere or
+        /// later.
         refused: Vec<SessionId>,
     },
     /// Respond to a heartbeat.
@@ -297,12 +300,13 @@ pub struct Config {
     pub answer_timeout_ms: u64,
     /// The delay before retrying a refused or failed registration, in milliseconds.
     pub retry_ms: u64,
-    /// The grace period before a departure is announced, in milliseconds. A faster reconnect causes no presence event.
+    /// The grace period before a departure is announced, in milliseconds. A faster reconnect causes no
+    /// presence event.
     pub absence_ms: u64,
     /// The delay before an unconfirmed announcement of a departure is repeated, in milliseconds.
     pub tell_again_ms: u64,
-    /// How long an announced departure is kept, in milliseconds. A node that was marked as failed may return with its
-    /// sessions, whose accounts are then announced as online.
+    /// How long an announced departure is kept, in milliseconds. A node that was marked as failed may return
+    /// with its sessions, whose accounts are then announced as online.
     pub told_kept_ms: u64,
     /// The limits on an account's sessions; `None` for no limit.
     pub devices: Option<DeviceLimits>,

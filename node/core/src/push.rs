@@ -5,7 +5,8 @@
 //!            in the conversation's partition        in the account's partition
 //! ```
 //!
-//! All state is in these two stored values, so any node can continue after a crash. Times are Unix milliseconds.
+//! All state is in these two stored values, so any node can continue after a crash. Times are Unix
+//! milliseconds.
 
 #[cfg(test)]
 mod tests;
@@ -320,8 +321,8 @@ impl Registration {
 }
 
 impl Pending {
-    /// Returns when to look again at a wake whose provider has no capacity. The delay grows with the wake's age, so that a
-    /// long outage causes few writes.
+    /// Returns when to look again at a wake whose provider has no capacity. The delay grows with the wake's
+    /// age, so that a long outage causes few writes.
     #[must_use]
     pub fn postponed_until_ms(&self, now_ms: i64) -> i64 {
         now_ms + (now_ms.saturating_sub(self.since_ms) / 4).clamp(1_000, 300_000)

@@ -1,7 +1,7 @@
 //! Rate limits.
 //!
-//! This is a token bucket in the form of the generic cell rate algorithm: instead of tokens, the meter keeps the moment
-//! at which it will be full again, so an idle session needs only one number.
+//! This is a token bucket in the form of the generic cell rate algorithm: instead of tokens, the meter keeps
+//! the moment at which it will be full again, so an idle session needs only one number.
 
 use crate::time::Moment;
 

@@ -1,7 +1,7 @@
 //! What each node cannot reach although another node can. [`crate::duty`] places work accordingly.
 //!
-//! Each node's [`Monitor`] decides about that node alone, and [`Reports`] combines the decisions of all nodes.
-//! `docs/design/duties.md` explains the protocol.
+//! Each node's [`Monitor`] decides about that node alone, and [`Reports`] combines the decisions of all
+//! nodes. `docs/design/duties.md` explains the protocol.
 
 mod monitor;
 mod reports;
@@ -106,7 +106,8 @@ impl fmt::Display for Dependency {
 /// Why a node gives up the duties that need a dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
-    /// The node reaches it again, but not for long enough yet. It still takes the duties if all other nodes are cut off.
+    /// The node reaches it again, but not for long enough yet. It still takes the duties if all other nodes
+    /// are cut off.
     Recovering,
     /// The node's probes failed while those of another node succeeded.
     CutOff,

@@ -1,7 +1,7 @@
 //! Decides how many sessions each node closes, so that the load balancer spreads them again.
 //!
-//! One node surveys all, and passes the result to [`Rebalancer::plan`]. It cannot choose where a client reconnects, so it
-//! works in rounds and checks that sessions arrive where they are missing.
+//! One node surveys all, and passes the result to [`Rebalancer::plan`]. It cannot choose where a client
+//! reconnects, so it works in rounds and checks that sessions arrive where they are missing.
 
 mod spread;
 #[cfg(test)]
@@ -16,7 +16,8 @@ use std::collections::BTreeMap;
 
 /// The shortest time between two surveys, in milliseconds.
 pub const ROUND_MS: u64 = 5_000;
-/// A younger session is not closed, because the SDKs back off if connections end within 15 s. In milliseconds.
+/// A younger session is not closed, because the SDKs back off if connections end within 15 s. In
+/// milliseconds.
 pub const SESSION_AGE_MIN_MS: u64 = 20_000;
 /// Moving starts when a node is further than this from the mean, in percent.
 const START_PERCENT: u64 = 20;
@@ -166,7 +167,8 @@ impl Rebalancer {
         is_needed
     }
 
-    /// Takes a survey of all members in a stable order. Returns how many sessions each closes now, or nothing.
+    /// Takes a survey of all members in a stable order. Returns how many sessions each closes now, or
+    /// nothing.
     pub fn plan(&mut self, now: Moment, loads: &[Load]) -> Vec<u64> {
         if !loads.iter().map(|load| &load.node).eq(&self.nodes) {
             self.nodes = loads.iter().map(|load| load.node.clone()).collect();
@@ -267,13 +269,15 @@ impl Run {
         let band = Band::around_mean(counts, STOP_PERCENT);
         let missing = band.missing(counts);
         let excess = band.excess(counts);
-        // A least-connections balancer sends every client to the emptiest node, and a random one only one in `nodes`.
+        // A least-connections balancer sends every client to the emptiest node, and a random one only one in
+        // `nodes`.
         let gain = 2_u64.saturating_pow(self.rounds).min(nodes);
         let limit = total * percent_per_minute * ROUND_MS / (100 * 60_000) + EXTRA_MOVES_PER_NODE * nodes;
         let moves = (missing * gain).max(excess).min(limit);
         let plan = spread::take_from_fullest(counts, moves, band.low);
         let below = if missing > 0 { band.low } else { band.mean + 1 };
-        // A filled node counts until it sheds: clients that try their next URL reach further nodes only through it.
+        // A filled node counts until it sheds: clients that try their next URL reach further nodes only
+        // through it.
         let receives = |(index, count): &(usize, u64)| {
             plan[*index] == 0 && (*count < below || self.receivers.contains_key(index))
         };

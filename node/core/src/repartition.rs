@@ -1,16 +1,17 @@
 //! The coordinator that moves a range of slots to another database while the cluster keeps serving.
 //!
-//! The leader of the control group runs it. It can resume from the [`Progress`] that the control group stores, because
-//! every change to that is persisted before the next step begins. Every database step is idempotent and carries the
-//! coordinator's term; a database that has seen a higher term refuses it.
+//! The leader of the control group runs it. It can resume from the [`Progress`] that the control group
+//! stores, because every change to that is persisted before the next step begins. Every database step is
+//! idempotent and carries the coordinator's term; a database that has seen a higher term refuses it.
 //!
-//! Prepare the target (`incoming`) → mark the source as being copied → copy with checkpoints → catch up with the change
-//! table → verify → cut over (`closing(n)` → drained → `moved`) → publish the map → clean the source. The source's
-//! fence row alone decides the cutover. If the write pause would exceed its limit, the source returns to `open` and the
-//! cutover is retried later.
+//! Prepare the target (`incoming`) → mark the source as being copied → copy with checkpoints → catch up with
+//! the change table → verify → cut over (`closing(n)` → drained → `moved`) → publish the map → clean the
+//! source. The source's fence row alone decides the cutover. If the write pause would exceed its limit, the
+//! source returns to `open` and the cutover is retried later.
 //!
 //! A reversible plan keeps the source up to date after the cutover, and a rollback is a second cutover on
-//! [`Plan::reversed`]. A merge ends by joining two fences. [`Step`] specifies what each step does to the fences.
+//! [`Plan::reversed`]. A merge ends by joining two fences. [`Step`] specifies what each step does to the
+//! fences.
 
 mod backlog;
 mod cutover;
@@ -49,7 +50,8 @@ pub enum Event {
         progress: Progress,
         /// The current settings.
         settings: Settings,
-        /// The current Unix time in milliseconds. The rollback window is measured in it, so that it outlasts a leader.
+        /// The current Unix time in milliseconds. The rollback window is measured in it, so that it outlasts
+        /// a leader.
         unix_ms: i64,
     },
     /// The settings in the control group changed. Repeating the current ones has no effect.
@@ -78,7 +80,8 @@ pub enum Event {
 pub enum Effect {
     /// Write the progress to the control group, and respond with [`Event::Persisted`].
     Persist(Progress),
-    /// Run a step, and respond with [`Event::StepDone`]. After a cancellation the previous step may still be running.
+    /// Run a step, and respond with [`Event::StepDone`]. After a cancellation the previous step may still be
+    /// running.
     Run {
         /// The coordinator's term.
         term: Term,
@@ -118,7 +121,8 @@ pub struct Config {
     pub cutover_backlog: u64,
     /// The number of verification mismatches at which the repartition fails.
     pub max_mismatches: u32,
-    /// How long the copy or the verification runs between drains, and the longest that it waits for them, in milliseconds.
+    /// How long the copy or the verification runs between drains, and the longest that it waits for them, in
+    /// milliseconds.
     pub turn_ms: u64,
     /// The shortest time for which the backlog must fail to fall before writers are slowed, in milliseconds.
     pub stall_ms: u64,
@@ -126,8 +130,8 @@ pub struct Config {
     pub checkpoint_ms: u64,
     /// Wait between catch-up steps before approval and during the rollback window, in milliseconds.
     pub follow_interval_ms: u64,
-    /// How long the target may keep failing before a cancelled or failed repartition ends without cleaning it, in
-    /// milliseconds.
+    /// How long the target may keep failing before a cancelled or failed repartition ends without cleaning
+    /// it, in milliseconds.
     pub abandon_target_ms: u64,
 }
 

@@ -1,9 +1,11 @@
-//! Decides whether a database has gone back in time, as after a restore or the promotion of an asynchronous standby.
+//! Decides whether a database has gone back in time, as after a restore or the promotion of an asynchronous
+//! standby.
 //!
-//! Each database has one [`Timeline`] row. It names the server that last wrote it, and holds a [`HighWaterMark`]. A database is
-//! not used while either differs from what the node expects. Unless its [`continuity`] is proven, [`Timeline::settled`] then declares
-//! a rewind by raising the *epoch*, which spreads to the other databases and stays unrepaired until one node has scanned the
-//! conversations. The [`Ledger`] records whether the loss is final.
+//! Each database has one [`Timeline`] row. It names the server that last wrote it, and holds a
+//! [`HighWaterMark`]. A database is not used while either differs from what the node expects. Unless its
+//! [`continuity`] is proven, [`Timeline::settled`] then declares a rewind by raising the *epoch*, which
+//! spreads to the other databases and stays unrepaired until one node has scanned the conversations. The
+//! [`Ledger`] records whether the loss is final.
 
 pub mod continuity;
 mod ledger;
@@ -20,7 +22,8 @@ pub use ledger::{Ledger, Record, State};
 
 /// The longest time for which a switchover can be announced.
 pub const SWITCHOVER_MAX: Duration = Duration::from_hours(1);
-/// How far the high-water mark jumps on a new server. The former primary then lacks it, even if it had ticks that no node has seen.
+/// How far the high-water mark jumps on a new server. The former primary then lacks it, even if it had ticks
+/// that no node has seen.
 const PROMOTION_TICKS: u64 = 1_024;
 
 /// The server ID with which a restore declares itself.
@@ -34,7 +37,8 @@ const TICK_BITS: u32 = 31;
 /// For this long, a rewind may be undoing the repair of the previous one.
 const REPAIR_SETTLES_MS: i64 = 3_600_000;
 
-/// A position in a database's history: an epoch, and a counter that rises every few seconds while the database is written.
+/// A position in a database's history: an epoch, and a counter that rises every few seconds while the
+/// database is written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HighWaterMark(pub u64);
 
@@ -45,7 +49,8 @@ impl HighWaterMark {
         Self(epoch << TICK_BITS | 1)
     }
 
-    /// Returns the rewind epoch: 0, or the Unix time in seconds at which the cluster's latest rewind was declared.
+    /// Returns the rewind epoch: 0, or the Unix time in seconds at which the cluster's latest rewind was
+    /// declared.
     #[must_use]
     pub fn epoch(self) -> u64 {
         self.0 >> TICK_BITS
@@ -161,7 +166,8 @@ impl Repair {
         }
     }
 
-    /// Returns the repair of a later epoch. It includes this one unless that was complete well before `since_ms`.
+    /// Returns the repair of a later epoch. It includes this one unless that was complete well before
+    /// `since_ms`.
     fn followed_by(self, epoch: u64, since_ms: i64) -> Self {
         let settled_ms = self.epoch.cast_signed() * 1_000 + REPAIR_SETTLES_MS;
         let is_included = self.is_pending() || since_ms < settled_ms;
@@ -262,7 +268,8 @@ impl Timeline {
         self.server.id == server.id && self.mark >= known
     }
 
-    /// Adds the record of a rewind that a restore or an older node has declared. Such a repair, once complete, is final.
+    /// Adds the record of a rewind that a restore or an older node has declared. Such a repair, once
+    /// complete, is final.
     pub fn record_own_rewind(&mut self, database: &DatabaseName) {
         if let Some(rewind) = self
             .rewind
@@ -276,7 +283,8 @@ impl Timeline {
         }
     }
 
-    /// Returns whether the database should hold a range, but has only its tables, and nothing shows that it was restored.
+    /// Returns whether the database should hold a range, but has only its tables, and nothing shows that it
+    /// was restored.
     #[must_use]
     pub fn is_blank(&self, server: &Server, known: &Known) -> bool {
         let is_behind = self.server.id == server.id && self.mark < known.required_mark();
@@ -322,7 +330,8 @@ impl Timeline {
         next
     }
 
-    /// Returns the epoch of the unconfirmed rewind that left this branch, if the branch has lost nothing since.
+    /// Returns the epoch of the unconfirmed rewind that left this branch, if the branch has lost nothing
+    /// since.
     fn undone(&self, server: &Server, known: &Known) -> Option<u64> {
         let left = known.ledger.unconfirmed().find(|record| {
             record.database == known.database
@@ -414,7 +423,8 @@ impl Summary {
         !self.repair.is_pending() && self.ledger.unconfirmed().next().is_none()
     }
 
-    /// Returns [`State::Unconfirmed`] if any record is, or the latest has not been read yet. Otherwise the state of the latest.
+    /// Returns [`State::Unconfirmed`] if any record is, or the latest has not been read yet. Otherwise the
+    /// state of the latest.
     #[must_use]
     pub fn state(&self) -> State {
         match self.ledger.unconfirmed().next().or(self.latest()) {
@@ -439,7 +449,8 @@ impl Summary {
             .filter(|record| record.rewind.epoch >= self.repair.epoch)
     }
 
-    /// Returns whether the latest or an unconfirmed record is of a database that lacks the writes of its copy.
+    /// Returns whether the latest or an unconfirmed record is of a database that lacks the writes of its
+    /// copy.
     #[must_use]
     pub fn is_diverged(&self) -> bool {
         self.ledger

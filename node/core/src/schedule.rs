@@ -1,4 +1,5 @@
-//! Divides a database's capacity among the work that waits for it: by priority, and within a priority by account.
+//! Divides a database's capacity among the work that waits for it: by priority, and within a priority by
+//! account.
 //!
 //! The capacity is counted in *units*, which are connections or rows.
 
@@ -58,7 +59,8 @@ impl Priority {
     }
 }
 
-/// A request's place in its queue: a round, of which an account gets one per request, and the order of arrival.
+/// A request's place in its queue: a round, of which an account gets one per request, and the order of
+/// arrival.
 type Position = (u64, u64);
 
 /// Stands for a request from [`Scheduler::request`] until [`Scheduler::finish`].
@@ -90,7 +92,8 @@ struct Class<W> {
     started: u64,
 }
 
-/// One queue. `W` stands for a waiting request. After each change, call [`Self::start_next`] until it returns `None`.
+/// One queue. `W` stands for a waiting request. After each change, call [`Self::start_next`] until it returns
+/// `None`.
 #[derive(Debug)]
 pub struct Scheduler<W> {
     capacity: usize,
@@ -120,7 +123,8 @@ impl<W> Scheduler<W> {
         self.capacity = capacity;
     }
 
-    /// Queues a request. One that exceeds its priority's share takes all of it. `account` is a hash, or `None` for shared work.
+    /// Queues a request. One that exceeds its priority's share takes all of it. `account` is a hash, or
+    /// `None` for shared work.
     pub fn request(&mut self, priority: Priority, account: Option<u64>, units: usize, waiter: W) -> Ticket {
         let units = units.min(priority.units_max(self.capacity));
         let class = &mut self.classes[priority as usize];
@@ -175,7 +179,8 @@ impl<W> Scheduler<W> {
         Some(waiter)
     }
 
-    /// Returns whether a priority's first request has room. A quarter of the capacity is reserved for commits.
+    /// Returns whether a priority's first request has room. A quarter of the capacity is reserved for
+    /// commits.
     fn fits(&self, priority: Priority) -> bool {
         let class = &self.classes[priority as usize];
         let Some((_, (units, _))) = class.waiting.first_key_value() else {

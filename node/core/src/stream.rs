@@ -5,14 +5,14 @@
 //!            (its node)  ◀─Settled─  (two nodes per room)        (each node that has subscribers)
 //! ```
 //!
-//! A room lives in the memory of two nodes, chosen by rendezvous hashing: its relay and a backup. Both know the account
-//! that owns it, the accounts that may push, and the nodes with subscribers, and either can forward a push. A
-//! publisher's node sends its frames to one of them and keeps them until they are acknowledged. If that node does not
-//! respond, it resends them in order to the other.
+//! A room lives in the memory of two nodes, chosen by rendezvous hashing: its relay and a backup. Both know
+//! the account that owns it, the accounts that may push, and the nodes with subscribers, and either can
+//! forward a push. A publisher's node sends its frames to one of them and keeps them until they are
+//! acknowledged. If that node does not respond, it resends them in order to the other.
 //!
-//! Each session numbers its frames, and a subscriber's node forwards only numbers above the highest that it has seen.
-//! One publisher's frames therefore arrive in order and without duplicates, by either route. Late frames are dropped,
-//! and nothing is stored.
+//! Each session numbers its frames, and a subscriber's node forwards only numbers above the highest that it
+//! has seen. One publisher's frames therefore arrive in order and without duplicates, by either route. Late
+//! frames are dropped, and nothing is stored.
 
 mod context;
 mod machine;
@@ -256,8 +256,8 @@ pub struct Config {
     pub operation_timeout_ms: u64,
     /// A push that has reached no relay for this many milliseconds is dropped.
     pub push_lifetime_ms: u64,
-    /// The interval at which a node announces its subscribed rooms, in milliseconds. An announcement is valid for three
-    /// intervals.
+    /// The interval at which a node announces its subscribed rooms, in milliseconds. An announcement is valid
+    /// for three intervals.
     pub announce_interval_ms: u64,
     /// For this many milliseconds after a view change, a room that its nodes do not know may still exist.
     pub settle_ms: u64,

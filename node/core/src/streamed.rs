@@ -1,7 +1,9 @@
 //! A message that grows piece by piece: its text, its limits, and which sessions are sent which part of it.
 //!
-//! The shell checks the writer's permission and finds the recipients, and reports both with [`Stream::checked`]. Text is sent only
-//! while the last check is recent, and in a moderated stream only after [`Stream::approve`]. Once [`Stream::ending`] is set, the shell stores the text and calls [`Stream::close`].
+//! The shell checks the writer's permission and finds the recipients, and reports both with
+//! [`Stream::checked`]. Text is sent only while the last check is recent, and in a moderated stream only
+//! after [`Stream::approve`]. Once [`Stream::ending`] is set, the shell stores the text and calls
+//! [`Stream::close`].
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -297,7 +299,8 @@ impl<R: Clone> Stream<R> {
     }
 }
 
-/// Returns the start of `text` that can be moderated. While the text grows, its last word may be unfinished, and is left out.
+/// Returns the start of `text` that can be moderated. While the text grows, its last word may be unfinished,
+/// and is left out.
 #[must_use]
 pub fn batch(text: &str, is_growing: bool) -> &str {
     let words = text.trim_end_matches(char::is_alphanumeric);

@@ -1,12 +1,13 @@
 //! Lanes: ordered send queues from a session's node to the homes of its conversations.
 //!
-//! A lane belongs to one session and one conversation. It holds every message without an outcome, in order, and uses
-//! one home at a time. It first *opens* the conversation there and learns the tenure, and then sends its messages with
-//! the indexes 0, 1, 2 … of this attempt.
+//! A lane belongs to one session and one conversation. It holds every message without an outcome, in order,
+//! and uses one home at a time. It first *opens* the conversation there and learns the tenure, and then sends
+//! its messages with the indexes 0, 1, 2 … of this attempt.
 //!
-//! If the home changes, the stream breaks or the home reports a conflict, the lane reopens with a higher attempt
-//! number. It then resends every message without an outcome, in order, ahead of later messages. Responses to older
-//! attempts are ignored, because the retry finds their outcome under the conversation's lock.
+//! If the home changes, the stream breaks or the home reports a conflict, the lane reopens with a higher
+//! attempt number. It then resends every message without an outcome, in order, ahead of later messages.
+//! Responses to older attempts are ignored, because the retry finds their outcome under the conversation's
+//! lock.
 
 mod lane;
 mod machine;
@@ -45,7 +46,8 @@ pub struct LaneStamp {
     pub index: u32,
 }
 
-/// Why a home does not open a conversation. The lane backs off, and then opens at the home in its current view.
+/// Why a home does not open a conversation. The lane backs off, and then opens at the home in its current
+/// view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpenRefusal {
     /// The node is not the home in its own view, or it is draining.
@@ -91,8 +93,8 @@ pub enum Outcome {
         refusal: Option<Refusal>,
         /// The delivery cursor of the sending device's class, if known.
         cursor: Option<Seq>,
-        /// Whether it needs a separate echo, because the client resent a message that is stored under another key, or
-        /// the entry has been erased.
+        /// Whether it needs a separate echo, because the client resent a message that is stored under another
+        /// key, or the entry has been erased.
         repeated: bool,
     },
     /// Not allowed.

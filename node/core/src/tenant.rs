@@ -23,8 +23,8 @@ impl Tenant {
 /// Precedes the hash of the tenant in a virtual room's key. No valid ID contains it.
 pub const KEY_SEPARATOR: char = '|';
 
-/// Returns whether a tenant that uses `own` of a shared limit may use more, while `free` is left. It gets three quarters of what
-/// the others leave, which needs no list of tenants.
+/// Returns whether a tenant that uses `own` of a shared limit may use more, while `free` is left. It gets
+/// three quarters of what the others leave, which needs no list of tenants.
 #[must_use]
 pub fn is_below_share(own: usize, free: usize) -> bool {
     own < free.saturating_mul(3)

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// A point on a monotonic clock, in milliseconds since an arbitrary start.
 ///
-/// It is never compared between nodes or written to a database. Wall-clock time is passed separately, in nanoseconds,
-/// where a message gets its timestamp.
+/// It is never compared between nodes or written to a database. Wall-clock time is passed separately, in
+/// nanoseconds, where a message gets its timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Moment(pub u64);
 

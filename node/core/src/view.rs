@@ -1,7 +1,8 @@
 //! The view: the nodes that currently serve, according to gossip.
 //!
-//! A draining node does not serve, so its homes and shards move at once. But it keeps its sessions until it has closed
-//! them one by one, and messages must reach them meanwhile. The view therefore lists draining nodes separately.
+//! A draining node does not serve, so its homes and shards move at once. But it keeps its sessions until it
+//! has closed them one by one, and messages must reach them meanwhile. The view therefore lists draining
+//! nodes separately.
 //!
 //! Gossip has no total order, so views are compared only by a hash of the set of serving nodes.
 

@@ -1,8 +1,8 @@
 //! Schedules requests from one webhook outbox so that an event which always fails cannot block later ones.
 //!
-//! A failure alone does not show whether the event or the endpoint is at fault. So when the oldest event keeps failing,
-//! a later one is sent as a *probe*. If the probe is accepted and the oldest event still fails, that event is *deferred*:
-//! it stays in the outbox and is retried on a slower schedule.
+//! A failure alone does not show whether the event or the endpoint is at fault. So when the oldest event
+//! keeps failing, a later one is sent as a *probe*. If the probe is accepted and the oldest event still
+//! fails, that event is *deferred*: it stays in the outbox and is retried on a slower schedule.
 //!
 //! ```text
 //! oldest [ deferred ][ head, probed without success ][ not tried ] newest
@@ -34,7 +34,8 @@ const PROBE_DOUBLINGS_MAX: u32 = 10;
 pub enum Failure {
     /// The endpoint processed the request and returned an error that may depend on its events.
     Rejected,
-    /// There was no response, or one that suggests an outage or overload. The next request waits for a backoff.
+    /// There was no response, or one that suggests an outage or overload. The next request waits for a
+    /// backoff.
     Unavailable,
 }
 
@@ -245,8 +246,8 @@ impl<P: Copy + Ord> Schedule<P> {
         }
     }
 
-    /// Records that the head has moved past `last`. A successful probe shows that the endpoint works, until the head
-    /// reaches that probe.
+    /// Records that the head has moved past `last`. A successful probe shows that the endpoint works, until
+    /// the head reaches that probe.
     fn head_advanced(&mut self, last: Option<P>) {
         self.failures = 0;
         self.rounds = 0;

@@ -1,4 +1,5 @@
-//! The HTTP routes that transfer attachments. The ticket in the path is the only credential, so any origin may use them.
+//! The HTTP routes that transfer attachments. The ticket in the path is the only credential, so any origin
+//! may use them.
 
 mod headers;
 mod tus;
@@ -26,10 +27,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tower_http::cors::{Any, CorsLayer};
 
-/// How long the rest of a refused upload is discarded. Closing at once would reset the connection before the client has read
-/// the error.
+/// How long the rest of a refused upload is discarded. Closing at once would reset the connection before the
+/// client has read the error.
 const LINGER: Duration = Duration::from_secs(5);
-/// Content is copied to the connection in pieces of this size, so that a stalled one keeps no larger buffer alive.
+/// Content is copied to the connection in pieces of this size, so that a stalled one keeps no larger buffer
+/// alive.
 const PIECE_BYTES: usize = 16 << 10;
 /// tus clients that cannot send `PATCH` use `POST` with a method override.
 const METHODS: [Method; 6] = [
@@ -252,8 +254,8 @@ async fn serve(
     Ok((status, response, pump(content, arrival, idle)).into_response())
 }
 
-/// The body of a client that stops reading is never polled again, so a task watches for that and releases the transfer. A body
-/// that ends before its `Content-Length` closes the connection.
+/// The body of a client that stops reading is never polled again, so a task watches for that and releases the
+/// transfer. A body that ends before its `Content-Length` closes the connection.
 fn pump(mut content: Content, arrival: Arrival, idle: Duration) -> Body {
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {

@@ -1,6 +1,7 @@
 //! Applies the section `[chat_page]` to the page's files. Without settings, they are served unchanged.
 //!
-//! The node does this once, at start, so the page needs no further request and never shows the defaults first.
+//! The node does this once, at start, so the page needs no further request and never shows the defaults
+//! first.
 
 mod logo;
 mod palette;

@@ -1,8 +1,9 @@
 //! The chat page at `/chat`: a browser client made of static files that are embedded in the binary.
 //!
-//! It speaks the JSON form of the protocol to this port, to another data centre after a failover, and to the mailboxes
-//! of private contacts. The content security policy allows only those and a sign-on provider. The page shows untrusted text,
-//! so `require-trusted-types-for` makes the browser refuse to parse any text as markup.
+//! It speaks the JSON form of the protocol to this port, to another data centre after a failover, and to the
+//! mailboxes of private contacts. The content security policy allows only those and a sign-on provider. The
+//! page shows untrusted text, so `require-trusted-types-for` makes the browser refuse to parse any text as
+//! markup.
 
 use crate::branding::{Branding, LOGO_PATH, MANIFEST_PATH, PAGE_URL, WORKER_PATH};
 use crate::edge::Edge;
@@ -23,17 +24,19 @@ use tim_wire::Command;
 
 const HTML: &str = "text/html; charset=utf-8";
 
-/// The content security policy. `'self'` in `connect-src` covers the WebSocket on the same host and port. `blob:` is
-/// for avatars, previews and decrypted files. `'wasm-unsafe-eval'` allows compiling WebAssembly, but not `eval`.
+/// The content security policy. `'self'` in `connect-src` covers the WebSocket on the same host and port.
+/// `blob:` is for avatars, previews and decrypted files. `'wasm-unsafe-eval'` allows compiling WebAssembly,
+/// but not `eval`.
 const POLICY: &str = "default-src 'self'; connect-src 'self'; img-src 'self' blob:; media-src 'self' blob:; \
      script-src 'self' 'wasm-unsafe-eval'; style-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; \
      frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types service-worker";
 
-/// The policy of the administrator's logo. An SVG may have its own styles and pictures, but never acts as this site.
+/// The policy of the administrator's logo. An SVG may have its own styles and pictures, but never acts as
+/// this site.
 const LOGO_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:; sandbox";
 
-/// Sent with each file. Browsers cache the files but revalidate them on every use, so that a page never mixes two
-/// versions after an upgrade.
+/// Sent with each file. Browsers cache the files but revalidate them on every use, so that a page never mixes
+/// two versions after an upgrade.
 const HEADERS: [(HeaderName, &str); 5] = [
     (header::CONTENT_SECURITY_POLICY, POLICY),
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
@@ -182,7 +185,8 @@ fn mailbox_sources(content_type: &str, asked: &HeaderMap, has_mailboxes: bool) -
     }
 }
 
-/// Returns the policy for a page that may fail over to these WebSocket URLs. It uses their HTTP origins for attachments.
+/// Returns the policy for a page that may fail over to these WebSocket URLs. It uses their HTTP origins for
+/// attachments.
 fn policy_with(urls: impl Iterator<Item = String>, other_sources: &str) -> HeaderValue {
     let origins = |url: String| {
         let url: Uri = url.parse().ok()?;

@@ -1,9 +1,10 @@
-//! One WebSocket connection: handles incoming frames strictly in order, writes outgoing frames, and receives the inputs
-//! that other tasks post to its session.
+//! One WebSocket connection: handles incoming frames strictly in order, writes outgoing frames, and receives
+//! the inputs that other tasks post to its session.
 //!
-//! The task is one small future, and never blocks on a write: outgoing frames queue in the [`Outbox`]. Reading pauses
-//! while an operation of this connection (such as a login) runs, or while the maximum number of messages
-//! awaits an outcome. Further input then stays in the socket. The messenger's queries run in the [`background`] instead.
+//! The task is one small future, and never blocks on a write: outgoing frames queue in the [`Outbox`].
+//! Reading pauses while an operation of this connection (such as a login) runs, or while the maximum number
+//! of messages awaits an outcome. Further input then stays in the socket. The messenger's queries run in the
+//! [`background`] instead.
 
 mod background;
 mod closing;
@@ -182,8 +183,8 @@ impl Connection {
         }
     }
 
-    /// Runs until the connection ends. The arguments are boxed, because a future stores both its arguments and the
-    /// locals that they are moved into.
+    /// Runs until the connection ends. The arguments are boxed, because a future stores both its arguments
+    /// and the locals that they are moved into.
     pub(crate) async fn run(mut self: Box<Self>, mut socket: Box<Socket>) {
         self.arm();
         loop {
@@ -233,15 +234,16 @@ impl Connection {
         }
     }
 
-    /// Marks the connection as authenticated. It neither reads nor writes until its session is registered, so a user is reachable once
-    /// the login is acknowledged, and a logout cannot overtake the registration.
+    /// Marks the connection as authenticated. It neither reads nor writes until its session is registered, so
+    /// a user is reachable once the login is acknowledged, and a logout cannot overtake the registration.
     pub(crate) fn logged_in(&mut self) {
         self.registering_until = Some(clock::now().plus_ms(REGISTRATION_TIMEOUT_MS));
         self.unauthenticated = None;
         self.flow.lift();
     }
 
-    /// Makes the connection count against the mailbox limits instead, so that it is not evicted as unauthenticated.
+    /// Makes the connection count against the mailbox limits instead, so that it is not evicted as
+    /// unauthenticated.
     fn use_mailboxes(&mut self, mailboxes: MailboxUse) {
         self.unauthenticated = None;
         let frame_bytes_max = self.edge.runtime.config.limits.frame_bytes_max as usize;

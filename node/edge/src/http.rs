@@ -1,5 +1,6 @@
-//! The routes of the client port: the WebSocket on `/tim` and `/`, registration, tokens and fetches on `/tim2`, the list of data
-//! centres on `/route`, attachments, single sign-on, a landing page, and the chat page.
+//! The routes of the client port: the WebSocket on `/tim` and `/`, registration, tokens and fetches on
+//! `/tim2`, the list of data centres on `/route`, attachments, single sign-on, a landing page, and the chat
+//! page.
 
 use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
 use crate::edge::Edge;
@@ -21,7 +22,8 @@ use tim_node_runtime::listener::{Arrival, read_body};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tower_http::cors::{Any, CorsLayer};
 
-/// Initial read buffer of one WebSocket, which every idle client has. It does not determine the size of reads from the socket.
+/// Initial read buffer of one WebSocket, which every idle client has. It does not determine the size of reads
+/// from the socket.
 const READ_BUFFER_BYTES: usize = 128;
 /// Smaller frames are buffered before they are written.
 const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
@@ -49,8 +51,8 @@ pub fn router(edge: Arc<Edge>) -> Router {
     routes.with_state(edge)
 }
 
-/// Allows pages of any origin to register and request tokens, just as they may connect. Cookies are not used, so a
-/// browser adds no credential that the page lacks.
+/// Allows pages of any origin to register and request tokens, just as they may connect. Cookies are not used,
+/// so a browser adds no credential that the page lacks.
 fn pages_of_others() -> CorsLayer {
     CorsLayer::new()
         .allow_origin(Any)
@@ -118,16 +120,16 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     let (granted, socket) = upgrade.accept(config);
     tokio::spawn(async move {
         if let Some(socket) = socket.await {
-            // Spawn a new task, because this one is several times larger and can end here. Tasks grow in steps of 128
-            // bytes, and only a boxed future fits the smallest.
+            // Spawn a new task, because this one is several times larger and can end here. Tasks grow in
+            // steps of 128 bytes, and only a boxed future fits the smallest.
             tokio::spawn(Box::pin(connection.run(Box::new(socket))));
         }
     });
     granted
 }
 
-/// `/tim2`: one frame in the body, and one in the response. Any other request gets an empty 200, as in upstream
-/// tim.
+/// `/tim2`: one frame in the body, and one in the response. Any other request gets an empty 200, as in
+/// upstream tim.
 async fn request(
     State(edge): State<Arc<Edge>>,
     Extension(arrival): Extension<Arrival>,

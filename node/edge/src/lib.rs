@@ -1,4 +1,5 @@
-//! The adapter for the tim client protocol: WebSocket connections, their sessions, and the HTTP routes of the client port.
+//! The adapter for the tim client protocol: WebSocket connections, their sessions, and the HTTP routes of the
+//! client port.
 
 #![allow(missing_docs, reason = "internal crate")]
 #![warn(clippy::disallowed_methods)]

@@ -1,4 +1,5 @@
-//! The settings with which the chat page of 0.5.0 calls its sign-on provider. During an upgrade, it may get them from a newer node.
+//! The settings with which the chat page of 0.5.0 calls its sign-on provider. During an upgrade, it may get
+//! them from a newer node.
 
 use axum::extract::Query;
 use axum::http::Uri;
@@ -28,7 +29,8 @@ pub(crate) struct Provider<'a> {
 }
 
 impl<'a> Provider<'a> {
-    /// Returns the provider of the tenant in a request's query, if it has its own issuer, and else that of the default tenant.
+    /// Returns the provider of the tenant in a request's query, if it has its own issuer, and else that of
+    /// the default tenant.
     pub(crate) fn of(config: &'a NodeConfig, uri: &Uri) -> Option<Self> {
         let own = |domain: &str| {
             let entry = config.tenants.find(domain)?;
@@ -53,7 +55,8 @@ impl<'a> Provider<'a> {
     }
 }
 
-/// Returns the provider's sources for `connect-src`, each after a space. A page cannot call another tenant's provider.
+/// Returns the provider's sources for `connect-src`, each after a space. A page cannot call another tenant's
+/// provider.
 pub(crate) fn sources(config: &NodeConfig, uri: &Uri) -> String {
     Provider::of(config, uri).map_or_else(String::new, |provider| format!(" {}", provider.origins.join(" ")))
 }

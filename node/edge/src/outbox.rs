@@ -1,7 +1,9 @@
-//! The outgoing frames of one client. The queue is bounded, so that a client that does not read costs limited memory.
+//! The outgoing frames of one client. The queue is bounded, so that a client that does not read costs limited
+//! memory.
 //!
-//! Transient frames have a separate queue ([`TransientQueue`]) and are sent when nothing else is pending. A stream or file
-//! that is too fast for its receiver therefore does not close the connection, and messages overtake it.
+//! Transient frames have a separate queue ([`TransientQueue`]) and are sent when nothing else is pending. A
+//! stream or file that is too fast for its receiver therefore does not close the connection, and messages
+//! overtake it.
 
 use crate::transient_queue::{Lane, TransientQueue};
 use bytes::Bytes;
@@ -59,8 +61,8 @@ impl Outbox {
         self.push_unstored(Lane::Stream, frame)
     }
 
-    /// Queues a transient frame for the account, in order with messages while the client keeps up. Returns the number
-    /// of frames dropped to make room.
+    /// Queues a transient frame for the account, in order with messages while the client keeps up. Returns
+    /// the number of frames dropped to make room.
     pub(crate) fn push_relayed(&mut self, frame: Bytes) -> u64 {
         if self.is_behind() || self.unstored.as_deref().is_some_and(TransientQueue::has_relayed) {
             return self.push_unstored(Lane::Relayed, frame);

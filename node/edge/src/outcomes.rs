@@ -33,7 +33,8 @@ pub fn watch_sign_ons(routes: Router, edge: Arc<Edge>) -> Router {
     routes.layer(from_fn_with_state(edge, watch_sign_on))
 }
 
-/// Counts only the errors of databases. A provider has its own report, and a client can forge the error in its redirect.
+/// Counts only the errors of databases. A provider has its own report, and a client can forge the error in
+/// its redirect.
 async fn watch_sign_on(State(edge): State<Arc<Edge>>, request: Request, next: Next) -> Response {
     let kind = match request.uri().path().strip_prefix("/sign-on/") {
         None | Some("providers") => None,

@@ -12,7 +12,8 @@ pub fn page(title: &str, body: &str) -> Html<String> {
     ))
 }
 
-/// The client port's page as served at `path`. Links are relative, so that they keep a reverse proxy's path prefix.
+/// The client port's page as served at `path`. Links are relative, so that they keep a reverse proxy's path
+/// prefix.
 pub(crate) fn client(edge: &Edge, path: &str) -> Html<String> {
     let scheme = if edge.runtime.config.listeners.client.tls {
         "wss"

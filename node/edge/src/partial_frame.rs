@@ -24,8 +24,8 @@ pub(super) struct PartialFrame {
 }
 
 impl PartialFrame {
-    /// Records that a connection holds `bytes` of a frame. Sets `this` to `None` for a small frame, unless `always` is
-    /// set.
+    /// Records that a connection holds `bytes` of a frame. Sets `this` to `None` for a small frame, unless
+    /// `always` is set.
     pub(super) fn note(
         this: &mut Option<Box<Self>>,
         pool: &Arc<Pool>,

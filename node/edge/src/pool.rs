@@ -1,5 +1,5 @@
-//! A memory limit that the connections of a node share. When it is exceeded, transient frames are dropped first, and
-//! then the oldest holder is evicted, so that slow or malicious clients cannot block others.
+//! A memory limit that the connections of a node share. When it is exceeded, transient frames are dropped
+//! first, and then the oldest holder is evicted, so that slow or malicious clients cannot block others.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

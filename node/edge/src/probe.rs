@@ -1,5 +1,5 @@
-//! Checks that a client is alive with a WebSocket ping. Every client library answers it automatically, and it tests the
-//! whole path instead of only the nearest proxy. No client answers the tim protocol's ping.
+//! Checks that a client is alive with a WebSocket ping. Every client library answers it automatically, and it
+//! tests the whole path instead of only the nearest proxy. No client answers the tim protocol's ping.
 
 use tim_core::time::Moment;
 
@@ -14,7 +14,8 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    /// Starts a probe with a timeout. Returns false if a running probe ends no later, in which case that one continues.
+    /// Starts a probe with a timeout. Returns false if a running probe ends no later, in which case that one
+    /// continues.
     pub(super) fn begin(&mut self, now: Moment, answer_limit_ms: u64) -> bool {
         let until = now.plus_ms(answer_limit_ms);
         let is_new = self.until.is_none_or(|earlier| until < earlier);
@@ -48,7 +49,8 @@ impl Probe {
         self.until.is_some_and(|until| until <= now)
     }
 
-    /// Extends a running probe whose ping was queued behind output that a slow connection has only just accepted.
+    /// Extends a running probe whose ping was queued behind output that a slow connection has only just
+    /// accepted.
     pub(super) fn waited_for_line(&mut self, now: Moment) {
         if self.until.is_some() {
             self.go_on(now);

@@ -1,5 +1,5 @@
-//! Receipts for frames that a client does not confirm itself. A WebSocket ping follows them, which client libraries
-//! answer automatically once they have read the preceding frames.
+//! Receipts for frames that a client does not confirm itself. A WebSocket ping follows them, which client
+//! libraries answer automatically once they have read the preceding frames.
 
 use crate::outbox::Outbox;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -7,8 +7,8 @@ use tim_core::session::Event;
 use tim_node_runtime::session::Input;
 use tokio_tungstenite::tungstenite::Message;
 
-/// Marks such a ping in the outbox, followed by the sync ID. It is the first byte of a confirmed frame with command 0,
-/// which does not exist.
+/// Marks such a ping in the outbox, followed by the sync ID. It is the first byte of a confirmed frame with
+/// command 0, which does not exist.
 const PING: u8 = 0x80;
 
 impl Outbox {

@@ -1,5 +1,5 @@
-//! Memory accounting for a large request. It keeps counting against the pool of incomplete frames until its client has
-//! read the response. When the pool is full, the oldest holder is evicted.
+//! Memory accounting for a large request. It keeps counting against the pool of incomplete frames until its
+//! client has read the response. When the pool is full, the oldest holder is evicted.
 
 use crate::pool::{Loss, Pool, Share};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Clients whose small frame limit showed only when they closed their connection over a large frame.
 //!
-//! atim is normally recognised by its handshake or by the padding of its login (see `Live::learn`). Both can fail
-//! behind a proxy that rewrites headers. When such a client reconnects to this node, it gets small frames until a
-//! request identifies it.
+//! atim is normally recognised by its handshake or by the padding of its login (see `Live::learn`). Both can
+//! fail behind a proxy that rewrites headers. When such a client reconnects to this node, it gets small
+//! frames until a request identifies it.
 
 use std::time::Duration;
 use tim_core::id::{AccountId, DeviceClass};

@@ -1,7 +1,8 @@
 //! Transient frames that are queued for a slow connection. At the limit, the oldest are dropped.
 //!
-//! A live stream can be too fast for its whole duration. Frames for the account itself, such as a file or the end of a
-//! call, therefore have their own lane. They are sent before any stream, and dropped only when no stream frame is left.
+//! A live stream can be too fast for its whole duration. Frames for the account itself, such as a file or the
+//! end of a call, therefore have their own lane. They are sent before any stream, and dropped only when no
+//! stream frame is left.
 
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -31,7 +32,8 @@ fn counted_bytes(frame: &Bytes) -> usize {
 }
 
 impl TransientQueue {
-    /// Queues a frame, and returns the number dropped to stay within the limit. A single frame may have any size.
+    /// Queues a frame, and returns the number dropped to stay within the limit. A single frame may have any
+    /// size.
     pub(super) fn push(&mut self, lane: Lane, frame: Bytes, limit_bytes: usize) -> u64 {
         self.bytes += counted_bytes(&frame);
         match lane {

@@ -1,5 +1,5 @@
-//! Counts a client's unread output against the node's pool. When the pool is full, the transient frames of all clients
-//! are dropped first. A connection is closed only if that is not enough.
+//! Counts a client's unread output against the node's pool. When the pool is full, the transient frames of
+//! all clients are dropped first. A connection is closed only if that is not enough.
 
 use crate::outbox::Outbox;
 use crate::pool::{Loss, Pool, Share};
@@ -16,7 +16,8 @@ pub(super) struct Unread {
     unstored: Option<Box<Share>>,
     /// All other output, including any frame that is being written, because half a frame cannot be dropped.
     rest: Option<Box<Share>>,
-    /// Stored messages that the session keeps until the client confirms earlier ones, beyond the connection's own limit.
+    /// Stored messages that the session keeps until the client confirms earlier ones, beyond the connection's
+    /// own limit.
     pub(super) retained_bytes: usize,
 }
 

@@ -1,7 +1,7 @@
 //! Upgrades a request to a WebSocket on the bare socket.
 //!
-//! A connection lives for days, so it owns its socket directly. The HTTP library's wrapper (a read-ahead buffer and a
-//! trait object) would cost every idle client memory and every frame an indirection.
+//! A connection lives for days, so it owns its socket directly. The HTTP library's wrapper (a read-ahead
+//! buffer and a trait object) would cost every idle client memory and every frame an indirection.
 
 use crate::connection::Socket;
 use axum::body::Body;
@@ -23,8 +23,9 @@ pub(super) struct Upgrade {
     pub(super) is_tomcat: bool,
 }
 
-/// Recognises the handshake of Tomcat's client as atim configures it. Browsers send a `User-Agent`. timgo sends `Origin` after
-/// the key, which tells the two apart behind proxies that write `Connection: upgrade` in lower case.
+/// Recognises the handshake of Tomcat's client as atim configures it. Browsers send a `User-Agent`. timgo
+/// sends `Origin` after the key, which tells the two apart behind proxies that write `Connection: upgrade` in
+/// lower case.
 fn is_tomcat(headers: &HeaderMap) -> bool {
     let place = |wanted| headers.keys().position(|name| name == wanted);
     !headers.contains_key(header::USER_AGENT)
@@ -35,8 +36,8 @@ fn is_tomcat(headers: &HeaderMap) -> bool {
 }
 
 impl Upgrade {
-    /// Returns the response, and a future that gives the socket once the response is sent, unless the client has
-    /// disconnected.
+    /// Returns the response, and a future that gives the socket once the response is sent, unless the client
+    /// has disconnected.
     pub(super) fn accept(
         self,
         config: WebSocketConfig,

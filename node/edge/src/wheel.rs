@@ -1,5 +1,5 @@
-//! A timer wheel for all sessions. One ticking task wakes those whose deadline has passed, so an idle session costs a
-//! list entry instead of its own timer.
+//! A timer wheel for all sessions. One ticking task wakes those whose deadline has passed, so an idle session
+//! costs a list entry instead of its own timer.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

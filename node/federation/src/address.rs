@@ -10,7 +10,8 @@ use tim_core::placement::{direct_conversation, room_conversation};
 
 use crate::Error;
 
-/// Precedes an Ed25519 key in a libp2p peer ID: the identity multihash's header, then the key's protobuf header.
+/// Precedes an Ed25519 key in a libp2p peer ID: the identity multihash's header, then the key's protobuf
+/// header.
 const PEER_ID_PREFIX: [u8; 6] = [0, 36, 8, 1, 18, 32];
 
 /// A user's master public key. Its text form is its account ID; [`tim_address::parse`] reads what users type.

@@ -30,19 +30,23 @@ pub trait Context {
     fn contains(&self, event: EventRef) -> bool {
         self.header(event).is_some()
     }
-    /// Returns the header of a stored event. With [`Self::contains`] implemented, it is called only for an event's target.
+    /// Returns the header of a stored event. With [`Self::contains`] implemented, it is called only for an
+    /// event's target.
     fn header(&self, event: EventRef) -> Option<&Header>;
-    /// Returns whether the body of a stored twin of this message, void or not, has been replaced with a proof of erasure.
+    /// Returns whether the body of a stored twin of this message, void or not, has been replaced with a proof
+    /// of erasure.
     fn has_erased_twin(&self, message: &Header) -> bool;
     /// Returns an address's row in the room.
     fn member(&self, address: &Address) -> Option<&RoomMember>;
-    /// Returns the room's members and the local users that have been invited to it. While the room is being copied for a local
-    /// user, it also returns the members that the user's device names. A former member counts while it erases its own message.
+    /// Returns the room's members and the local users that have been invited to it. While the room is being
+    /// copied for a local user, it also returns the members that the user's device names. A former member
+    /// counts while it erases its own message.
     fn room_participants(&self) -> Vec<Address>;
-    /// Returns the last [`Admitted::record`] of an address in this conversation. It decides who acts for the address, so
-    /// that a former host's events stay valid when a log is copied.
+    /// Returns the last [`Admitted::record`] of an address in this conversation. It decides who acts for the
+    /// address, so that a former host's events stay valid when a log is copied.
     fn logged_record(&self, address: &Address) -> Option<&Signed<HostRecord>>;
-    /// Returns the newest record of an address from any source. It decides which clusters hold the conversation.
+    /// Returns the newest record of an address from any source. It decides which clusters hold the
+    /// conversation.
     fn newest_record(&self, address: &Address) -> Option<&Signed<HostRecord>>;
     /// Returns how many conversations others have opened with a local address that it has not answered.
     fn open_requests(&self, address: &Address) -> usize;
@@ -57,7 +61,8 @@ pub enum Admission {
     Deferred,
     /// These events must be stored first.
     Missing(Vec<EventRef>),
-    /// Merge it. Keep its [`Transfer`](crate::Transfer) for relaying even if it is void, because it may not be void elsewhere.
+    /// Merge it. Keep its [`Transfer`](crate::Transfer) for relaying even if it is void, because it may not
+    /// be void elsewhere.
     Store(Box<Admitted>),
 }
 
@@ -72,8 +77,8 @@ pub struct Admitted {
     pub void: Option<Void>,
     /// The sender's new [`Context::logged_record`].
     pub record: Option<Signed<HostRecord>>,
-    /// Clusters may disagree about a register write. The participants' hosts must write their current values again: each side
-    /// its own friendship registers, and the founder those of the room.
+    /// Clusters may disagree about a register write. The participants' hosts must write their current values
+    /// again: each side its own friendship registers, and the founder those of the room.
     pub needs_restatement: bool,
 }
 
@@ -103,7 +108,8 @@ pub enum Void {
     Keys,
 }
 
-/// Returns whether `cluster` hosts a participant. Only such clusters may send, receive or request a conversation's events.
+/// Returns whether `cluster` hosts a participant. Only such clusters may send, receive or request a
+/// conversation's events.
 pub fn may_hold(context: &impl Context, conversation: Conversation, cluster: ClusterId) -> bool {
     let is_hosted = |address: &Address| hosts(context.newest_record(address), cluster);
     match conversation {
@@ -119,8 +125,8 @@ fn hosts(record: Option<&Signed<HostRecord>>, cluster: ClusterId) -> bool {
 }
 
 impl Rules<'_> {
-    /// Decides what becomes of an event that the authenticated cluster `peer` has sent. For a local event, `peer` is this
-    /// cluster. `now_ns` is the wall clock in Unix nanoseconds.
+    /// Decides what becomes of an event that the authenticated cluster `peer` has sent. For a local event,
+    /// `peer` is this cluster. `now_ns` is the wall clock in Unix nanoseconds.
     ///
     /// # Errors
     /// If the event is refused. It may be admitted later or from another peer.
@@ -139,7 +145,8 @@ impl Rules<'_> {
         if header.mid.timestamp_ns() > now_ns.saturating_add(MAX_CLOCK_LEAD_NS) && !self.skips(Check::Clock) {
             return Ok(Admission::Deferred);
         }
-        // Without its target, a revocation would take effect only on clusters that happen to have the message.
+        // Without its target, a revocation would take effect only on clusters that happen to have the
+        // message.
         let needed = header.deps.iter().chain(&header.target).copied();
         let missing: Vec<_> = needed.filter(|one| !context.contains(*one)).collect();
         if !missing.is_empty() && !self.skips(Check::Dependencies) {
@@ -244,8 +251,8 @@ fn accepted(event: &Event, notifies: bool) -> Submission {
     header.submission(event.id.id, kind, body)
 }
 
-/// Returns the submission of a void event. Its operation and client ID are cleared, because the merge erases and
-/// changes the key epoch by operation, and finds twins by client ID.
+/// Returns the submission of a void event. Its operation and client ID are cleared, because the merge erases
+/// and changes the key epoch by operation, and finds twins by client ID.
 fn voided(event: &Event) -> Submission {
     let header = Header {
         operation: match event.header.scope {

@@ -1,7 +1,8 @@
 //! Rotation of a cluster's key.
 //!
-//! A cluster's ID stays its first key, the *identity key*. An offline *root key* certifies a *signing key*, which the cluster
-//! then proves on every link. A peer pins the first root key that it sees, and accepts only that key's newest certificate.
+//! A cluster's ID stays its first key, the *identity key*. An offline *root key* certifies a *signing key*,
+//! which the cluster then proves on every link. A peer pins the first root key that it sees, and accepts only
+//! that key's newest certificate.
 
 mod file;
 #[cfg(test)]
@@ -18,8 +19,8 @@ const PROOF_PURPOSE: &str = "link";
 
 /// A root key's statement that a signing key acts for a cluster.
 ///
-/// It has the format of a host record, with the root key as the address, and the cluster ID and the signing key as the hosts.
-/// The directory's peers therefore store it whatever their version.
+/// It has the format of a host record, with the root key as the address, and the cluster ID and the signing
+/// key as the hosts. The directory's peers therefore store it whatever their version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyCertificate {
     record: Signed<HostRecord>,
@@ -61,7 +62,8 @@ impl KeyCertificate {
         Self::verify(network, cluster, &record.sign(network, root))
     }
 
-    /// Decodes a certificate of `cluster` and checks its signature. Any key can sign one: see [`Self::newest`].
+    /// Decodes a certificate of `cluster` and checks its signature. Any key can sign one: see
+    /// [`Self::newest`].
     ///
     /// # Errors
     /// If it is invalid or belongs to another cluster.
@@ -98,10 +100,11 @@ impl KeyCertificate {
         self.key
     }
 
-    /// Returns the certificate that counts among a cluster's, which are in the order in which they were learnt.
+    /// Returns the certificate that counts among a cluster's, which are in the order in which they were
+    /// learnt.
     ///
-    /// The root key is the `configured` one, or else that of the first certificate. The caller must have received that one
-    /// from a holder of the identity key.
+    /// The root key is the `configured` one, or else that of the first certificate. The caller must have
+    /// received that one from a holder of the identity key.
     pub fn newest<'a>(
         learnt: impl IntoIterator<Item = Option<&'a Self>>,
         configured: Option<ClusterId>,
@@ -145,8 +148,9 @@ impl KeyCertificate {
 }
 
 impl Signed<ClusterRecord> {
-    /// Returns whether it replaces the stored record of a cluster with this [signer](KeyCertificate::signer). The version of
-    /// an earlier key's record does not count, because a thief may have signed the highest one.
+    /// Returns whether it replaces the stored record of a cluster with this [signer](KeyCertificate::signer).
+    /// The version of an earlier key's record does not count, because a thief may have signed the highest
+    /// one.
     #[must_use]
     pub fn replaces(&self, stored: Option<&Self>, signer: ClusterId) -> bool {
         self.cluster == signer && self.supersedes(stored.filter(|stored| stored.cluster == signer))

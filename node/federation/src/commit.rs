@@ -1,4 +1,5 @@
-//! The decision of a group commit in a signed conversation: local operations are signed, and every event is admitted and merged.
+//! The decision of a group commit in a signed conversation: local operations are signed, and every event is
+//! admitted and merged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,7 +39,8 @@ pub struct Identity {
 pub struct Logged {
     /// The signed headers of the events that the submissions may erase, edit or react to, by event ID.
     pub headers: BTreeMap<MessageKey, Bytes>,
-    /// The [`twin_group`](crate::twin_group)s of the submissions in which a body has been replaced with a proof.
+    /// The [`twin_group`](crate::twin_group)s of the submissions in which a body has been replaced with a
+    /// proof.
     pub erased: BTreeSet<MessageGroup>,
     /// The [`Context::logged_record`]s of the senders.
     pub records: BTreeMap<Address, Signed<HostRecord>>,
@@ -63,14 +65,15 @@ pub struct Additions {
     pub records: BTreeMap<Address, Signed<HostRecord>>,
     /// The groups whose bodies, including those in `events`, are replaced with a proof.
     pub erasures: BTreeMap<MessageGroup, Erasure>,
-    /// The groups that gained a body which no entry shows. If one is already erased, its proof replaces that body too.
+    /// The groups that gained a body which no entry shows. If one is already erased, its proof replaces that
+    /// body too.
     pub late: BTreeSet<MessageGroup>,
     /// Set if an event [needs a restatement](Admitted::needs_restatement).
     pub restate: Option<Conversation>,
 }
 
-/// A verifier that accepts every signature. Received events were verified before they were submitted, and local ones
-/// have just been signed.
+/// A verifier that accepts every signature. Received events were verified before they were submitted, and
+/// local ones have just been signed.
 struct AlreadyVerified;
 
 impl Verifier for AlreadyVerified {
@@ -86,8 +89,8 @@ impl Identity {
         ClusterId(self.key.public_key())
     }
 
-    /// [`tim_core::conversation::decide`] for a conversation between addresses. `found.replication` must name this cluster's
-    /// [number](ClusterId::number).
+    /// [`tim_core::conversation::decide`] for a conversation between addresses. `found.replication` must name
+    /// this cluster's [number](ClusterId::number).
     #[must_use]
     pub fn decide(
         &self,
@@ -214,7 +217,8 @@ impl Commit<'_> {
             Admission::Duplicate if !matches!(event.transfer.body, Body::Present(_)) => {
                 return Err(Refusal::AlreadyReplicated);
             }
-            // The merge returns the stored entry, so that it is delivered even if the home that stored it has crashed.
+            // The merge returns the stored entry, so that it is delivered even if the home that stored it has
+            // crashed.
             Admission::Duplicate => return Ok(judge.merge_signed(submission)),
             Admission::Deferred => return Err(Refusal::Deferred),
             Admission::Missing(_) => return Err(Refusal::MissingDependency),
@@ -338,7 +342,8 @@ impl Commit<'_> {
     }
 }
 
-/// Proposes a restatement. Returns `None` if the sender is not a participant, or has nothing to add to the log.
+/// Proposes a restatement. Returns `None` if the sender is not a participant, or has nothing to add to the
+/// log.
 fn propose_restatement(
     judge: &Decider<'_>,
     local: &Submission,

@@ -17,8 +17,8 @@ use crate::{Address, ClusterId, Conversation, Error, MessageGroup, Network, Room
 pub const MAX_EVENT_BYTES: usize = 1 << 20;
 pub(crate) const PURPOSE: &str = "event";
 
-/// Returns the state of a conversation before its first event. It is encrypted from the start, so no event can race with
-/// the one that enables encryption.
+/// Returns the state of a conversation before its first event. It is encrypted from the start, so no event
+/// can race with the one that enables encryption.
 #[must_use]
 pub fn initial_state() -> ConversationState {
     ConversationState {
@@ -27,7 +27,8 @@ pub fn initial_state() -> ConversationState {
     }
 }
 
-/// An event's conversation, as seen by its sender. The conversation's ID follows from it and cannot be chosen.
+/// An event's conversation, as seen by its sender. The conversation's ID follows from it and cannot be
+/// chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Scope {
     /// The conversation with this address.
@@ -48,7 +49,8 @@ impl Scope {
 }
 
 impl Conversation {
-    /// Returns the name of a stored conversation, or `None` if it has no signed event. `state` must include the replica.
+    /// Returns the name of a stored conversation, or `None` if it has no signed event. `state` must include
+    /// the replica.
     #[must_use]
     pub fn of(state: &ConversationState) -> Option<Self> {
         let replica = state.replica.as_ref().filter(|replica| replica.is_signed)?;
@@ -95,7 +97,8 @@ pub struct Header {
     pub client_id: Option<i64>,
     /// The SHA-256 of the body.
     pub body_hash: [u8; 32],
-    /// The sender's signed host record, unless the conversation's log has it already. It must name the origin.
+    /// The sender's signed host record, unless the conversation's log has it already. It must name the
+    /// origin.
     pub record: Option<Bytes>,
 }
 
@@ -145,7 +148,8 @@ impl Class {
     }
 }
 
-/// Returns whether version 0.2.0 can decode a write. All clusters must refuse the same events, and the permissions cover only these.
+/// Returns whether version 0.2.0 can decode a write. All clusters must refuse the same events, and the
+/// permissions cover only these.
 fn crosses_clusters(write: &Write) -> bool {
     matches!(
         write,
@@ -165,8 +169,9 @@ fn crosses_clusters(write: &Write) -> bool {
 }
 
 impl Header {
-    /// Returns the header and the body for a local operation that `decide` has allowed and that has not been stored.
-    /// Only content and key material keep their body, so the text of a friend request does not leave the cluster.
+    /// Returns the header and the body for a local operation that `decide` has allowed and that has not been
+    /// stored. Only content and key material keep their body, so the text of a friend request does not leave
+    /// the cluster.
     ///
     /// # Errors
     /// If the sender is a local account, or the operation does not cross clusters.
@@ -232,7 +237,8 @@ impl Header {
         self.is_message() && self.client_id.is_some()
     }
 
-    /// Returns a submission that matches the stored entry of this message or its twin, unless it cannot have twins.
+    /// Returns a submission that matches the stored entry of this message or its twin, unless it cannot have
+    /// twins.
     pub(crate) fn twin_lookup(&self) -> Option<Submission> {
         self.can_have_twins()
             .then(|| self.submission(MessageKey([0; 16]), EntryKind::Tombstone, Bytes::new()))
@@ -290,7 +296,8 @@ impl Header {
         Ok(())
     }
 
-    /// Returns the submission that merges the event. The content hash and the audience are derived, so they cannot be forged.
+    /// Returns the submission that merges the event. The content hash and the audience are derived, so they
+    /// cannot be forged.
     pub(crate) fn submission(&self, key: MessageKey, kind: EntryKind, body: Bytes) -> Submission {
         let member = self.writes.iter().find_map(Write::member);
         let header = EventHeader {
@@ -350,7 +357,8 @@ impl Transfer {
         encode(self).into()
     }
 
-    /// Returns a stored event as a shipper reads it: the submission that was merged, with the encoded transfer as its body.
+    /// Returns a stored event as a shipper reads it: the submission that was merged, with the encoded
+    /// transfer as its body.
     ///
     /// # Errors
     /// If the header is damaged.
@@ -372,11 +380,13 @@ pub enum Body {
     Present(Bytes),
     /// The event is an erased message, or an edit of one or a reaction to one.
     Erased(Erasure),
-    /// Retention has deleted it. An edit or a reaction holds the signed header of its message. Version 0.2.0 refuses it.
+    /// Retention has deleted it. An edit or a reaction holds the signed header of its message. Version 0.2.0
+    /// refuses it.
     Expired(Option<Bytes>),
 }
 
-/// Proof that a message was erased. It is self-contained, because the erasing event can only be merged after the message.
+/// Proof that a message was erased. It is self-contained, because the erasing event can only be merged after
+/// the message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Erasure {
     /// The signed header of the revocation or burn.

@@ -1,7 +1,7 @@
 //! Retention in signed logs: content is deleted, and its header stays so that the log remains complete.
 //!
-//! A holder may withhold the messages that one of its users may erase, so it relays those with a proof of erasure,
-//! which every version accepts. It relays the others as [`Body::Expired`], which proves nothing.
+//! A holder may withhold the messages that one of its users may erase, so it relays those with a proof of
+//! erasure, which every version accepts. It relays the others as [`Body::Expired`], which proves nothing.
 
 use bytes::Bytes;
 use tim_core::conversation::{EntryKind, EventRef, Operation, RoomOperation};
@@ -23,7 +23,8 @@ const EXPIRED: u8 = 2;
 const NO_EVENT: MessageKey = MessageKey([0; 16]);
 
 impl Erasure {
-    /// Returns whether it comes from [`Identity::prove_expiry`]. It then says nothing about the other events of its group.
+    /// Returns whether it comes from [`Identity::prove_expiry`]. It then says nothing about the other events
+    /// of its group.
     #[must_use]
     pub fn is_expiry(&self) -> bool {
         let eraser = Header::from_stored(&self.eraser);
@@ -32,7 +33,8 @@ impl Erasure {
 }
 
 impl Transfer {
-    /// Returns the event without its content, or `None` if it keeps its body. `target` is the signed header of its target.
+    /// Returns the event without its content, or `None` if it keeps its body. `target` is the signed header
+    /// of its target.
     #[must_use]
     pub fn expired(&self, target: Option<Bytes>) -> Option<Self> {
         let header = Header::from_stored(&self.header).ok()?;
@@ -46,8 +48,8 @@ impl Transfer {
 }
 
 impl Rules<'_> {
-    /// Checks that an expired event is a message, or an edit of one or a reaction to one. The caller decides whether to
-    /// trust the peer.
+    /// Checks that an expired event is a message, or an edit of one or a reaction to one. The caller decides
+    /// whether to trust the peer.
     pub(crate) fn verify_expiry(&self, header: &Header, target: Option<&[u8]>) -> Result<(), Error> {
         let target = target.map(|target| self.verify_header(target)).transpose()?;
         let message = target.as_ref().map_or(header, |(_, message)| message);
@@ -59,8 +61,8 @@ impl Rules<'_> {
 }
 
 impl Identity {
-    /// Returns an encoded expired event with a proof of erasure. Returns `None` for other events, and if no participant of this
-    /// cluster may erase the message.
+    /// Returns an encoded expired event with a proof of erasure. Returns `None` for other events, and if no
+    /// participant of this cluster may erase the message.
     #[must_use]
     pub fn prove_expiry(&self, encoded: &[u8], holders: &Holders) -> Option<Bytes> {
         // Other bodies are not decoded.
@@ -94,8 +96,8 @@ impl Identity {
         Some(Transfer { header, body }.encode())
     }
 
-    /// Builds the header of an erasure that proves an expiry. Its dependency does not exist, so no cluster can replay
-    /// it as an event and erase the message elsewhere.
+    /// Builds the header of an erasure that proves an expiry. Its dependency does not exist, so no cluster
+    /// can replay it as an event and erase the message elsewhere.
     fn eraser(&self, sender: Address, target: EventRef, message: &Header) -> Header {
         let (operation, kind) = match message.scope {
             Scope::Room(_) => (

@@ -28,7 +28,8 @@ impl Participant {
 #[derive(Debug, Clone)]
 pub struct Holders {
     pub conversation: Conversation,
-    /// Both addresses of a direct conversation, or a room's founder followed by its present and former members.
+    /// Both addresses of a direct conversation, or a room's founder followed by its present and former
+    /// members.
     pub participants: Vec<Participant>,
 }
 
@@ -75,8 +76,9 @@ impl Holders {
         record.is_some_and(|record| record.hosts.contains(&cluster))
     }
 
-    /// Returns the clusters that `local` passes every event to: all other holders of a direct conversation, or at most six
-    /// reachable holders of a room. An unreachable neighbour is returned besides its substitute, so that it catches up later.
+    /// Returns the clusters that `local` passes every event to: all other holders of a direct conversation,
+    /// or at most six reachable holders of a room. An unreachable neighbour is returned besides its
+    /// substitute, so that it catches up later.
     ///
     /// `local` need not be a holder, because it must pass on the departure of its last member.
     pub fn neighbours(&self, local: ClusterId, is_reachable: impl Fn(&ClusterId) -> bool) -> Vec<ClusterId> {
@@ -97,7 +99,8 @@ impl Holders {
         neighbours
     }
 
-    /// Returns the clusters that became holders through the entries from `first` to `last`. They need the whole log.
+    /// Returns the clusters that became holders through the entries from `first` to `last`. They need the
+    /// whole log.
     #[must_use]
     pub fn admitted(&self, first: Seq, last: Seq) -> Vec<ClusterId> {
         let new = self.members().filter(|one| (first..=last).contains(&one.joined));
@@ -108,8 +111,8 @@ impl Holders {
         clusters
     }
 
-    /// Returns the clusters that may have ceased to be holders at `first` or later, each with the [`Participant::left`] and the
-    /// address of a member that it hosted. They need the log up to the removal.
+    /// Returns the clusters that may have ceased to be holders at `first` or later, each with the
+    /// [`Participant::left`] and the address of a member that it hosted. They need the log up to the removal.
     #[must_use]
     pub fn removed(&self, first: Seq) -> Vec<(ClusterId, Seq, Address)> {
         let mut removed = Vec::new();

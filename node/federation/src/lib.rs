@@ -1,11 +1,11 @@
 //! Addresses, signed events and admission rules for clusters that do not trust each other. No I/O.
 //!
-//! A received event passes [`Quotas::charge`], [`Rules::verify`] and [`Rules::admit`]. The resulting submission is merged by
-//! [`tim_core::conversation::decide`], like an event from another data centre.
+//! A received event passes [`Quotas::charge`], [`Rules::verify`] and [`Rules::admit`]. The resulting
+//! submission is merged by [`tim_core::conversation::decide`], like an event from another data centre.
 //!
-//! A local operation is first decided without being stored, because its ID is the hash of the decided header. The cluster
-//! signs [`Header::from_decision`], and then admits and merges the event like a received one. [`Identity::decide`] does both
-//! for a batch, under the conversation's lock.
+//! A local operation is first decided without being stored, because its ID is the hash of the decided header.
+//! The cluster signs [`Header::from_decision`], and then admits and merges the event like a received one.
+//! [`Identity::decide`] does both for a batch, under the conversation's lock.
 
 #![allow(missing_docs, reason = "internal crate")]
 

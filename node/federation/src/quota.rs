@@ -9,7 +9,8 @@ use crate::{ClusterId, MAX_EVENT_BYTES};
 
 const SECOND_NS: u128 = 1_000_000_000;
 
-/// The limits of one peer. A peer may use one second's worth at once, and always one event of the maximum size.
+/// The limits of one peer. A peer may use one second's worth at once, and always one event of the maximum
+/// size.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// Events per second.

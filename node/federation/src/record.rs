@@ -141,8 +141,8 @@ impl<R: Record> Signed<R> {
         })
     }
 
-    /// Returns whether it replaces the stored record of the same key: the higher version wins, then the lower SHA-256 of
-    /// the signed bytes, as in the directory.
+    /// Returns whether it replaces the stored record of the same key: the higher version wins, then the lower
+    /// SHA-256 of the signed bytes, as in the directory.
     #[must_use]
     pub fn supersedes(&self, stored: Option<&Self>) -> bool {
         let rank = |one: &Self| (one.version(), Reverse(one.digest));

@@ -21,8 +21,8 @@ impl Rings {
         }))
     }
 
-    /// Returns the clusters that `local` passes events to: the nearest reachable one in each direction of each ring, so at most
-    /// six. A cluster outside the rings has none.
+    /// Returns the clusters that `local` passes events to: the nearest reachable one in each direction of
+    /// each ring, so at most six. A cluster outside the rings has none.
     pub fn neighbours(&self, local: ClusterId, is_reachable: impl Fn(&ClusterId) -> bool) -> Vec<ClusterId> {
         let mut neighbours = Vec::new();
         for ring in &self.0 {

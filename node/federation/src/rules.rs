@@ -139,8 +139,8 @@ impl Event {
 }
 
 impl<'a> Rules<'a> {
-    /// Creates the rules. `is_ciphertext` returns whether a message body has the form of an encrypted one and agrees
-    /// with its header, because bodies are opaque to this crate.
+    /// Creates the rules. `is_ciphertext` returns whether a message body has the form of an encrypted one and
+    /// agrees with its header, because bodies are opaque to this crate.
     #[must_use]
     pub fn new(network: Network<'a>, is_ciphertext: fn(&Header, &Bytes) -> bool) -> Self {
         Self {
@@ -241,8 +241,8 @@ impl<'a> Rules<'a> {
         Ok(record)
     }
 
-    /// Verifies a proof of erasure. Any record of the eraser counts, even an outdated one. Otherwise a cluster that
-    /// voids the eraser would wait forever for a body that the other clusters have deleted.
+    /// Verifies a proof of erasure. Any record of the eraser counts, even an outdated one. Otherwise a
+    /// cluster that voids the eraser would wait forever for a body that the other clusters have deleted.
     fn verify_erasure(&self, erasure: &Erasure) -> Result<(EventRef, Header), Error> {
         let (_, eraser) = self.verify_header(&erasure.eraser)?;
         let (id, message) = self.verify_header(&erasure.message)?;

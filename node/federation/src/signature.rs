@@ -1,6 +1,7 @@
 //! Signed documents: a 64-byte signature, a format byte and the value in postcard.
 //!
-//! The signature is over a digest that includes the document's purpose and the network's name. Neither is transmitted.
+//! The signature is over a digest that includes the document's purpose and the network's name. Neither is
+//! transmitted.
 
 use bytes::Bytes;
 use serde::Serialize;

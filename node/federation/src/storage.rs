@@ -23,7 +23,8 @@ pub enum Source {
     Conversation(ConversationId),
 }
 
-/// The cluster that has delivered some data, and its source. No cluster can use up another's quotas by naming a false sender.
+/// The cluster that has delivered some data, and its source. No cluster can use up another's quotas by naming
+/// a false sender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Payer {
     pub peer: ClusterId,
@@ -178,7 +179,8 @@ impl StorageUsage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Full(pub StorageQuota);
 
-/// One node's view of the usage: the last measurement of the databases, and the bytes that the node has admitted since.
+/// One node's view of the usage: the last measurement of the databases, and the bytes that the node has
+/// admitted since.
 #[derive(Debug, Default)]
 pub struct Ledger {
     limits: StorageLimits,
@@ -193,7 +195,8 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Reserves space. Between two measurements, each node admits only its share of the free space, and one item more.
+    /// Reserves space. Between two measurements, each node admits only its share of the free space, and one
+    /// item more.
     ///
     /// # Errors
     /// If a quota is reached.

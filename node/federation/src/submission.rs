@@ -1,4 +1,5 @@
-//! The contents of [`Submission::federated`]: the data that a commit needs from outside the conversation's slot.
+//! The contents of [`Submission::federated`]: the data that a commit needs from outside the conversation's
+//! slot.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -25,8 +26,8 @@ pub struct Arrival {
     pub open_requests: Vec<(Address, usize)>,
 }
 
-/// The decoded [`Submission::federated`]. It is sent between the nodes of one cluster, so variants are only added at
-/// the end. Records are in their stored form.
+/// The decoded [`Submission::federated`]. It is sent between the nodes of one cluster, so variants are only
+/// added at the end. Records are in their stored form.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Federated {
     Local {
@@ -39,7 +40,8 @@ pub(crate) enum Federated {
     Hosted(Received),
 }
 
-/// A verified event without its body, which is the submission's. A tombstone without a proof is a [`Body::Expired`].
+/// A verified event without its body, which is the submission's. A tombstone without a proof is a
+/// [`Body::Expired`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Received {
     pub(crate) header: Bytes,
@@ -75,7 +77,8 @@ impl Received {
     }
 }
 
-/// Returns the accounts whose rows in the room a submission needs, beside [`tim_core::conversation::concerned`].
+/// Returns the accounts whose rows in the room a submission needs, beside
+/// [`tim_core::conversation::concerned`].
 #[must_use]
 pub fn presented_accounts(submission: &Submission) -> Vec<AccountId> {
     let Some(Federated::Received(received) | Federated::Hosted(received)) = Federated::of(submission) else {
@@ -96,7 +99,8 @@ pub fn twin_group(submission: &Submission) -> Option<MessageGroup> {
     header.can_have_twins().then(|| header.group(submission.key))
 }
 
-/// Makes a local submission one that the commit signs. `record` is the sender's newest. The body must be final.
+/// Makes a local submission one that the commit signs. `record` is the sender's newest. The body must be
+/// final.
 ///
 /// # Errors
 /// If the record is not the sender's, or `scope` is not the submission's conversation.
@@ -114,7 +118,8 @@ pub fn mark_local(
         return Err(Refusal::NotFederated);
     }
     if submission.operation.needs_key_epoch() {
-        // Receivers derive the same hash, and so recognise a message that the client sent to both of its hosts.
+        // Receivers derive the same hash, and so recognise a message that the client sent to both of its
+        // hosts.
         submission.content_hash = content_hash(&Header::hash_body(&submission.body), submission.operation);
     }
     submission.vouched = false;
@@ -130,8 +135,8 @@ pub fn mark_hosted(submission: &mut Submission) {
     }
 }
 
-/// Returns the submission of a silent event that logs `record` and writes registers of its address again. The commit
-/// responds with [`Refusal::AlreadyReplicated`] if there is nothing to log or write.
+/// Returns the submission of a silent event that logs `record` and writes registers of its address again. The
+/// commit responds with [`Refusal::AlreadyReplicated`] if there is nothing to log or write.
 #[must_use]
 pub fn restatement(
     key: MessageKey,
@@ -166,8 +171,8 @@ pub fn restatement(
 }
 
 impl Event {
-    /// Returns the submission that admits and merges the event. If the event has no body of its own, the caller may set the one
-    /// that local clients receive.
+    /// Returns the submission that admits and merges the event. If the event has no body of its own, the
+    /// caller may set the one that local clients receive.
     #[must_use]
     pub fn submission(&self, arrival: Arrival) -> Submission {
         let (kind, body, erasure) = match &self.transfer.body {

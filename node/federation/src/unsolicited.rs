@@ -1,5 +1,5 @@
-//! Bounds the data that a non-friend or a blocked sender can store in a direct conversation. In a room, the founder can
-//! remove the sender.
+//! Bounds the data that a non-friend or a blocked sender can store in a direct conversation. In a room, the
+//! founder can remove the sender.
 
 use tim_core::conversation::{ConversationState, EntryKind, Operation, Unsolicited};
 

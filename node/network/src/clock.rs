@@ -1,4 +1,5 @@
-//! Compares the node's clock with another cluster's before it dates its first event. See [`tim_core::border::clock`].
+//! Compares the node's clock with another cluster's before it dates its first event. See
+//! [`tim_core::border::clock`].
 
 use crate::Network;
 use futures::FutureExt as _;
@@ -9,8 +10,8 @@ const CLUSTERS_MAX: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Network {
-    /// Opens a link to another holder of the conversation, whose `Hello` reports its clock. Only the first call after the node's
-    /// start does so, and calls wait for it for at most a second.
+    /// Opens a link to another holder of the conversation, whose `Hello` reports its clock. Only the first
+    /// call after the node's start does so, and calls wait for it for at most a second.
     #[crate::boxed]
     pub async fn check_clock(&self, conversation: Conversation) {
         let check = || tokio::time::timeout(TIMEOUT, self.dial_holder(conversation).boxed()).map(drop);

@@ -22,8 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 type Record = Signed<ClusterRecord>;
 
 pub(crate) struct State {
-    /// Records that peers have presented. Cluster IDs are free to create, so these are stored only once they are
-    /// needed.
+    /// Records that peers have presented. Cluster IDs are free to create, so these are stored only once they
+    /// are needed.
     offered: Mutex<LruCache<ClusterId, Record>>,
 }
 
@@ -68,8 +68,8 @@ impl Network {
         Ok(self.runtime.databases.peer(&cluster).boxed().await?.record)
     }
 
-    /// Records the cluster record that a peer presents. Empty bytes are ignored, and so is the record of its identity
-    /// key once it has a signing key.
+    /// Records the cluster record that a peer presents. Empty bytes are ignored, and so is the record of its
+    /// identity key once it has a signing key.
     pub async fn learn_cluster(&self, cluster: ClusterId, bytes: &[u8]) -> Result<(), Error> {
         if bytes.is_empty() || cluster == self.id() {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Access to the Kademlia directory. One elected node runs it, and the others forward their calls to that node.
+//! Access to the Kademlia directory. One elected node runs it, and the others forward their calls to that
+//! node.
 
 mod election;
 mod publishing;

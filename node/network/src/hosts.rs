@@ -69,8 +69,8 @@ impl Network {
 
     /// Queries `via`, the known hosts and the directory at once, and returns the newest record.
     ///
-    /// It fails only if no record is found or stored, and a source has failed. Slow sources are queried again in the
-    /// background.
+    /// It fails only if no record is found or stored, and a source has failed. Slow sources are queried again
+    /// in the background.
     #[crate::boxed]
     pub async fn look_up(&self, address: &Address, via: Option<&Via>) -> Found {
         let mut queries = self.queries(*address, self.read(address).await?.as_ref());
@@ -123,7 +123,8 @@ impl Network {
         }
     }
 
-    /// Stores a record unless a newer one is stored. Returns whether it was stored, which [`Self::changes`] also reports.
+    /// Stores a record unless a newer one is stored. Returns whether it was stored, which [`Self::changes`]
+    /// also reports.
     #[crate::boxed]
     pub async fn learn(&self, record: &Hosts) -> Result<bool, Error> {
         for host in &record.hosts {

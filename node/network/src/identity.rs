@@ -1,8 +1,8 @@
 //! The cluster's key, and mutual TLS with it.
 //!
-//! Each side presents a self-signed certificate. Only its Ed25519 key counts, and the handshake proves possession of it.
-//! The ALPN protocol name carries the protocol version and the network name. If both sides know signing keys, they then
-//! exchange the proofs of theirs.
+//! Each side presents a self-signed certificate. Only its Ed25519 key counts, and the handshake proves
+//! possession of it. The ALPN protocol name carries the protocol version and the network name. If both sides
+//! know signing keys, they then exchange the proofs of theirs.
 
 mod signing_key;
 

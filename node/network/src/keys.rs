@@ -39,7 +39,8 @@ pub(crate) struct State {
     /// The result of each cluster's last check. It is the only copy for a cluster without a row.
     newest: Mutex<LruCache<ClusterId, Option<KeyCertificate>>>,
     links: Mutex<Vec<OpenLink>>,
-    /// Held while an unknown cluster's row is read, so that a flood of connections occupies one database connection.
+    /// Held while an unknown cluster's row is read, so that a flood of connections occupies one database
+    /// connection.
     reading: tokio::sync::Mutex<()>,
     /// The content of this cluster's key file at the last reload, and its signing key.
     file: Mutex<Option<(Zeroizing<Vec<u8>>, Loaded)>>,
@@ -61,7 +62,8 @@ impl Default for State {
 }
 
 impl Network {
-    /// Decides whether the other side of a new connection acts for its cluster, and learns its key, record and quota.
+    /// Decides whether the other side of a new connection acts for its cluster, and learns its key, record
+    /// and quota.
     #[crate::boxed]
     pub async fn admit(&self, remote: &Remote) -> Result<(), Error> {
         let cluster = remote.cluster;
@@ -120,8 +122,8 @@ impl Network {
         self.keys.newest.lock().peek(&cluster).cloned().flatten()
     }
 
-    /// Returns the certificate that a cluster's row should have. Below the required feature level the row gets no new
-    /// one, and only this node enforces the certificates that it has seen.
+    /// Returns the certificate that a cluster's row should have. Below the required feature level the row
+    /// gets no new one, and only this node enforces the certificates that it has seen.
     pub(crate) fn key_for_row(&self, cluster: ClusterId, row: &Peer) -> Option<KeyCertificate> {
         let features = self.runtime.databases.store().features();
         let cached = self
@@ -130,8 +132,8 @@ impl Network {
         KeyCertificate::newest([row.key.as_ref(), cached.as_ref()], self.root_key(cluster))
     }
 
-    /// Merges a certificate with the stored one, and returns the newest. It must come from a holder of the cluster's identity
-    /// key, or have the pinned root key.
+    /// Merges a certificate with the stored one, and returns the newest. It must come from a holder of the
+    /// cluster's identity key, or have the pinned root key.
     async fn learn_key(
         &self,
         cluster: ClusterId,
@@ -190,8 +192,8 @@ impl Network {
         Ok(row)
     }
 
-    /// Looks for a newer certificate in the background, with a backoff, because the peer may have stolen the previous
-    /// signing key.
+    /// Looks for a newer certificate in the background, with a backoff, because the peer may have stolen the
+    /// previous signing key.
     fn watch_key(&self, cluster: ClusterId) {
         if self.quota_of(cluster) != Quota::Unknown && self.cached_key(cluster).is_some() {
             self.refreshes.after_failure(Job::FindKey(cluster));
@@ -256,7 +258,8 @@ impl Network {
         Report::new(&causes::CLUSTER_KEY_OUTDATED, format!("{path}: {reason}"))
     }
 
-    /// Closes links whose key another node has seen replaced, and announces this cluster's rotations. Never returns.
+    /// Closes links whose key another node has seen replaced, and announces this cluster's rotations. Never
+    /// returns.
     #[crate::boxed]
     pub(crate) async fn follow_keys(&self) {
         Periodic::new(&self.runtime.health, "federation keys", CHECK_INTERVAL)
@@ -287,7 +290,8 @@ impl Network {
         }
     }
 
-    /// Replaces all links, because only a handshake carries the new key. Unreachable clusters get it with their next link.
+    /// Replaces all links, because only a handshake carries the new key. Unreachable clusters get it with
+    /// their next link.
     async fn announce_key(&self, mut clusters: BTreeSet<ClusterId>) {
         for link in self.keys.links.lock().drain(..) {
             link.closed.cancel();

@@ -134,7 +134,8 @@ impl Links {
 }
 
 impl Network {
-    /// Returns a channel to a cluster, and dials it if necessary. The channel never reconnects, so request one for each call.
+    /// Returns a channel to a cluster, and dials it if necessary. The channel never reconnects, so request
+    /// one for each call.
     #[crate::boxed]
     pub async fn channel(&self, cluster: ClusterId) -> Result<Channel, Error> {
         self.check_dial(cluster)?;
@@ -165,7 +166,8 @@ impl Network {
         !self.permits(cluster) || self.links.slot(cluster).is_some_and(has_failed)
     }
 
-    /// Opens a TCP connection to a cluster, for [`tim_core::reachability`]. A handshake could evict one of our links there.
+    /// Opens a TCP connection to a cluster, for [`tim_core::reachability`]. A handshake could evict one of
+    /// our links there.
     #[crate::boxed]
     pub async fn reach(&self, cluster: &str) -> Probe {
         let Some(cluster) = cluster
@@ -218,7 +220,8 @@ impl Network {
         self.admit(&remote).await.map_err(io::Error::other)?;
         let closed = CancellationToken::new();
         let channel = open_channel(LinkStream::outbound(self, &remote, stream, closed.clone())).await?;
-        // TLS 1.3 finishes before the server has checked the caller, so only a response shows that it accepts the link.
+        // TLS 1.3 finishes before the server has checked the caller, so only a response shows that it accepts
+        // the link.
         let request = HelloRequest {
             cluster_record: self.own_record_bytes(),
             unix_ms: tim_node_runtime::clock::wall_ms(),

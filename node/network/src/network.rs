@@ -67,7 +67,8 @@ pub(crate) fn cache<K: Hash + Eq, V>(capacity: usize) -> Mutex<LruCache<K, V>> {
 }
 
 impl Network {
-    /// Creates the handle. It dials nothing until [`Self::activate`] is called and the feature level allows it.
+    /// Creates the handle. It dials nothing until [`Self::activate`] is called and the feature level allows
+    /// it.
     pub fn new(runtime: Arc<Runtime>, identity: Identity, listening: Listening) -> Result<Arc<Self>, Report> {
         let settings = Settings::parse(&runtime.config.federation, identity.id)?;
         let network = Arc::new_cyclic(|this| Self {
@@ -132,7 +133,8 @@ impl Network {
         Invitation { address, via }.to_string()
     }
 
-    /// Applies a reloaded section and the key file. A section for another network, or none, takes effect only at the next start.
+    /// Applies a reloaded section and the key file. A section for another network, or none, takes effect only
+    /// at the next start.
     pub fn configure(&self, config: &tim_config::Federation) -> Result<(), Report> {
         if config.network == self.name() {
             let settings = Settings::parse(config, self.id())?;

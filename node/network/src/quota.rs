@@ -105,7 +105,8 @@ impl Network {
         }
     }
 
-    /// Gives a cluster that hosts a contact of a local address a quota of its own. It is stored in the background.
+    /// Gives a cluster that hosts a contact of a local address a quota of its own. It is stored in the
+    /// background.
     pub fn mark_known(&self, cluster: ClusterId) {
         let is_new = cluster != self.id() && self.usage.known.lock().put(cluster, ()).is_none();
         if is_new && !self.refreshes.queue(Job::StoreKnown(cluster)) {

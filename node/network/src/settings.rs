@@ -11,8 +11,8 @@ use tim_directory::Scope;
 use tim_federation::ClusterId;
 use tokio::sync::Semaphore;
 
-/// Limits concurrent DNS lookups. Peers choose the names, and a lookup blocks a thread of the pool that also hashes
-/// passwords.
+/// Limits concurrent DNS lookups. Peers choose the names, and a lookup blocks a thread of the pool that also
+/// hashes passwords.
 static NAME_LOOKUPS: Semaphore = Semaphore::const_new(32);
 const NAME_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 const ADDRESSES_PER_NAME_MAX: usize = 8;
@@ -72,7 +72,8 @@ impl Settings {
         }
     }
 
-    /// Resolves `HOST:PORT` to the addresses that may be dialled. Dial these, so that DNS rebinding cannot bypass the guard.
+    /// Resolves `HOST:PORT` to the addresses that may be dialled. Dial these, so that DNS rebinding cannot
+    /// bypass the guard.
     pub(crate) async fn dialable(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
         let mut found = resolve(address).await?;
         found.retain(|address| self.scope(address.ip()) != Scope::Forbidden);

@@ -11,7 +11,8 @@ use tim_federation::ClusterId;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Fails once its token is cancelled, its peer is denied or its peer's key is replaced, and cancels the token when it is dropped.
+/// Fails once its token is cancelled, its peer is denied or its peer's key is replaced, and cancels the token
+/// when it is dropped.
 pub struct LinkStream<S> {
     stream: S,
     peer: ClusterId,

@@ -29,8 +29,8 @@ impl<J: Send + 'static> Batcher<J> {
         }
     }
 
-    /// Adds a job, and starts a worker if one is needed. The worker waits `delay` for more jobs, then calls `run` with
-    /// at most `batch_max` jobs at a time until the queue is empty.
+    /// Adds a job, and starts a worker if one is needed. The worker waits `delay` for more jobs, then calls
+    /// `run` with at most `batch_max` jobs at a time until the queue is empty.
     pub(crate) fn add<F, R>(self: &Arc<Self>, job: J, delay: Duration, batch_max: usize, run: F)
     where
         F: Fn(Vec<J>) -> R + Send + 'static,

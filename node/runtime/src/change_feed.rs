@@ -11,7 +11,8 @@ use tim_core::placement;
 /// A cached value is evicted this long after it was stored.
 pub const CACHED_FOR: Duration = Duration::from_mins(20);
 
-/// What one request knows about the changes that were committed before it began. The default knows nothing, and bypasses all caches.
+/// What one request knows about the changes that were committed before it began. The default knows nothing,
+/// and bypasses all caches.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Changes<'a>(
     /// With the cache versions of the request's start, and of the end of its journal reads.
@@ -30,7 +31,8 @@ impl Changes<'_> {
         index.read().has_changed(kind, key, since, request)
     }
 
-    /// Returns whether the [`Kind::Membership`] rows of a conversation or an account are as they were at `since`.
+    /// Returns whether the [`Kind::Membership`] rows of a conversation or an account are as they were at
+    /// `since`.
     pub fn has_same_membership(&self, id: &[u8], since: CacheVersion) -> bool {
         self.has_changed(Kind::Membership, placement::hash(id), since) == Some(false)
     }

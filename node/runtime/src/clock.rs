@@ -16,8 +16,8 @@ pub fn now() -> Moment {
     Moment(u64::try_from(monotonic().as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Returns the current instant, later than any that this thread got here before, for deciding which of two events came
-/// first. Two readings of a coarse or paused clock can be equal.
+/// Returns the current instant, later than any that this thread got here before, for deciding which of two
+/// events came first. Two readings of a coarse or paused clock can be equal.
 pub fn ordered_now() -> Instant {
     thread_local! {
         static LAST: Cell<Option<Instant>> = const { Cell::new(None) };
@@ -101,7 +101,8 @@ impl JumpDetector {
         Self::new(wall_ns(), monotonic_ns())
     }
 
-    /// Returns how far the wall clock has jumped since the last call, in nanoseconds, or `None` if it has not.
+    /// Returns how far the wall clock has jumped since the last call, in nanoseconds, or `None` if it has
+    /// not.
     pub fn look(&mut self, wall_ns: i64, monotonic_ns: i64) -> Option<i64> {
         let offset = wall_ns - monotonic_ns;
         let jump = offset - self.offset_ns;

@@ -25,7 +25,8 @@ impl<K, V> Default for CoalescingQueue<K, V> {
 }
 
 impl<K: Eq + Hash, V: Default> CoalescingQueue<K, V> {
-    /// Updates the key's item, which starts as the default. Returns `None` if the key is new and the queue is full.
+    /// Updates the key's item, which starts as the default. Returns `None` if the key is new and the queue is
+    /// full.
     pub fn push<R>(&self, key: K, update: impl FnOnce(&mut V) -> R) -> Option<R> {
         let mut items = self.items.lock();
         if items.len() >= KEYS_MAX && !items.contains_key(&key) {

@@ -1,7 +1,7 @@
 //! The engine's handle: routes inputs to the queues of the shards, which [`crate::engine_task`] runs.
 //!
-//! Posting never waits. The work in flight is bounded at its source: `limits.submissions_per_session_max`, the homes'
-//! queues, and one stream per peer.
+//! Posting never waits. The work in flight is bounded at its source: `limits.submissions_per_session_max`,
+//! the homes' queues, and one stream per peer.
 
 pub use tim_core::engine::Input;
 
@@ -63,8 +63,8 @@ pub struct Engine {
     generations: Arc<AtomicU64>,
     pub figures: Arc<EngineStats>,
     pub sampled: Arc<Sampled>,
-    /// The bodies of clients' messages that have no outcome yet. A session counts its own, and the shards those of
-    /// closed sessions.
+    /// The bodies of clients' messages that have no outcome yet. A session counts its own, and the shards
+    /// those of closed sessions.
     pub submitted: Arc<Backlog>,
 }
 
@@ -110,8 +110,8 @@ impl Engine {
         self.post_traced(Input::Submit(session, submission), trace);
     }
 
-    /// Queues replicated submissions of one conversation behind those of earlier calls, and returns their outcomes in order.
-    /// The caller bounds how many are in flight.
+    /// Queues replicated submissions of one conversation behind those of earlier calls, and returns their
+    /// outcomes in order. The caller bounds how many are in flight.
     pub fn merge(&self, submissions: Vec<Traced>) -> oneshot::Receiver<Vec<Outcome>> {
         let (reply, outcomes) = oneshot::channel();
         for (submission, trace) in &submissions {
@@ -133,8 +133,8 @@ impl Engine {
         }
     }
 
-    /// Submits an event that has no sending session, and waits for its outcome. Dropping the future does not cancel the
-    /// submission.
+    /// Submits an event that has no sending session, and waits for its outcome. Dropping the future does not
+    /// cancel the submission.
     #[crate::boxed]
     pub async fn tell(&self, submission: Submission) -> Option<Outcome> {
         let session = random::session_id();
@@ -167,7 +167,8 @@ impl Engine {
         response.await.ok()?
     }
 
-    /// Looks accounts up in this node's registry. Runs on shard 0, so it sees all presence changes posted before.
+    /// Looks accounts up in this node's registry. Runs on shard 0, so it sees all presence changes posted
+    /// before.
     #[crate::boxed]
     pub async fn look_up(&self, from: NodeName, accounts: Vec<AccountId>) -> Vec<Lookup> {
         match self

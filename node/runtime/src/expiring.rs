@@ -24,7 +24,8 @@ impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Exp
         Self(Untyped::new(capacity, time_to_live, Some(weigher)), PhantomData)
     }
 
-    /// Creates a cache for up to `capacity` entries that expire only when unused. The timeout follows real time.
+    /// Creates a cache for up to `capacity` entries that expire only when unused. The timeout follows real
+    /// time.
     pub fn until_idle(capacity: u64, idle_timeout: Duration) -> Self {
         Self(Untyped::until_idle(capacity, idle_timeout), PhantomData)
     }
@@ -34,7 +35,8 @@ impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Exp
         self.0.get(key)?.downcast_ref().cloned()
     }
 
-    /// Returns the key's value, after creating it if it is missing or has expired. Concurrent callers get the same value.
+    /// Returns the key's value, after creating it if it is missing or has expired. Concurrent callers get the
+    /// same value.
     #[expect(clippy::expect_used, reason = "only values of type V are inserted")]
     pub fn get_with(&self, key: K, create: impl FnOnce() -> V) -> V {
         self.get(&key).unwrap_or_else(|| {
@@ -67,7 +69,8 @@ impl<K: Hash + Eq + Send + Sync + 'static, V: Clone + Send + Sync + 'static> Exp
 type Value = Arc<dyn Any + Send + Sync>;
 type Weigher = Box<dyn Fn(&Value) -> u32 + Send + Sync>;
 
-/// The cache without type parameters, so that Moka is compiled once and not for each pair of key and value types.
+/// The cache without type parameters, so that Moka is compiled once and not for each pair of key and value
+/// types.
 struct Untyped {
     /// Each value with its time of expiry.
     entries: Cache<Box<dyn Key>, (Value, Instant)>,

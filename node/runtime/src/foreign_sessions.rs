@@ -37,7 +37,8 @@ impl ForeignSessions {
         self.changed.notify_one();
     }
 
-    /// Waits for logins and logouts on this node. One task must call this for as long as the node runs. Cancel-safe.
+    /// Waits for logins and logouts on this node. One task must call this for as long as the node runs.
+    /// Cancel-safe.
     #[crate::boxed]
     pub async fn changes(&self) -> Vec<Change> {
         self.changed.notified().await;
@@ -87,7 +88,8 @@ impl ForeignSessions {
         queues.get(&peer).is_some_and(|queue| queue.push(frame, size))
     }
 
-    /// Queues a frame without recipients, which is for all nodes, for each data centre. Returns how many were dropped.
+    /// Queues a frame without recipients, which is for all nodes, for each data centre. Returns how many were
+    /// dropped.
     pub(crate) fn broadcast(&self, relayed: &Relayed) -> u64 {
         let frame = ForwardedFrame {
             content: Some(relay_entry(relayed)),

@@ -1,5 +1,5 @@
-//! Current health problems, at most one per component. Readiness and status report them, and each is logged when it
-//! begins, changes and ends.
+//! Current health problems, at most one per component. Readiness and status report them, and each is logged
+//! when it begins, changes and ends.
 
 mod inputs;
 pub mod requests;

@@ -16,7 +16,8 @@ use tokio::time::Instant;
 
 /// The alert `TimJobOverdue` has the same limit.
 pub(crate) const OVERDUE: Duration = Duration::from_hours(24);
-/// A job without a problem is listed only from this age on, so that the status of a small cluster stays quiet.
+/// A job without a problem is listed only from this age on, so that the status of a small cluster stays
+/// quiet.
 const LISTED_FROM: Duration = Duration::from_secs(10);
 
 /// The kinds of jobs.
@@ -74,7 +75,8 @@ impl Kind {
         Self::AddressPublication,
     ];
 
-    /// Returns whether the job waits while its database has this error. No job that frees space waits on a full disk.
+    /// Returns whether the job waits while its database has this error. No job that frees space waits on a
+    /// full disk.
     pub fn waits_during(self, error: &Report) -> bool {
         match self {
             Self::JournalTrimming | Self::FileCollection | Self::MailboxExpiry => false,

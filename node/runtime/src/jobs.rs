@@ -59,7 +59,8 @@ pub type Pass<'a> = BoxFuture<'a, Result<(), Stopped>>;
 pub trait Job: Send + Sync {
     fn kind(&self) -> Kind;
 
-    /// Returns whether this node has the job's [duty](tim_core::duty::Duty) for a database, and may do it now.
+    /// Returns whether this node has the job's [duty](tim_core::duty::Duty) for a database, and may do it
+    /// now.
     fn may_run(&self, database: &DatabaseName) -> bool;
 
     /// Works from [`Run::position`] to the end, and calls [`Run::pace`] between batches.

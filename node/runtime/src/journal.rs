@@ -1,4 +1,5 @@
-//! Follows the [journal](tim_core::journal) of every open database: once a second, and when a request needs it.
+//! Follows the [journal](tim_core::journal) of every open database: once a second, and when a request needs
+//! it.
 //!
 //! Each database has its own task, so one that fails or hangs delays no other.
 
@@ -61,8 +62,8 @@ impl Journal {
         self.databases.store().features().enables(Feature::Journal)
     }
 
-    /// Passes each database's later updates to `listener`, in order. It must not block. A database that gains slots also
-    /// reports [`Update::Reset`].
+    /// Passes each database's later updates to `listener`, in order. It must not block. A database that gains
+    /// slots also reports [`Update::Reset`].
     pub fn listen(&self, listener: impl Fn(&DatabaseName, &Update) + Send + Sync + 'static) {
         self.listeners.write().push(Box::new(listener));
     }
@@ -78,7 +79,8 @@ impl Journal {
         map.databases().into_iter().filter_map(lag).collect()
     }
 
-    /// Reads the journals of the open databases. A starting node does so before its first login, when a reset costs nothing.
+    /// Reads the journals of the open databases. A starting node does so before its first login, when a reset
+    /// costs nothing.
     #[crate::boxed]
     pub async fn catch_up(&self) {
         let names = self.databases.migrated();
@@ -109,7 +111,8 @@ impl Journal {
         let _ = released.await;
     }
 
-    /// Keeps one task per open database. The source of a repartition is thus read to its end. Returns only if a task panics.
+    /// Keeps one task per open database. The source of a repartition is thus read to its end. Returns only if
+    /// a task panics.
     #[crate::boxed]
     pub async fn run(self: Arc<Self>) {
         let mut opened = self.databases.opened();

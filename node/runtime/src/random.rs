@@ -15,8 +15,8 @@ pub fn bytes<const LENGTH: usize>() -> [u8; LENGTH] {
     bytes
 }
 
-/// Returns the key for a new message: a millisecond timestamp followed by random bytes, as in UUID version 7, so that
-/// inserts go to the end of the database index.
+/// Returns the key for a new message: a millisecond timestamp followed by random bytes, as in UUID version 7,
+/// so that inserts go to the end of the database index.
 pub fn message_key() -> MessageKey {
     let mut key: [u8; 16] = bytes();
     let [_, _, time @ ..] = crate::clock::wall_ms().to_be_bytes();

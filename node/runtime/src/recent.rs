@@ -1,5 +1,5 @@
-//! Rates and latencies over the last few seconds, for `tim status`. The exported metrics are cumulative, so they say
-//! little about the current load.
+//! Rates and latencies over the last few seconds, for `tim status`. The exported metrics are cumulative, so
+//! they say little about the current load.
 
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;

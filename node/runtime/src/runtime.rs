@@ -53,8 +53,8 @@ pub struct Addresses {
 
 /// A running node's [`Handles`].
 ///
-/// The trait object exists for compile time. Without it, rustc proves `Send` and `Sync` for the whole graph of database and
-/// gRPC types again in every future that holds a `&Runtime`.
+/// The trait object exists for compile time. Without it, rustc proves `Send` and `Sync` for the whole graph
+/// of database and gRPC types again in every future that holds a `&Runtime`.
 pub struct Runtime(Box<dyn Borrow<Handles> + Send + Sync>);
 
 impl From<Handles> for Runtime {
@@ -122,8 +122,8 @@ impl std::fmt::Debug for Runtime {
 }
 
 impl Runtime {
-    /// Returns whether new logins are accepted. They are not while the node starts or leaves, or while its data centre
-    /// is catching up.
+    /// Returns whether new logins are accepted. They are not while the node starts or leaves, or while its
+    /// data centre is catching up.
     pub fn takes_logins(&self) -> bool {
         let data_centers = self.data_centers.as_deref();
         self.takes_logins.load(Ordering::Relaxed) && data_centers.is_none_or(DataCenters::admits_clients)
@@ -145,7 +145,8 @@ impl Runtime {
         duty.owner(&self.view.load()) == Some(&self.name)
     }
 
-    /// Whether other data centres and clusters should send to another node, because this one is cut off from a database.
+    /// Whether other data centres and clusters should send to another node, because this one is cut off from
+    /// a database.
     pub fn sheds_replication(&self) -> bool {
         Needs::DATABASES.excludes(&self.name, &self.view.load()) && !self.databases.unusable().is_empty()
     }
@@ -189,7 +190,8 @@ impl Runtime {
         self.engine.session_closed(session);
     }
 
-    /// Unregisters ended sessions at the account's presence primary, and waits, so that later requests see the change.
+    /// Unregisters ended sessions at the account's presence primary, and waits, so that later requests see
+    /// the change.
     #[crate::boxed]
     pub async fn forget_sessions(&self, account: &AccountId, registrations: Vec<Registration>) {
         let view = self.view.load_full();

@@ -1,4 +1,5 @@
-//! The trace contexts of sampled messages, kept for the border gateway, which reads messages from the database.
+//! The trace contexts of sampled messages, kept for the border gateway, which reads messages from the
+//! database.
 
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};

@@ -58,7 +58,8 @@ impl Supervisor {
         Stop(self.stop.clone())
     }
 
-    /// Spawns a task that is cancelled at shutdown. If it ends earlier, that is a fault and stops the process.
+    /// Spawns a task that is cancelled at shutdown. If it ends earlier, that is a fault and stops the
+    /// process.
     pub fn run(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
         let task: BoxFuture<'static, ()> = Box::pin(task);

@@ -5,7 +5,8 @@ use std::pin::pin;
 use std::time::Duration;
 use tim_core::reachability::Dependency;
 
-/// A request that takes longer raises a suspicion, because dropped packets cause an error only at its timeout.
+/// A request that takes longer raises a suspicion, because dropped packets cause an error only at its
+/// timeout.
 pub const SLOW_REQUEST: Duration = Duration::from_secs(2);
 
 /// A wrong suspicion costs one probe, and moves nothing.

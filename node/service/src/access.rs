@@ -57,8 +57,8 @@ impl AccessControl {
         }
     }
 
-    /// Guards invitations, links, pins, announcement rooms and the removal of reactions. They share a feature level, and
-    /// addresses cannot use them. `operation` is a noun phrase.
+    /// Guards invitations, links, pins, announcement rooms and the removal of reactions. They share a feature
+    /// level, and addresses cannot use them. `operation` is a noun phrase.
     pub(crate) fn require_local_extension(
         &self,
         principal: &Principal,
@@ -68,8 +68,8 @@ impl AccessControl {
         self.accounts.refuse_address(&principal.account, operation)
     }
 
-    /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of the queue that
-    /// administrators share.
+    /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of
+    /// the queue that administrators share.
     pub(crate) async fn moderated_room(
         &self,
         principal: &Principal,
@@ -91,14 +91,16 @@ impl AccessControl {
         Ok(())
     }
 
-    /// Returns what an account may read: the history that it is entitled to, without the messages that it has cleared.
+    /// Returns what an account may read: the history that it is entitled to, without the messages that it has
+    /// cleared.
     pub async fn readable(&self, account: &AccountId, chat: &Chat) -> Result<Visibility, Error> {
         Ok(self.readable_with_head(account, chat).await?.0)
     }
 
     /// [`Self::readable`] with [`tim_store::HistoryReader::head`].
     ///
-    /// Only members may read a room; former friends keep their history, but the new owner of a deleted ID does not inherit it.
+    /// Only members may read a room; former friends keep their history, but the new owner of a deleted ID
+    /// does not inherit it.
     #[crate::boxed]
     pub(crate) async fn readable_with_head(
         &self,
@@ -183,7 +185,8 @@ impl AccessControl {
         Ok(self.writable_room_at(Pace::Now, room, account).await?.0)
     }
 
-    /// [`Self::writable_room`] in the node's next cycle. Also returns the changes for further reads from the cache.
+    /// [`Self::writable_room`] in the node's next cycle. Also returns the changes for further reads from the
+    /// cache.
     pub(crate) async fn writable_room_with_changes(
         &self,
         room: &RoomId,
@@ -204,7 +207,8 @@ impl AccessControl {
         Ok((room, changes))
     }
 
-    /// [`Self::room`] from the cache, and the changes for further reads. Aligning an external room may commit, so it comes first.
+    /// [`Self::room`] from the cache, and the changes for further reads. Aligning an external room may
+    /// commit, so it comes first.
     async fn open_room(&self, pace: Pace, room: &RoomId) -> Result<(Option<Arc<Room>>, Changes<'_>), Error> {
         let exists = self.accounts.align_room(room).await?;
         let conversation = placement::room_conversation(room);

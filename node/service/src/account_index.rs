@@ -1,4 +1,5 @@
-//! Lists accounts, bots and rooms for administrators, from the [store's index](tim_store::account_index), and searches them by name.
+//! Lists accounts, bots and rooms for administrators, from the [store's index](tim_store::account_index), and
+//! searches them by name.
 
 mod erasure;
 mod indexing;

@@ -1,6 +1,7 @@
 //! The content and the records of attachments. `messenger::attachments` decides who may use them.
 //!
-//! A record exists before its content and is deleted after it, so the sweep finds whatever a crash leaves behind.
+//! A record exists before its content and is deleted after it, so the sweep finds whatever a crash leaves
+//! behind.
 
 mod copy;
 pub(crate) mod description;
@@ -50,7 +51,8 @@ pub struct Attachments {
     downloads: Permits,
     pub(crate) ceiling: Arc<Ceiling>,
     copies: replicate::Copies,
-    /// The records, by owner and ID, that could not be swept after their message was erased, or whose report was resolved.
+    /// The records, by owner and ID, that could not be swept after their message was erased, or whose report
+    /// was resolved.
     unswept: CoalescingQueue<(AccountId, MessageKey), ()>,
     log: LogLimit,
     transferred: Counter,

@@ -33,7 +33,8 @@ impl Service {
         Ok(bot.with_bot(is_bot).in_tenant(tenant))
     }
 
-    /// Counts a bot's request, or a fetch, like a frame of a session. Its account's rate is shared with that account's sessions on this node.
+    /// Counts a bot's request, or a fetch, like a frame of a session. Its account's rate is shared with that
+    /// account's sessions on this node.
     pub fn count_bot_request(&self, bot: &Principal) -> Result<(), Error> {
         require_listed(&self.runtime.config, bot.tenant().as_str())?;
         let throttle = &self.throttle;

@@ -9,7 +9,8 @@ use tim_wire::frame::BigData;
 /// A request to change a conversation or to send something through it.
 #[derive(Debug)]
 pub enum Command {
-    /// Sends, edits, reacts to, revokes or burns a direct message, optionally as one member of a room to another.
+    /// Sends, edits, reacts to, revokes or burns a direct message, optionally as one member of a room to
+    /// another.
     SendDirect {
         to: AccountId,
         within: Option<RoomId>,

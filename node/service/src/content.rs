@@ -65,8 +65,8 @@ impl Body {
         Ok(body)
     }
 
-    /// Returns the key epoch that the sender has encrypted for. A value that is not a number is no error, because a plain
-    /// conversation may use the key for anything.
+    /// Returns the key epoch that the sender has encrypted for. A value that is not a number is no error,
+    /// because a plain conversation may use the key for anything.
     pub(crate) fn key_epoch(&self) -> Option<u64> {
         self.0.extend.as_ref()?.get(KEY_EPOCH)?.parse().ok()
     }

@@ -1,7 +1,7 @@
 //! Joins people to their tenant's default rooms after a login.
 //!
-//! A room keeps a row for each account that has ever had a relation to it, and only a person without one is joined. So a person who
-//! has left stays out, and the next login makes up for a join that has failed.
+//! A room keeps a row for each account that has ever had a relation to it, and only a person without one is
+//! joined. So a person who has left stays out, and the next login makes up for a join that has failed.
 
 use crate::command::Command;
 use crate::error::Error;
@@ -110,7 +110,8 @@ impl DefaultRooms {
         }
     }
 
-    /// Every node and data centre derives the same ID from the name, so concurrent logins found only one room.
+    /// Every node and data centre derives the same ID from the name, so concurrent logins found only one
+    /// room.
     #[crate::boxed]
     async fn join_named(&self, person: &Principal, name: &str) -> Result<(), Error> {
         let databases = &self.runtime.databases;

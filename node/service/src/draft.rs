@@ -102,7 +102,8 @@ impl Draft {
         self
     }
 
-    /// Marks an administrator's change to a room, which the mute of the account that it acts for does not stop.
+    /// Marks an administrator's change to a room, which the mute of the account that it acts for does not
+    /// stop.
     pub(crate) fn marked_for(self, from: &Principal) -> Self {
         let key = from
             .is_administered

@@ -1,7 +1,8 @@
-//! The delivery of transient events to sessions that opted in, and the `changed` event that all features share.
+//! The delivery of transient events to sessions that opted in, and the `changed` event that all features
+//! share.
 //!
-//! They are best effort. `changed` and `read` wait in bounded queues that keep one item per conversation, and a client
-//! recovers a lost one with its next sync.
+//! They are best effort. `changed` and `read` wait in bounded queues that keep one item per conversation, and
+//! a client recovers a lost one with its next sync.
 
 mod reads;
 mod typing;

@@ -1,6 +1,8 @@
-//! Exports a tenant in the import's format, page by page: its people, its bots and its rooms, each with their conversations.
+//! Exports a tenant in the import's format, page by page: its people, its bots and its rooms, each with their
+//! conversations.
 //!
-//! The cursor holds all state, so any node serves any page. It has only the messages that the history routes return to an administrator.
+//! The cursor holds all state, so any node serves any page. It has only the messages that the history routes
+//! return to an administrator.
 
 mod conversations;
 mod cursor;

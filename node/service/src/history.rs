@@ -43,8 +43,8 @@ pub struct PageRange {
 }
 
 impl PageRange {
-    /// Values below 1 leave a bound unset. The message number `newest` takes precedence over `not_after_ns`, in Unix
-    /// nanoseconds.
+    /// Values below 1 leave a bound unset. The message number `newest` takes precedence over `not_after_ns`,
+    /// in Unix nanoseconds.
     pub fn new(newest: i64, not_after_ns: Option<i64>, limit: i64) -> Self {
         let newest = u64::try_from(newest).ok().filter(|newest| *newest > 0).map(Mid);
         Self {
@@ -157,8 +157,8 @@ impl History {
         Ok(page.await?)
     }
 
-    /// Returns the entries that the principal's device class has not confirmed, oldest first. Edits and reactions are skipped.
-    /// If they are large, the other conversations follow once these are confirmed.
+    /// Returns the entries that the principal's device class has not confirmed, oldest first. Edits and
+    /// reactions are skipped. If they are large, the other conversations follow once these are confirmed.
     #[crate::boxed]
     pub async fn undelivered(&self, principal: &Principal) -> Result<Vec<Arc<Entry>>, Error> {
         let Principal { account, class, .. } = principal;
@@ -184,7 +184,8 @@ impl History {
         Ok(entries)
     }
 
-    /// Confirms undelivered messages by ID. A cursor stops at the first message of its conversation that is not among them.
+    /// Confirms undelivered messages by ID. A cursor stops at the first message of its conversation that is
+    /// not among them.
     #[crate::boxed]
     pub async fn confirm(&self, principal: &Principal, ids: &HashSet<i64>) -> Result<(), Error> {
         let Principal { account, class, .. } = principal;

@@ -1,6 +1,7 @@
 //! The bulk import: checks a batch of records, then writes accounts, list entries and conversations.
 //!
-//! Every write is idempotent, so a batch that fails at any point can be sent again. `docs/design/import.md` has the design.
+//! Every write is idempotent, so a batch that fails at any point can be sent again. `docs/design/import.md`
+//! has the design.
 
 mod batch;
 mod lookup;
@@ -106,8 +107,8 @@ impl Importer {
         Box::pin(batch.finish()).await
     }
 
-    /// Stores the file of the message in `line`, which a later batch imports. The future must not be dropped, or a failed
-    /// upload is left to the sweep.
+    /// Stores the file of the message in `line`, which a later batch imports. The future must not be dropped,
+    /// or a failed upload is left to the sweep.
     #[crate::boxed]
     pub async fn import_file(
         &self,

@@ -1,4 +1,5 @@
-//! Matches the journal's invalidations against IDs that are ordered by their [hash](tim_core::placement::hash).
+//! Matches the journal's invalidations against IDs that are ordered by their
+//! [hash](tim_core::placement::hash).
 
 use parking_lot::Mutex;
 use std::collections::HashSet;

@@ -1,7 +1,8 @@
 //! The use cases of a node, independent of any client protocol or connection.
 //!
-//! Adapters change conversations through [`SendPath::submit`], or through its two halves if they pipeline requests. Events leave the
-//! cluster through the transactional [`outbox`]. [`tim`] holds the translations that the adapters for tim's protocols share.
+//! Adapters change conversations through [`SendPath::submit`], or through its two halves if they pipeline
+//! requests. Events leave the cluster through the transactional [`outbox`]. [`tim`] holds the translations
+//! that the adapters for tim's protocols share.
 
 #![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]

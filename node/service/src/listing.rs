@@ -1,4 +1,5 @@
-//! Adds conversations to accounts' conversation lists. A list is a superset, so it is written before the conversation is.
+//! Adds conversations to accounts' conversation lists. A list is a superset, so it is written before the
+//! conversation is.
 
 use crate::error::Error;
 use tim_core::id::{AccountId, RoomId};
@@ -6,8 +7,8 @@ use tim_core::placement;
 use tim_node_runtime::databases::Databases;
 use tim_store::{Listed, ListedConversation, Listing};
 
-/// Lists a direct conversation for both accounts. The sender comes first, so that a deleted sender enters no other
-/// account's list.
+/// Lists a direct conversation for both accounts. The sender comes first, so that a deleted sender enters no
+/// other account's list.
 pub(crate) async fn list_both(databases: &Databases, from: &AccountId, to: &AccountId) -> Result<(), Error> {
     let listed = databases.list_pair((from.clone(), direct(from, to)), (to.clone(), direct(to, from)));
     require_listed(listed.await?)

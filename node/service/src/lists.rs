@@ -29,8 +29,8 @@ use tokens::Handles;
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;
-/// A page reads details at most this often, each time for so many conversations more than it still needs. A further read replaces
-/// conversations that turned out to be empty, or older than their newest entry.
+/// A page reads details at most this often, each time for so many conversations more than it still needs. A
+/// further read replaces conversations that turned out to be empty, or older than their newest entry.
 const SPARE_PER_READ: [usize; 4] = [0, 8, 32, 100];
 /// Maximum reads of edits per read of details.
 const EDIT_READS_MAX: usize = 4;
@@ -88,7 +88,8 @@ impl Candidate<'_> {
     }
 }
 
-/// The friends and rooms that an external user database defines. They override the stored friendships and memberships.
+/// The friends and rooms that an external user database defines. They override the stored friendships and
+/// memberships.
 struct External {
     friends: Option<HashSet<AccountId>>,
     rooms: Option<HashSet<RoomId>>,
@@ -162,7 +163,8 @@ impl Lists {
         Ok(!(pending.is_empty() && loaded.is_empty()))
     }
 
-    /// Returns the most recent conversations that the server can search, each with its key and its newest timestamp.
+    /// Returns the most recent conversations that the server can search, each with its key and its newest
+    /// timestamp.
     #[crate::boxed]
     pub(crate) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
         let list = self
@@ -204,7 +206,8 @@ impl Lists {
         })
     }
 
-    /// Returns the conversations that are not suspended. For a partial list, it also returns the keys of those whose tenant cannot be read.
+    /// Returns the conversations that are not suspended. For a partial list, it also returns the keys of
+    /// those whose tenant cannot be read.
     async fn active<'a>(
         &self,
         account: &AccountId,

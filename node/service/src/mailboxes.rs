@@ -84,7 +84,8 @@ impl Mailboxes {
         &self.admission.table
     }
 
-    /// Returns whether open connections must close because this node is outside its cluster, or its data centre refuses clients.
+    /// Returns whether open connections must close because this node is outside its cluster, or its data
+    /// centre refuses clients.
     pub fn is_out_of_service(&self) -> bool {
         let runtime = &self.runtime;
         let is_apart = !runtime.takes_logins() && runtime.state() == MemberState::Joining;

@@ -1,6 +1,7 @@
 //! The messenger's features, which command 98 and the admin API share.
 //!
-//! A module declares its operations and decodes their inputs. It also handles them, unless its feature has state.
+//! A module declares its operations and decodes their inputs. It also handles them, unless its feature has
+//! state.
 
 mod accounts;
 pub mod attachments;

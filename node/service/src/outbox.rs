@@ -1,8 +1,8 @@
 //! The transactional outbox: the one way for events to leave the cluster.
 //!
-//! An event is written in the transaction that causes it. For each database, one node passes the events to each [`Consumer`] and
-//! removes those that it accepts. After a failover or a lost response, an event is delivered again with the same ID.
-//! [`tim_core::webhook`] decides the batches and retries.
+//! An event is written in the transaction that causes it. For each database, one node passes the events to
+//! each [`Consumer`] and removes those that it accepts. After a failover or a lost response, an event is
+//! delivered again with the same ID. [`tim_core::webhook`] decides the batches and retries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -151,7 +151,8 @@ impl Outbox {
         }
     }
 
-    /// Runs a step and updates `waiting`. Returns `None` if the database cannot be read or the consumer cannot try.
+    /// Runs a step and updates `waiting`. Returns `None` if the database cannot be read or the consumer
+    /// cannot try.
     async fn step(&self, step: Step<Position>, waiting: &mut Waiting) -> Option<Outcome<Position>> {
         if self.runtime.databases.error_at(&self.database).is_some() {
             // The database's outage is reported elsewhere.
@@ -229,7 +230,8 @@ impl Outbox {
         }
     }
 
-    /// Counts the outbox and drops the excess. Returns whether more may remain, or `None` after a database error.
+    /// Counts the outbox and drops the excess. Returns whether more may remain, or `None` after a database
+    /// error.
     async fn drop_counted(&self, waiting_max: u32, dropped: &mut u64) -> Option<bool> {
         let database = self.runtime.databases.store().database(&self.database).ok()?;
         let count = outbox::count_waiting_events(

@@ -1,4 +1,5 @@
-//! HTTP requests to external services: webhook endpoints, the send hook, token issuers and the login callback.
+//! HTTP requests to external services: webhook endpoints, the send hook, token issuers and the login
+//! callback.
 
 pub(crate) mod signing;
 

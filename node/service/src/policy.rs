@@ -1,4 +1,5 @@
-//! The policy of an operation of command 98. Features declare it, and [`messenger::policy`](crate::messenger::policy) finds it.
+//! The policy of an operation of command 98. Features declare it, and
+//! [`messenger::policy`](crate::messenger::policy) finds it.
 
 pub(crate) use Bots::{BotsToo, NoBots};
 pub(crate) use Fetch::{Fetchable, NoFetch};
@@ -61,12 +62,14 @@ pub enum MailboxOp {
     Delete,
 }
 
-/// How an operation is ordered with the other frames of its connection. Responses always keep the order of their requests.
+/// How an operation is ordered with the other frames of its connection. Responses always keep the order of
+/// their requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ordering {
     /// It waits for the earlier requests, and all later frames wait for it.
     Exclusive,
-    /// It waits for the earlier requests. Later messages and confirmations do not wait, because it cannot affect them.
+    /// It waits for the earlier requests. Later messages and confirmations do not wait, because it cannot
+    /// affect them.
     Background,
     /// It does not wait for background requests, and later messages do not wait for it.
     Immediate,
@@ -87,7 +90,8 @@ pub enum Fetch {
     NoFetch,
 }
 
-/// The error of an operation's handler for a room that does not exist. Another tenant's room gets the same one.
+/// The error of an operation's handler for a room that does not exist. Another tenant's room gets the same
+/// one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MissingRoom {
     NotAMember,

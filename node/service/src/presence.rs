@@ -138,8 +138,8 @@ impl Presence {
         .await
     }
 
-    /// Notifies an account's friends that its last session has ended, or that it is online after all. Returns whether
-    /// that succeeded. Each data centre detects this itself and notifies its own sessions.
+    /// Notifies an account's friends that its last session has ended, or that it is online after all. Returns
+    /// whether that succeeded. Each data centre detects this itself and notifies its own sessions.
     #[crate::boxed]
     pub(crate) async fn send_notice(
         &self,
@@ -183,8 +183,8 @@ impl Presence {
             .await
     }
 
-    /// Sends one frame per recipient, except to those that have blocked `sender`. Skipping them is not an error, because some clients
-    /// exit when a presence fails.
+    /// Sends one frame per recipient, except to those that have blocked `sender`. Skipping them is not an
+    /// error, because some clients exit when a presence fails.
     async fn fan_out(
         &self,
         mut found: Found,

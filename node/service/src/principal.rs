@@ -69,7 +69,8 @@ impl Principal {
         }
     }
 
-    /// Returns the tenant of a user. It is the default one with tenants off, and for an administrator without a tenant.
+    /// Returns the tenant of a user. It is the default one with tenants off, and for an administrator without
+    /// a tenant.
     pub fn tenant(&self) -> &Tenant {
         &self.tenant
     }

@@ -12,8 +12,8 @@ use tim_wire::extension::message::BOT;
 use tim_wire::extension::profile::DELETED;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 
-/// Returns the stored profile with the account's creation time, and with the mark of a bot only if it is one. An unreadable profile
-/// counts as empty, so that it can be overwritten.
+/// Returns the stored profile with the account's creation time, and with the mark of a bot only if it is one.
+/// An unreadable profile counts as empty, so that it can be overwritten.
 pub fn profile(account: &Account) -> TimUserBean {
     let stored = TimUserBean::decode_payload(&account.profile.clone().into(), Encoding::Thrift);
     let mut shown = stored.unwrap_or_default();

@@ -17,7 +17,8 @@ pub enum Refused {
     Database(Report),
 }
 
-/// Confirms the rewinds up to the latest one. The caller names its epoch, so that it confirms none that it has not seen.
+/// Confirms the rewinds up to the latest one. The caller names its epoch, so that it confirms none that it
+/// has not seen.
 #[crate::boxed]
 pub async fn acknowledge(runtime: &Runtime, epoch: u64) -> Result<(), Refused> {
     let observed = match runtime.databases.rewind_epoch() {
@@ -35,7 +36,8 @@ pub async fn acknowledge(runtime: &Runtime, epoch: u64) -> Result<(), Refused> {
     Err(Refused::Invalid("epoch", observed))
 }
 
-/// Announces a switchover that loses nothing, or withdraws that with 0 seconds. Returns the end in Unix milliseconds.
+/// Announces a switchover that loses nothing, or withdraws that with 0 seconds. Returns the end in Unix
+/// milliseconds.
 #[crate::boxed]
 pub async fn announce_switchover(runtime: &Runtime, database: &str, seconds: u32) -> Result<i64, Refused> {
     let databases = &runtime.databases;

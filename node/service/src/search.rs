@@ -1,4 +1,5 @@
-//! Searches an account's messages by reading its history in small slices. [`tim_core::inbox::search`] orders the matches.
+//! Searches an account's messages by reading its history in small slices. [`tim_core::inbox::search`] orders
+//! the matches.
 
 mod limits;
 
@@ -78,8 +79,8 @@ impl Search {
         }
     }
 
-    /// Returns the messages that match `text`, newest first, from one conversation or from all. Encrypted conversations are
-    /// skipped. The page ends early when a budget of `[search]` is spent.
+    /// Returns the messages that match `text`, newest first, from one conversation or from all. Encrypted
+    /// conversations are skipped. The page ends early when a budget of `[search]` is spent.
     #[crate::boxed]
     pub async fn page(
         &self,
@@ -182,8 +183,8 @@ fn decode(token: &str, identity: &[u8]) -> Result<Option<Cursor>, Error> {
 }
 
 impl Scanner<'_> {
-    /// Collects matches while the response, which begins with `bytes`, stays within `bytes_max`. The first scan and the first
-    /// match ignore the limits, so that every request makes progress.
+    /// Collects matches while the response, which begins with `bytes`, stays within `bytes_max`. The first
+    /// scan and the first match ignore the limits, so that every request makes progress.
     #[crate::boxed]
     async fn page(&mut self, mut bytes: usize, bytes_max: usize) -> Result<Vec<TimHistoryItem>, Error> {
         let mut page = Vec::new();
@@ -205,7 +206,8 @@ impl Scanner<'_> {
                         if self.budget.is_spent() || bytes > bytes_max {
                             break;
                         }
-                        // Pausing for as long as the last slice took leaves half of a core and of a connection to others.
+                        // Pausing for as long as the last slice took leaves half of a core and of a
+                        // connection to others.
                         tokio::time::sleep_until(self.budget.deadline.min(Instant::now() + pause)).await;
                     }
                     let began = Instant::now();

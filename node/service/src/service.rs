@@ -29,7 +29,8 @@ use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
 use tim_proto::peer::v1::ceilings_server::CeilingsServer;
 
-/// The entry point for adapters. A feature with state is a field. Stateless operations that combine features are methods.
+/// The entry point for adapters. A feature with state is a field. Stateless operations that combine features
+/// are methods.
 #[derive(Debug)]
 pub struct Service {
     pub runtime: Arc<Runtime>,

@@ -1,7 +1,7 @@
 //! Messages that grow piece by piece. The rules are in [`tim_core::streamed`].
 //!
-//! An adapter holds a [`Writer`], whose pieces are relayed without any I/O or task switch. One task per stream runs its timers,
-//! rechecks its audience, and stores the message at the end.
+//! An adapter holds a [`Writer`], whose pieces are relayed without any I/O or task switch. One task per
+//! stream runs its timers, rechecks its audience, and stores the message at the end.
 
 mod audience;
 pub mod input;
@@ -194,7 +194,8 @@ impl Streams {
 }
 
 impl Writer {
-    /// Adds `text` after the first `offset` bytes, and relays it. Repeating a failed call gives the same error.
+    /// Adds `text` after the first `offset` bytes, and relays it. Repeating a failed call gives the same
+    /// error.
     pub fn append(&self, offset: usize, text: &str) -> Result<(), Error> {
         let result = self
             .shared
@@ -202,7 +203,8 @@ impl Writer {
         result.map_err(|rejection| self.shared.error(rejection))
     }
 
-    /// Ends the message as complete, if its text has the expected `length`. [`Self::outcome`] returns whether it was stored.
+    /// Ends the message as complete, if its text has the expected `length`. [`Self::outcome`] returns whether
+    /// it was stored.
     pub fn finish(&self, length: Option<usize>) -> Result<(), Error> {
         let result = self.shared.update(|stream, _, _| stream.finish(length));
         result.map_err(|rejection| self.shared.error(rejection))
@@ -213,7 +215,8 @@ impl Writer {
         self.shared.update(|stream, _, _| stream.end(Ending::Aborted));
     }
 
-    /// The first call returns a channel that gets the event `stopped` if a reader stops the stream. It closes at any other end.
+    /// The first call returns a channel that gets the event `stopped` if a reader stops the stream. It closes
+    /// at any other end.
     pub fn take_stop_event(&mut self) -> Option<oneshot::Receiver<TimEvent>> {
         self.stopped.take()
     }
@@ -223,8 +226,8 @@ impl Writer {
             .update(|stream, _, _| stream.ending() == Some(Ending::Stopped))
     }
 
-    /// Waits until the stream has ended for any reason, and succeeds if [`Self::finish`] or [`Self::abort`] has stored the
-    /// message. It is cancel-safe, but must not be called again after it has returned.
+    /// Waits until the stream has ended for any reason, and succeeds if [`Self::finish`] or [`Self::abort`]
+    /// has stored the message. It is cancel-safe, but must not be called again after it has returned.
     pub async fn outcome(&mut self) -> Result<Mid, Error> {
         let outcome = (&mut self.outcome).await;
         outcome.unwrap_or_else(|_| Err(Error::overloaded("the node is shutting down")))
@@ -234,7 +237,8 @@ impl Writer {
         self.shared.update(|stream, _, _| stream.ending().is_some())
     }
 
-    /// Counts a request against `pieces_per_second`. Returns false if the adapter's general rate limit must apply instead.
+    /// Counts a request against `pieces_per_second`. Returns false if the adapter's general rate limit must
+    /// apply instead.
     pub fn take_turn(&mut self) -> bool {
         self.rate
             .is_none_or(|rate| self.meter.take(&rate, clock::now()).is_ok())

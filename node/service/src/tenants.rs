@@ -1,4 +1,5 @@
-//! The settings and limits of tenants, and the relations that cross them. `AccessControl` enforces their boundary.
+//! The settings and limits of tenants, and the relations that cross them. `AccessControl` enforces their
+//! boundary.
 
 mod crossings;
 pub(crate) mod limits;

@@ -1,4 +1,5 @@
-//! Translates between the service and tim's structs and error numbers, which the client protocol and both tim admin APIs share.
+//! Translates between the service and tim's structs and error numbers, which the client protocol and both tim
+//! admin APIs share.
 
 mod errors;
 mod messages;

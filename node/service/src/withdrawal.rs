@@ -1,8 +1,8 @@
 //! Ends an invitation with its inviter's permission to invite.
 //!
-//! Whatever ends the permission also withdraws the invitations, as if their invitees had declined. That takes further commits,
-//! which a crash can lose, and misses an invitation that is concurrent in another data centre. So every use of an invitation
-//! checks it again first, with [`withdraw_if_ended`].
+//! Whatever ends the permission also withdraws the invitations, as if their invitees had declined. That takes
+//! further commits, which a crash can lose, and misses an invitation that is concurrent in another data
+//! centre. So every use of an invitation checks it again first, with [`withdraw_if_ended`].
 
 use crate::draft::Draft;
 use crate::principal::Principal;
@@ -35,7 +35,8 @@ fn has_invitations(runtime: &Runtime) -> bool {
     runtime.config.rooms.invitations_need_consent
 }
 
-/// Withdraws the invitation in an account's row, if it has one that is no longer valid. Returns whether it had.
+/// Withdraws the invitation in an account's row, if it has one that is no longer valid. Returns whether it
+/// had.
 #[crate::boxed]
 pub(crate) async fn withdraw_if_ended(
     runtime: &Runtime,

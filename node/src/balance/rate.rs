@@ -7,8 +7,8 @@ use tim_core::repartition::{ASSUMED_ROWS_PER_SECOND, Phase};
 const TIMED_ROWS_MIN: u64 = 100_000;
 /// The median of this many repartitions ignores one that was paused.
 const TIMED_COUNT: usize = 3;
-/// The cleanup's duration relative to that of the earlier phases. It is not timed, because it waits for standbys and for
-/// the rollback window.
+/// The cleanup's duration relative to that of the earlier phases. It is not timed, because it waits for
+/// standbys and for the rollback window.
 const CLEANUP_PERCENT: u64 = 20;
 
 /// Returns the median speed of the latest repartitions that ran freely.

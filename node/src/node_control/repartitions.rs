@@ -119,7 +119,8 @@ fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
     })
 }
 
-/// Returns a repartition with its current measurements. The caller must not hold a borrow of the control group's view.
+/// Returns a repartition with its current measurements. The caller must not hold a borrow of the control
+/// group's view.
 fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
     let status = Status::of(&node.control, &node.repartition, held);
     let progress = &held.progress;

@@ -36,7 +36,8 @@ pub(super) enum Update {
 
 type Updates = mpsc::Sender<(NodeName, Update)>;
 
-/// How long a stream has been closed. A stall of this process does not count, because nothing could reconnect then.
+/// How long a stream has been closed. A stall of this process does not count, because nothing could reconnect
+/// then.
 #[derive(Default)]
 struct Downtime {
     total: Duration,

@@ -1,4 +1,5 @@
-//! Reports this node's load, and closes some of its sessions as a drain does. Unlike a drain, it never forces one.
+//! Reports this node's load, and closes some of its sessions as a drain does. Unlike a drain, it never forces
+//! one.
 
 use futures::future::join_all;
 use parking_lot::Mutex;

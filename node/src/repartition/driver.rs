@@ -91,8 +91,9 @@ pub(crate) async fn drive(driver: Driver) {
     }
 }
 
-/// A leader whose quorum is late keeps its term. If its coordinator stopped each time, an overloaded cluster would repeat the same
-/// steps for ever. Continuing is safe: each new phase needs the quorum, and the fences refuse this term once they have seen a later one.
+/// A leader whose quorum is late keeps its term. If its coordinator stopped each time, an overloaded cluster
+/// would repeat the same steps for ever. Continuing is safe: each new phase needs the quorum, and the fences
+/// refuse this term once they have seen a later one.
 fn is_deposed(group: &ControlStatus, term: Term) -> bool {
     group.term != term || group.failed.is_some() || (group.leader.is_some() && !group.is_leader)
 }
@@ -104,7 +105,8 @@ async fn until_leadership_lapses(mut status: watch::Receiver<Arc<ControlStatus>>
 }
 
 impl Driver {
-    /// Runs one repartition until it ends or this node loses the leadership. Returning aborts the running step.
+    /// Runs one repartition until it ends or this node loses the leadership. Returning aborts the running
+    /// step.
     #[tim_macros::boxed]
     async fn coordinate(&self, term: Term, mut known: Repartition) {
         let operation = known.progress.plan.operation.clone();
@@ -214,7 +216,8 @@ impl Driver {
                 );
                 Event::Persisted
             }
-            // This coordinator's state is stale: another one has written, or a rollback was requested in time.
+            // This coordinator's state is stale: another one has written, or a rollback was requested in
+            // time.
             Err(ProposeError::Refused(_)) => Event::Deposed,
             Err(error) => {
                 tracing::debug!(%error, "progress is not kept yet");

@@ -3,10 +3,11 @@
 use std::path::Path;
 use tim_core::repartition::{Done, Event, Phase};
 
-/// Never returns if `event` completes some work and the directory in `TIM_TEST_FAIL_POINTS` has a file named after
-/// `phase`. Between moving the source and opening the target, the name ends in ` moved`.
+/// Never returns if `event` completes some work and the directory in `TIM_TEST_FAIL_POINTS` has a file named
+/// after `phase`. Between moving the source and opening the target, the name ends in ` moved`.
 ///
-/// The file is renamed to this process's id, so that it triggers once and the test knows which process to kill.
+/// The file is renamed to this process's id, so that it triggers once and the test knows which process to
+/// kill.
 pub(super) async fn hold(phase: &Phase, event: &Event) {
     let Some(directory) = std::env::var_os("TIM_TEST_FAIL_POINTS") else {
         return;

@@ -1,7 +1,7 @@
 //! What the coordinator measures between two phase changes.
 //!
-//! It replicates the measurements as a control group setting, so that every node can report them. Unlike a progress
-//! report, a setting that arrives late cannot move a repartition back to an earlier phase.
+//! It replicates the measurements as a control group setting, so that every node can report them. Unlike a
+//! progress report, a setting that arrives late cannot move a repartition back to an earlier phase.
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -107,7 +107,8 @@ impl Recorder {
     }
 }
 
-/// The rate at which a number changes, sampled when steps complete so that the waits of a throttle do not make it oscillate.
+/// The rate at which a number changes, sampled when steps complete so that the waits of a throttle do not
+/// make it oscillate.
 #[derive(Debug, Default)]
 pub(super) struct Rate {
     samples: VecDeque<(Instant, u64)>,

@@ -1,7 +1,8 @@
-//! Repartitions. The leader of the control group drives them, and any node accepts requests and reports progress.
+//! Repartitions. The leader of the control group drives them, and any node accepts requests and reports
+//! progress.
 //!
-//! The coordinator state machine (`tim_core::repartition`) chooses the next step, and `repartition::run_step` runs it. The
-//! control group stores the progress, so that the next leader can continue.
+//! The coordinator state machine (`tim_core::repartition`) chooses the next step, and `repartition::run_step`
+//! runs it. The control group stores the progress, so that the next leader can continue.
 
 mod driver;
 mod fail_point;

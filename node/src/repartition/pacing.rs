@@ -9,8 +9,8 @@ use tim_store::{Store, Throttle};
 /// Drains that take this long after a turn of scanning need about a third of the time.
 const LONG_DRAINS: Duration = Duration::from_secs(1);
 
-/// The duration of the latest consecutive drains. If they are long, a scan's pause adds rows to drain and verify about as fast
-/// as the scan passes them, so the repartition might never end.
+/// The duration of the latest consecutive drains. If they are long, a scan's pause adds rows to drain and
+/// verify about as fast as the scan passes them, so the repartition might never end.
 #[derive(Debug, Default)]
 pub(super) struct DrainTime {
     total: Duration,

@@ -1,4 +1,5 @@
-//! Checks before a repartition is accepted: all nodes run one version, and it can move what the databases hold.
+//! Checks before a repartition is accepted: all nodes run one version, and it can move what the databases
+//! hold.
 
 use futures::future::join_all;
 use std::time::Duration;

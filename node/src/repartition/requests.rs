@@ -1,4 +1,5 @@
-//! Requests to estimate, start, update and cancel a repartition. Any node takes them and passes them to the leader.
+//! Requests to estimate, start, update and cancel a repartition. Any node takes them and passes them to the
+//! leader.
 
 use super::measurements::Measurements;
 use super::planning::Request;
@@ -16,8 +17,8 @@ use tim_store::Database;
 use tim_store::repartition::{self, Standbys};
 use tokio::time::{Instant, timeout};
 
-/// How long a request waits for a just-started node's partition map, or for a newly configured database. Shorter than
-/// the callers' timeout.
+/// How long a request waits for a just-started node's partition map, or for a newly configured database.
+/// Shorter than the callers' timeout.
 const START_WAIT: Duration = Duration::from_secs(4);
 /// Poll interval during that wait.
 const START_LOOK: Duration = Duration::from_millis(100);
@@ -36,14 +37,15 @@ enum Refusal {
 
 /// A repartition that has not been started.
 pub(crate) struct Estimate {
-    /// The repartition as it would start, with the estimated rows. For a database that does not exist yet, the plan's
-    /// target is a placeholder.
+    /// The repartition as it would start, with the estimated rows. For a database that does not exist yet,
+    /// the plan's target is a placeholder.
     pub(crate) repartition: Repartition,
     /// Duration of the copy.
     pub(crate) seconds: u64,
     /// Why it could not start now.
     pub(crate) obstacle: Option<Report>,
-    /// Whether the target may have standbys whose position is hidden, so that the cleanup cannot wait for them.
+    /// Whether the target may have standbys whose position is hidden, so that the cleanup cannot wait for
+    /// them.
     pub(crate) standbys_unknown: bool,
 }
 
@@ -59,7 +61,8 @@ pub(crate) async fn start(runtime: &Runtime, control: &ControlGroup, request: Re
         if let Some(held) = view.state.repartitions.get(&request.id) {
             return request.check_repeated(&held.progress.plan);
         }
-        // The map and the target's contents are about to change, so other checks could refuse a valid request.
+        // The map and the target's contents are about to change, so other checks could refuse a valid
+        // request.
         if let Some(running) = view.state.running() {
             return Err(refusal(&Refused::Running(
                 running.progress.plan.operation.clone(),
@@ -78,7 +81,8 @@ pub(crate) async fn start(runtime: &Runtime, control: &ControlGroup, request: Re
     Ok(())
 }
 
-/// Validates a request and counts the rows that it would copy. An empty target is a database that does not exist yet.
+/// Validates a request and counts the rows that it would copy. An empty target is a database that does not
+/// exist yet.
 pub(crate) async fn estimate(
     runtime: &Runtime,
     control: &ControlGroup,
@@ -208,8 +212,8 @@ fn check_level(runtime: &Runtime, command: &Command) -> Result<(), Report> {
     }
 }
 
-/// Returns the target database if it is open on this node. An undeclared name may be misspelt, or its configuration may
-/// not have arrived yet, so the wait for it must be bounded.
+/// Returns the target database if it is open on this node. An undeclared name may be misspelt, or its
+/// configuration may not have arrived yet, so the wait for it must be bounded.
 fn open(runtime: &Runtime, target: &DatabaseName) -> Result<Database, Refusal> {
     let declared = runtime.databases.declared();
     if !declared.contains(target) {
@@ -268,7 +272,8 @@ pub(crate) async fn update(
         operation: operation.clone(),
         settings,
     };
-    // Above this level even unchanged settings are proposed, because this node may not have applied the last update yet.
+    // Above this level even unchanged settings are proposed, because this node may not have applied the last
+    // update yet.
     if let Err(report) = check_level(runtime, &command) {
         return if settings == Settings::default() && settings == held {
             Ok(())

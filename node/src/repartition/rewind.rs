@@ -1,5 +1,5 @@
-//! The leader's work after a rewind. It ends the running repartition if the rewind involves it, and publishes the map of the fences.
-//! Once the rewind is confirmed or undone, it deletes the rows that no fence serves.
+//! The leader's work after a rewind. It ends the running repartition if the rewind involves it, and publishes
+//! the map of the fences. Once the rewind is confirmed or undone, it deletes the rows that no fence serves.
 
 use super::Driver;
 use super::standbys::StandbyWait;
@@ -146,7 +146,8 @@ impl Driver {
     ) -> Result<(), Unfinished> {
         let store = self.databases.store();
         if let Some(running) = running {
-            // Its coordinator may have marked them again. One that is down and serves nothing aborts it when it gets the epoch.
+            // Its coordinator may have marked them again. One that is down and serves nothing aborts it when
+            // it gets the epoch.
             let plan = &running.progress.plan;
             let map = self.databases.map();
             for name in [&plan.source, &plan.target] {
@@ -306,7 +307,8 @@ mod tests {
         };
         let undoing = Phase::Undoing(Ending::Canceled);
         let returning = Phase::RollingBack(Rollback::CuttingOver);
-        // The phase, whether a rollback is requested, and the outcomes if the source or the target has the range.
+        // The phase, whether a rollback is requested, and the outcomes if the source or the target has the
+        // range.
         for (phase, rollback, at_source, at_target) in [
             (Phase::Copying, false, failed("d0"), Phase::Completed),
             (Phase::CuttingOver, false, failed("d0"), Phase::Completed),

@@ -1,4 +1,5 @@
-//! Waits until a database's standbys have what it holds now. Until then, a failover could lose a range whose source has been cleaned.
+//! Waits until a database's standbys have what it holds now. Until then, a failover could lose a range whose
+//! source has been cleaned.
 
 use std::time::Duration;
 use tim_catalogue::repartition::AWAITING_STANDBYS;
@@ -25,7 +26,8 @@ pub(super) struct StandbyWait {
 }
 
 impl StandbyWait {
-    /// Returns `None` once the wait is over, and otherwise its reason after a short delay. The database must serve `slot`.
+    /// Returns `None` once the wait is over, and otherwise its reason after a short delay. The database must
+    /// serve `slot`.
     pub(super) async fn poll(
         &mut self,
         database: &Database,

@@ -63,7 +63,8 @@ impl Status {
         Some(Self::of(control, recorder, view.state.running()?))
     }
 
-    /// Returns the status of `held`. On a node other than the coordinator, measurements are up to a second old.
+    /// Returns the status of `held`. On a node other than the coordinator, measurements are up to a second
+    /// old.
     pub(crate) fn of(control: &ControlGroup, recorder: &Recorder, held: &Repartition) -> Self {
         let group = Arc::clone(&control.status().borrow());
         let own = Some(recorder.get()).filter(|own| group.is_leader && own.term == group.term);
@@ -90,7 +91,8 @@ impl Status {
         let is_copying =
             progress.phase == Phase::Copying && is_current && !held.is_paused() && failure.is_none();
         let limit = held.settings.rows_per_second;
-        // A throttle waits after each chunk. The measurements have the last chunk's rows, but not yet its wait.
+        // A throttle waits after each chunk. The measurements have the last chunk's rows, but not yet its
+        // wait.
         let (rate, rows_awaited) = match limit {
             0 => (measured.rows_per_second, 0),
             _ => (measured.rows_per_second.min(limit), measured.chunk_rows),

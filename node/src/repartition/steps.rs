@@ -16,7 +16,8 @@ use tim_store::repartition::{self, step_result};
 use tim_telemetry::{Counter, counter, names};
 use tokio::time::Instant;
 
-/// Time limit of a step. It doubles with each consecutive timeout, so that a slow database still makes progress.
+/// Time limit of a step. It doubles with each consecutive timeout, so that a slow database still makes
+/// progress.
 const STEP_TIMEOUT: Backoff = Backoff::from_millis(10_000, 2_560_000);
 /// The copy begins without an estimate that takes longer.
 const ESTIMATE_TIMEOUT: Duration = Duration::from_secs(5);

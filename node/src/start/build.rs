@@ -51,7 +51,8 @@ use tokio::time::Instant;
 /// Wait before retrying a prerequisite that is missing at startup.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 
-/// The configuration within the system's limits, and what the admin port shares with the node before that is built.
+/// The configuration within the system's limits, and what the admin port shares with the node before that is
+/// built.
 pub(super) struct Basis {
     pub(super) config: NodeConfig,
     /// Of the configuration as it was loaded, so that it does not depend on the machine.
@@ -294,8 +295,8 @@ fn backups(runtime: &Runtime, service: &Service) -> tim_backup::Jobs {
     )
 }
 
-/// Gives the handshaker this node's boot generation, which distinguishes this run from earlier ones. Returns the
-/// members.
+/// Gives the handshaker this node's boot generation, which distinguishes this run from earlier ones. Returns
+/// the members.
 fn own_generation(
     handshaker: &Handshaker,
     members: watch::Receiver<Arc<Members>>,

@@ -92,7 +92,8 @@ pub fn telemetry_settings(config: &NodeConfig) -> Settings {
     }
 }
 
-/// Extends each directive for a module of `tim_node` to the node's other crates, so that `tim_node::accounts=debug` finds its module.
+/// Extends each directive for a module of `tim_node` to the node's other crates, so that
+/// `tim_node::accounts=debug` finds its module.
 fn log_filter(filter: &str) -> String {
     let mut extended = filter.to_owned();
     for directive in filter

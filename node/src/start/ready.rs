@@ -15,12 +15,12 @@ use tim_node_runtime::health::{Component, Effect};
 /// A node without a partition map starts with the databases that are open after this time.
 const PARTIAL_AFTER: Duration = Duration::from_secs(4);
 
-/// Opens the databases, reads or creates the partition map, and joins the cluster. Returns when this node is in its own
-/// view.
+/// Opens the databases, reads or creates the partition map, and joins the cluster. Returns when this node is
+/// in its own view.
 ///
 /// # Errors
-/// The databases belong to a data centre that this node is not configured as, or hold an account that prevents
-/// federation.
+/// The databases belong to a data centre that this node is not configured as, or hold an account that
+/// prevents federation.
 pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     crate::rewind::expect(&node.databases, &node.control.view().borrow().state);
     node.databases.consult(
@@ -60,8 +60,8 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     Ok(())
 }
 
-/// Waits until every database is open or has failed again. Requests are refused while it is being checked, and an earlier
-/// failure may be from before its server started.
+/// Waits until every database is open or has failed again. Requests are refused while it is being checked,
+/// and an earlier failure may be from before its server started.
 async fn until_checked(node: &Layers) {
     let databases = &node.databases;
     let mut opened = node.databases.opened();
@@ -85,8 +85,8 @@ fn say(node: &Layers, what: &str) {
     );
 }
 
-/// Reads the partition map from the fences of all databases or, after [`PARTIAL_AFTER`], of the open ones. A new
-/// cluster waits for all of them.
+/// Reads the partition map from the fences of all databases or, after [`PARTIAL_AFTER`], of the open ones. A
+/// new cluster waits for all of them.
 async fn map_of_fences(node: &Layers) -> Arc<PartitionMap> {
     let mut opened = node.databases.opened();
     let begun = tokio::time::Instant::now();

@@ -39,8 +39,8 @@ struct Database {
 }
 
 impl Rewind {
-    /// Returns `None` if there has been none, and until a database is open: the control group knows only the epoch, so a
-    /// starting node would report an old repair as pending.
+    /// Returns `None` if there has been none, and until a database is open: the control group knows only the
+    /// epoch, so a starting node would report an old repair as pending.
     pub(crate) fn of(runtime: &Runtime) -> Option<Self> {
         let databases = &runtime.databases;
         let grace_days = runtime.config.storage.rewind_grace_days;

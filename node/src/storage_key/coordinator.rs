@@ -1,6 +1,7 @@
 //! Drives a rotation while this node leads the control group.
 //!
-//! All progress is in the databases, and their fences keep it safe. Waiting for the peers only spares them an outage.
+//! All progress is in the databases, and their fences keep it safe. Waiting for the peers only spares them an
+//! outage.
 
 use super::{Rotation, states};
 use futures::future::join_all;
@@ -34,7 +35,8 @@ pub(crate) struct Coordinator {
     pub(crate) control: watch::Receiver<Arc<ControlStatus>>,
 }
 
-/// Brings each database to a generation. Its position commits together with each batch, so the runner stores none.
+/// Brings each database to a generation. Its position commits together with each batch, so the runner stores
+/// none.
 struct Reencryption {
     coordinator: Coordinator,
     generation: AtomicU32,

@@ -31,7 +31,8 @@ pub(crate) fn load(path: &Outbound, retired: u32) -> Result<StorageKeys, Report>
     keys.map_err(|error| unreadable(path, error))
 }
 
-/// Loads appended keys until the process ends. An unusable file is reported, and the loaded keys stay in effect.
+/// Loads appended keys until the process ends. An unusable file is reported, and the loaded keys stay in
+/// effect.
 #[tim_macros::boxed]
 pub(crate) async fn follow(runtime: &Runtime, rotation: &Rotation) {
     let trust = &runtime.config.trust;

@@ -1,8 +1,8 @@
 //! Partition databases: schema, fences, encrypted rows and the steps of a repartition.
 //!
-//! A [`Store`] holds the cluster's databases by name. Every operation on a slot carries the epoch that the caller
-//! expects its range to have. The range's fence, a row in the database, refuses the operation if the epoch differs.
-//! [`Database`] describes the errors that all operations share.
+//! A [`Store`] holds the cluster's databases by name. Every operation on a slot carries the epoch that the
+//! caller expects its range to have. The range's fence, a row in the database, refuses the operation if the
+//! epoch differs. [`Database`] describes the errors that all operations share.
 //!
 //! A feature is a module of functions, which take the store, a database or a transaction first:
 //!

@@ -1,5 +1,5 @@
-//! Reads and writes that span several tables, such as the group commit, a page of history or the erasure of an
-//! account.
+//! Reads and writes that span several tables, such as the group commit, a page of history or the erasure of
+//! an account.
 
 pub mod account;
 pub mod append;

@@ -1,7 +1,7 @@
 //! The base of the store: connections, statements, transactions, fences and encryption.
 //!
-//! Nothing here imports a module outside `sql`, and only this layer defines methods of `Store`, `Database` and
-//! `Transaction`. Repository tests check both rules.
+//! Nothing here imports a module outside `sql`, and only this layer defines methods of `Store`, `Database`
+//! and `Transaction`. Repository tests check both rules.
 
 pub(crate) mod admit;
 pub(crate) mod announce;

@@ -1,7 +1,8 @@
-//! The owners of the tables that move with their slots. Each module encodes, reads and writes one kind of row.
+//! The owners of the tables that move with their slots. Each module encodes, reads and writes one kind of
+//! row.
 //!
-//! A module may call another one here, as a report queues its webhook event. If the two would need each other,
-//! the function that joins them belongs in `operations`.
+//! A module may call another one here, as a report queues its webhook event. If the two would need each
+//! other, the function that joins them belongs in `operations`.
 
 pub mod account_index;
 pub mod account_row;

@@ -1,7 +1,8 @@
 //! Runs the Playwright tests in `e2e/browser`, and starts a cluster for each of them.
 //!
-//! A test connects to a control port and exchanges lines of JSON: first [`Options`], then any number of [`Request`]s.
-//! Its cluster stops when the connection closes. The other side is `e2e/browser/support/cluster.ts`.
+//! A test connects to a control port and exchanges lines of JSON: first [`Options`], then any number of
+//! [`Request`]s. Its cluster stops when the connection closes. The other side is
+//! `e2e/browser/support/cluster.ts`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 

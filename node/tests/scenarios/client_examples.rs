@@ -1,5 +1,6 @@
-//! Runs the documented example clients against three nodes, one of which is killed: acknowledged messages arrive once
-//! and in order. The examples also accept large messages, and stop reconnecting after a refused login.
+//! Runs the documented example clients against three nodes, one of which is killed: acknowledged messages
+//! arrive once and in order. The examples also accept large messages, and stop reconnecting after a refused
+//! login.
 //!
 //! The tests are ignored by default, because the examples need Node, Python and Go.
 
@@ -29,7 +30,8 @@ const MESSAGES: usize = 300;
 /// The node is killed after this many messages.
 const KILL_AT: usize = 100;
 
-/// A running example. It has its own process group, because `go run` and `cargo run` start the binary as a child.
+/// A running example. It has its own process group, because `go run` and `cargo run` start the binary as a
+/// child.
 struct Example {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -243,7 +245,8 @@ async fn rust() {
     .await;
 }
 
-/// Creates a bot with a webhook and runs a Python example as it. Returns the example, the bot's ID and the webhook's port.
+/// Creates a bot with a webhook and runs a Python example as it. Returns the example, the bot's ID and the
+/// webhook's port.
 async fn start_bot(it: &Administered, file: &str, model_url: &str) -> (Example, String, u16) {
     let port = tim_test_support::free_port().unwrap();
     let body = json!({"name": "helper", "webhookUrl": format!("http://127.0.0.1:{port}/")});

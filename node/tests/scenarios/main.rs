@@ -1,4 +1,5 @@
-//! What users, administrators and operators do with real nodes. One binary, because the shared support takes long to build.
+//! What users, administrators and operators do with real nodes. One binary, because the shared support takes
+//! long to build.
 //!
 //! ```text
 //! cargo test --test scenarios conversations::rooms    # filter by name
@@ -21,8 +22,8 @@ macro_rules! on_one_node_and_on_three {
     };
 }
 
-/// Makes two tests out of each asynchronous function: `embedded` in process, and `$name` on processes with Redis as the
-/// presence store. `test(3)` passes a number of nodes, and makes only the second.
+/// Makes two tests out of each asynchronous function: `embedded` in process, and `$name` on processes with
+/// Redis as the presence store. `test(3)` passes a number of nodes, and makes only the second.
 macro_rules! on_redis {
     (@embedded $(#[$attribute:meta])* $test:ident) => {
         #[tim_macros::scenario]

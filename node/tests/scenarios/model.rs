@@ -1,7 +1,8 @@
-//! Checks real nodes against a reference model of permissions, visibility and derived state, with generated histories.
+//! Checks real nodes against a reference model of permissions, visibility and derived state, with generated
+//! histories.
 //!
-//! [`rules`], [`state`] and [`signals`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of a test, and
-//! `TIM_TEST_MODEL_SHRINK_RUNS` limits the runs that shrink a failure.
+//! [`rules`], [`state`] and [`signals`] are the model. `TIM_TEST_MODEL_SEEDS=FROM..TO` replaces the seeds of
+//! a test, and `TIM_TEST_MODEL_SHRINK_RUNS` limits the runs that shrink a failure.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -175,7 +176,8 @@ async fn federated_clusters_converge() {
     check_seeds(Mode::Federation, seeds_or(&[0, 1])).await;
 }
 
-/// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in every slice of the run.
+/// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in
+/// every slice of the run.
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_ten_thousand_histories() {

@@ -13,7 +13,8 @@ use tokio::time::Instant;
 async fn time_waits_for_a_working_thread() {
     assert!(virtual_time::enter());
     let (sender, result) = tokio::sync::oneshot::channel();
-    // Work advances the clock by a fifth of its CPU time. A clock that ignored the thread would advance 100 times faster.
+    // Work advances the clock by a fifth of its CPU time. A clock that ignored the thread would advance 100
+    // times faster.
     std::thread::spawn(move || {
         let cpu_time = || {
             let usage = getrusage(UsageWho::RUSAGE_THREAD).unwrap();

@@ -232,7 +232,8 @@ async fn unknown_fields(stage: &Stage) {
         Encoding::Thrift => {
             let id = bob.id.as_bytes();
             let length = u8::try_from(id.len()).unwrap();
-            // msType, odType, toTid and dataString; then the flag field 11 as a string, and the unknown field 30.
+            // msType, odType, toTid and dataString; then the flag field 11 as a string, and the unknown
+            // field 30.
             let head = [0x13, 2, 0x13, 1, 0x5C, 0x18, length];
             let tail = b"\x00\x38\x02hi\x18\x01x\x08\x3C\x03new\x00";
             [&head[..], id, tail].concat()

@@ -28,7 +28,8 @@ pub struct Statement {
     pub check: for<'a> fn(&'a Stage) -> LocalBoxFuture<'a, ()>,
 }
 
-/// Defines `STATEMENTS` from a topic and rows of statement and check function, optionally followed by `[waits]`.
+/// Defines `STATEMENTS` from a topic and rows of statement and check function, optionally followed by
+/// `[waits]`.
 macro_rules! statements {
     ($topic:literal: $($says:literal => $check:ident $([$flag:ident])?),+ $(,)?) => {
         pub(super) const STATEMENTS: &[super::Statement] = &[$(super::Statement {

@@ -62,7 +62,8 @@ async fn applying(stage: &Stage) {
     assert_eq!(passed.from_node(), Some(&*bob.id));
     assert_eq!(passed.room_tid.unwrap().node, room);
     carol.says_in(&room, "thank you").await;
-    // A room's entries arrive in order, so this shows that an ordinary member gets no notice of an application.
+    // A room's entries arrive in order, so this shows that an ordinary member gets no notice of an
+    // application.
     for member in [&mut dave, &mut alice, &mut bob] {
         assert_eq!(member.text().await, "thank you");
     }

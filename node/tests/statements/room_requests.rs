@@ -30,7 +30,8 @@ pub(super) async fn done(person: &mut Person, rtype: i32, room: &str, account: O
     assert_eq!((ack.n.as_deref(), ack.n2.as_deref()), (Some(room), account));
 }
 
-/// Sends a room request that must fail, and returns the error code. The first ack names the operation and the room.
+/// Sends a room request that must fail, and returns the error code. The first ack names the operation and the
+/// room.
 pub(super) async fn refused(person: &mut Person, rtype: i32, room: &str, account: Option<&str>) -> i32 {
     asks(person, rtype, room, account).await;
     let ack = person.ack(Command::Business).await;

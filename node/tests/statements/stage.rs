@@ -40,8 +40,8 @@ pub struct Running {
 }
 
 impl Deployment {
-    /// Returns one node and three on every engine, three on SQLite with Redis as the presence store, and one federated
-    /// node.
+    /// Returns one node and three on every engine, three on SQLite with Redis as the presence store, and one
+    /// federated node.
     pub fn all() -> impl Iterator<Item = Self> {
         let kinds = [
             ("sqlite-1", None, 1),
@@ -72,8 +72,8 @@ impl Deployment {
             } else if self.title.starts_with("federated") {
                 cluster = cluster.federated();
             }
-            // The long offline grace keeps nodes on a busy machine from pushing messages that a test is about to
-            // request.
+            // The long offline grace keeps nodes on a busy machine from pushing messages that a test is about
+            // to request.
             let sessions = format!(
                 "[limits]\nregistrations_per_address_per_minute = 0\n\
                  [sessions]\nper_account_max = {DEVICES_MAX}\nper_device_class_max = {DEVICES_MAX}\n\
@@ -159,8 +159,8 @@ impl Stage {
         raw
     }
 
-    /// Returns a virtual room without a push since the cluster started, so that no test waits for the whole idle
-    /// timeout.
+    /// Returns a virtual room without a push since the cluster started, so that no test waits for the whole
+    /// idle timeout.
     pub fn idle_room(&self) -> &str {
         &self.running.idle_room
     }
@@ -240,7 +240,8 @@ impl Stage {
         )
     }
 
-    /// Returns Alice on the near node and Bob on the far one. They are friends, and have no undelivered messages.
+    /// Returns Alice on the near node and Bob on the far one. They are friends, and have no undelivered
+    /// messages.
     pub async fn friends(&self) -> (Person, Person) {
         let (mut alice, mut bob) = self.non_friends().await;
         alice.befriend(&mut bob).await;
@@ -251,7 +252,8 @@ impl Stage {
         (alice, bob)
     }
 
-    /// Replaces a session once its confirmations are durable. Until then, its messages may be delivered again.
+    /// Replaces a session once its confirmations are durable. Until then, its messages may be delivered
+    /// again.
     async fn settled(&self, port: u16, who: &str, before: Raw) -> Raw {
         before.close().await;
         loop {

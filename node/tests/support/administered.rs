@@ -43,7 +43,8 @@ fn make_user(name: &str, password: &str) -> String {
 }
 
 impl TestCluster {
-    /// Calls the admin API with a token, and returns the status and the body. A null body is not sent. `node` wraps around.
+    /// Calls the admin API with a token, and returns the status and the body. A null body is not sent. `node`
+    /// wraps around.
     pub async fn admin_call(
         &self,
         node: usize,

@@ -1,6 +1,7 @@
 //! Several data centres of real nodes, with a TCP proxy on each link.
 //!
-//! Data centres are addressed by index: [`EAST`] is number 1, [`WEST`] number 2, and so on. `deployment[EAST]` is its [`TestCluster`].
+//! Data centres are addressed by index: [`EAST`] is number 1, [`WEST`] number 2, and so on.
+//! `deployment[EAST]` is its [`TestCluster`].
 
 pub(super) mod backup;
 
@@ -73,7 +74,8 @@ impl Deployment {
         self.adopt(TestCluster::prepare(nodes, &["d0"]).steady())
     }
 
-    /// As [`Self::add`], for a cluster of the caller's. Its running nodes get the section when they are restarted.
+    /// As [`Self::add`], for a cluster of the caller's. Its running nodes get the section when they are
+    /// restarted.
     pub fn adopt(&mut self, cluster: TestCluster) -> usize {
         let new = self.sites.len();
         self.sites.push(Site {
@@ -328,9 +330,11 @@ impl Deployment {
         super::eventually("the handover", async || (0..self.sites.len()).all(&has_settled)).await;
     }
 
-    /// Waits until all running data centres that are not retired see each other as `InSync` with nothing owed.
+    /// Waits until all running data centres that are not retired see each other as `InSync` with nothing
+    /// owed.
     ///
-    /// The backlog is sampled, so a write of the last moment may still be on its way. Wait for that write itself.
+    /// The backlog is sampled, so a write of the last moment may still be on its way. Wait for that write
+    /// itself.
     pub async fn in_sync(&self) {
         let is_live = |site: usize| !self.sites[site].retired && !self.running(site).is_empty();
         for &(site, peer) in self

@@ -1,6 +1,7 @@
 //! Several federated clusters of real nodes, with a proxy in front of each border.
 //!
-//! Clusters are addressed by index, and `net[ALPHA]` is a [`TestCluster`]. The directory's connections do not pass the proxies.
+//! Clusters are addressed by index, and `net[ALPHA]` is a [`TestCluster`]. The directory's connections do not
+//! pass the proxies.
 
 mod links;
 pub mod test_peer;
@@ -104,7 +105,8 @@ impl Federation {
         self.adopt(TestCluster::prepare(nodes, &["d0"]).steady())
     }
 
-    /// As [`Self::add`], for a cluster of the caller's. Its running nodes get the section when they are restarted.
+    /// As [`Self::add`], for a cluster of the caller's. Its running nodes get the section when they are
+    /// restarted.
     pub fn adopt(&mut self, cluster: TestCluster) -> usize {
         let site = self.sites.len();
         let seed = self.seed(site);
@@ -198,7 +200,8 @@ impl Federation {
         self[site].write_configs();
     }
 
-    /// Starts all nodes that are not running, and waits until every cluster has joined the directory through [`ALPHA`].
+    /// Starts all nodes that are not running, and waits until every cluster has joined the directory through
+    /// [`ALPHA`].
     pub async fn run_all(&mut self) {
         let count = self.sites.len();
         for site in 0..count {
@@ -329,7 +332,8 @@ impl Federation {
         route.traffic.lock().damaged = pattern.to_vec();
     }
 
-    /// Returns the decrypted HTTP/2 bytes of the links that `from` has opened to `to`: the requests, then the responses.
+    /// Returns the decrypted HTTP/2 bytes of the links that `from` has opened to `to`: the requests, then the
+    /// responses.
     pub fn traffic(&self, from: usize, to: usize) -> Vec<u8> {
         let route = self.links.between(self.id(from), self.id(to));
         route.traffic.lock().recorded.concat()
@@ -375,7 +379,8 @@ impl Federation {
 
     /// Waits until no running node reports a backlog.
     ///
-    /// The backlog is sampled, so a write of the last moment may still be on its way. Wait for that write itself.
+    /// The backlog is sampled, so a write of the last moment may still be on its way. Wait for that write
+    /// itself.
     pub async fn nothing_owed(&self) {
         for site in 0..self.sites.len() {
             for index in self.running(site) {

@@ -94,7 +94,8 @@ impl InProcess {
         self.thread.is_finished()
     }
 
-    /// Drops all of the node's tasks if it still runs, and waits until its files are closed. Returns whether it ended well.
+    /// Drops all of the node's tasks if it still runs, and waits until its files are closed. Returns whether
+    /// it ended well.
     pub(super) fn end(self) -> bool {
         drop(self.orders);
         let ended_well = self.thread.join().unwrap_or(false);

@@ -1,5 +1,5 @@
-//! Background load: pairs of clients that chat continuously, and the check that no message was lost, duplicated or
-//! reordered.
+//! Background load: pairs of clients that chat continuously, and the check that no message was lost,
+//! duplicated or reordered.
 
 use super::TestCluster;
 use super::raw::DOMAIN;
@@ -138,7 +138,8 @@ impl Pair {
         self.finish().await.len()
     }
 
-    /// As [`Pair::check`], and the history must hold exactly the messages that were sent. `number` is the pair's.
+    /// As [`Pair::check`], and the history must hold exactly the messages that were sent. `number` is the
+    /// pair's.
     pub async fn check_stored(self, cluster: &TestCluster, number: usize) {
         let receiver = self.accounts.1.clone();
         let sent = self.finish().await;

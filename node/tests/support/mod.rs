@@ -1,7 +1,8 @@
 //! Clusters of real nodes on loopback, with SQLite in a temporary directory.
 //!
-//! In a test with `#[tim_macros::scenario]`, the nodes run in the test's process on [`virtual_time`]. In any other
-//! test they are processes on real time, which a test needs if it starts a database server or another program.
+//! In a test with `#[tim_macros::scenario]`, the nodes run in the test's process on [`virtual_time`]. In any
+//! other test they are processes on real time, which a test needs if it starts a database server or another
+//! program.
 #![allow(
     dead_code,
     unreachable_pub,
@@ -124,8 +125,8 @@ pub struct TestCluster {
     pub listeners: String,
     pub client_tls: bool,
     pub admin_tls: bool,
-    /// The directory of the `tls.crt` and `tls.key` for the client and admin ports. With `None`, they use the node's
-    /// certificate.
+    /// The directory of the `tls.crt` and `tls.key` for the client and admin ports. With `None`, they use the
+    /// node's certificate.
     pub certificate: Option<PathBuf>,
     /// Lines of `[listeners.server_api]`. If empty, the section is left out.
     pub server_api: String,
@@ -256,9 +257,9 @@ impl TestCluster {
         Self::prepare(count, databases).run_for_many_devices().await
     }
 
-    /// Lengthens the failure detector's timeouts, for tests that kill or pause no node. A stall of the machine then
-    /// ejects no node, which would lose transient messages. Nodes on virtual time notice no stall, and keep the
-    /// defaults.
+    /// Lengthens the failure detector's timeouts, for tests that kill or pause no node. A stall of the
+    /// machine then ejects no node, which would lose transient messages. Nodes on virtual time notice no
+    /// stall, and keep the defaults.
     pub fn steady(mut self) -> Self {
         if self.network.is_none() {
             self.membership = STEADY;
@@ -333,7 +334,8 @@ impl TestCluster {
         self.run(index).await;
     }
 
-    /// Runs a subcommand of `tim-node` on `place`, with the first node's configuration. The error is its last line of output.
+    /// Runs a subcommand of `tim-node` on `place`, with the first node's configuration. The error is its last
+    /// line of output.
     pub fn subcommand(&self, arguments: &[&str], place: &Path) -> Result<(), String> {
         self.write_configs();
         let config = self.nodes[0].directory.join("node.toml");
@@ -351,8 +353,8 @@ impl TestCluster {
         }
     }
 
-    /// Starts one node's process with a private tmpfs of `mebibytes` MiB as its database directory. The mount ends with
-    /// the process.
+    /// Starts one node's process with a private tmpfs of `mebibytes` MiB as its database directory. The mount
+    /// ends with the process.
     pub fn spawn_on_small_disk(&mut self, index: usize, mebibytes: usize) {
         let data = self.directory.path().join("data");
         let script = format!(
@@ -601,7 +603,8 @@ log_filter = "info,tim_node=debug"
         self.nodes[index].client_port
     }
 
-    /// Polls a path of a node's admin port until `wanted` holds for the status and the body. Returns the body.
+    /// Polls a path of a node's admin port until `wanted` holds for the status and the body. Returns the
+    /// body.
     pub async fn until(
         &self,
         index: usize,
@@ -667,7 +670,8 @@ log_filter = "info,tim_node=debug"
         let ids = (self.register(0, one).await, self.register(0, other).await);
         let mut first = self.login(0, one).await;
         let mut second = self.login(0, other).await;
-        // A notice that a login's search finds is held back for seconds, in which a short retention can delete it.
+        // A notice that a login's search finds is held back for seconds, in which a short retention can
+        // delete it.
         first.offline().await;
         second.offline().await;
         person::befriend((&mut first, &ids.0), (&mut second, &ids.1)).await;

@@ -1,4 +1,5 @@
-//! The links between the nodes of a cluster that runs in process. A cut link drops datagrams and stalls connections.
+//! The links between the nodes of a cluster that runs in process. A cut link drops datagrams and stalls
+//! connections.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

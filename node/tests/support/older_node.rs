@@ -1,5 +1,5 @@
-//! A mock of an older node. It takes part in gossip and authenticates, but implements none of the calls that it
-//! receives.
+//! A mock of an older node. It takes part in gossip and authenticates, but implements none of the calls that
+//! it receives.
 
 use super::{CLUSTER, TestCluster, WAIT_TIMEOUT};
 use arc_swap::ArcSwap;

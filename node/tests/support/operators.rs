@@ -41,7 +41,8 @@ impl Operators {
         self.pool.rows(text, &[], 0).await.unwrap();
     }
 
-    /// Returns the `[accounts]` sections for this database. `statements` holds further keys of `[accounts.database]`.
+    /// Returns the `[accounts]` sections for this database. `statements` holds further keys of
+    /// `[accounts.database]`.
     pub fn configuration(&self, cluster: &TestCluster, statements: &str) -> String {
         let file = cluster.directory.path().join("users.dsn");
         std::fs::write(&file, &self.dsn).unwrap();

@@ -39,8 +39,8 @@ impl People {
         people
     }
 
-    /// Logs an account in, and returns its offline messages. Accounts are spread over the nodes in name order, and
-    /// every second one uses JSON.
+    /// Logs an account in, and returns its offline messages. Accounts are spread over the nodes in name
+    /// order, and every second one uses JSON.
     pub async fn log_in(&mut self, name: &'static str) -> Vec<TimMessage> {
         let place = self.ids.keys().position(|known| *known == name).unwrap();
         let node = place % self.cluster.nodes.len();

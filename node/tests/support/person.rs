@@ -16,7 +16,8 @@ pub const DIRECT_HISTORY: i32 = 1;
 /// `TimReq.rtype` of the history of a room.
 pub const ROOM_HISTORY: i32 = 2;
 
-/// An account with a session. It dereferences to its connection, which has every method that needs no account ID.
+/// An account with a session. It dereferences to its connection, which has every method that needs no account
+/// ID.
 #[derive(Debug)]
 pub struct Person {
     pub id: String,
@@ -389,8 +390,8 @@ pub fn code(ack: &TimAck) -> Option<i32> {
     ack.error.as_ref().map(|error| error.code.unwrap())
 }
 
-/// Returns the code of an error, which must have a text. The text of error 4104 must begin with a code for `tim
-/// explain`, and name the invalid field if there is one.
+/// Returns the code of an error, which must have a text. The text of error 4104 must begin with a code for
+/// `tim explain`, and name the invalid field if there is one.
 pub fn refusal(ack: &TimAck) -> i32 {
     const PARAMETERS: i32 = 4104;
     assert!(!ack.ok, "{ack:?}");

@@ -1,4 +1,5 @@
-//! An OpenID Connect provider on virtual time, and a client's side of a sign-on. The browser tests use real providers.
+//! An OpenID Connect provider on virtual time, and a client's side of a sign-on. The browser tests use real
+//! providers.
 //!
 //! It requires PKCE, rotates refresh tokens, and ends a session whose refresh token is used twice.
 
@@ -37,7 +38,8 @@ pub struct Records {
     pub without_group: BTreeSet<String>,
     /// The status of the token endpoint, whose body then claims that the grant is invalid.
     pub outage: Option<u16>,
-    /// Users whose refreshes fail as those of a deleted user do in Dex: with status 500, and without using up the token.
+    /// Users whose refreshes fail as those of a deleted user do in Dex: with status 500, and without using up
+    /// the token.
     pub failing: BTreeSet<String>,
     /// The path, status and body with which a firewall responds in place of the provider.
     pub firewall: Option<(&'static str, u16, &'static str)>,
@@ -309,7 +311,8 @@ impl Provider {
         )
     }
 
-    /// Returns the redirect for a browser with this cookie. It ignores `prompt`, as if the user had removed it.
+    /// Returns the redirect for a browser with this cookie. It ignores `prompt`, as if the user had removed
+    /// it.
     pub fn redirect(&self, begun: &Value, cookie: &Cookie) -> String {
         let asked = query(&text(begun, "url"));
         let mut records = self.records();

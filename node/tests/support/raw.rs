@@ -57,7 +57,8 @@ pub async fn register(port: u16, name: &str, password: &str) -> String {
     ack.n.unwrap()
 }
 
-/// Runs a future while these clients keep reading. A client that does not read misses the node's liveness pings.
+/// Runs a future while these clients keep reading. A client that does not read misses the node's liveness
+/// pings.
 pub async fn while_there<T>(clients: &mut [&mut Raw], something: impl Future<Output = T>) -> T {
     let stay = futures::future::join_all(clients.iter_mut().map(|client| client.stays()));
     let mut something = std::pin::pin!(something);
@@ -73,7 +74,8 @@ impl Raw {
     }
 
     pub async fn connect_at(port: u16, path: &str) -> Self {
-        // A delivery that is still looking for sessions would reach this one live, and not among its offline messages.
+        // A delivery that is still looking for sessions would reach this one live, and not among its offline
+        // messages.
         super::virtual_time::settle();
         let url = format!("ws://127.0.0.1:{port}{path}");
         let (socket, _) = tokio_tungstenite::connect_async_with_config(url, None, true)
@@ -82,7 +84,8 @@ impl Raw {
         Self::on(socket)
     }
 
-    /// Connects with a fixed, small receive buffer, so that the kernel accepts little that the test does not read.
+    /// Connects with a fixed, small receive buffer, so that the kernel accepts little that the test does not
+    /// read.
     pub async fn connect_with_small_window(port: u16) -> Self {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(4 << 10).unwrap();
@@ -100,7 +103,8 @@ impl Raw {
         let node = stream.peer_addr().unwrap();
         let client = stream.local_addr().unwrap();
         let addresses = format!(":{:04X} 0100007F:{:04X} ", node.port(), client.port());
-        // The node's end of the connection runs the zero-window probe timer, number 4, once nothing more can be sent.
+        // The node's end of the connection runs the zero-window probe timer, number 4, once nothing more can
+        // be sent.
         let is_stalled = |line: &str| {
             let timer = line.split_whitespace().nth(5);
             line.contains(&addresses) && timer.is_some_and(|timer| timer.starts_with("04:"))
@@ -180,8 +184,8 @@ impl Raw {
         ack
     }
 
-    /// Returns the ack of a login that was sent. A transient failure arrives as a close with code 1013, which is
-    /// converted to an ack.
+    /// Returns the ack of a login that was sent. A transient failure arrives as a close with code 1013, which
+    /// is converted to an ack.
     pub async fn login_answer(&mut self) -> TimAck {
         loop {
             let message = tokio::time::timeout(WAIT_TIMEOUT, self.socket.next())

@@ -35,7 +35,8 @@ impl TestCluster {
         self
     }
 
-    /// Writes the URL file, and configures it for nodes that start from now on. A busy machine causes no timeout.
+    /// Writes the URL file, and configures it for nodes that start from now on. A busy machine causes no
+    /// timeout.
     pub fn use_redis(&mut self, url: &str) {
         let file = self.redis_url_file();
         replace_file(&file, url);

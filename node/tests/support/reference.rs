@@ -6,8 +6,8 @@ use md5::{Digest as _, Md5};
 use tim_wire::IdScheme;
 use tim_wire::account_id::DEFAULT_SALT;
 
-/// Returns the ID of a name in the tests' domain, and its password hash: bcrypt over the ID's bytes, the salt, the
-/// domain and the password.
+/// Returns the ID of a name in the tests' domain, and its password hash: bcrypt over the ID's bytes, the
+/// salt, the domain and the password.
 pub fn account(name: &str, password: &str) -> (String, String) {
     let ids = IdScheme::default();
     let id = ids.account_id(name, DOMAIN);

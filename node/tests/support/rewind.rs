@@ -34,7 +34,8 @@ impl Snapshot {
         self.restore("UPDATE main.tim_timeline SET server = 'standby';");
     }
 
-    /// [`Self::fail_over`] without the list of writers. Nothing can be proven, so it is a rewind even if nothing is lost.
+    /// [`Self::fail_over`] without the list of writers. Nothing can be proven, so it is a rewind even if
+    /// nothing is lost.
     pub async fn promote(&self) {
         // The databases of released nodes lack the table.
         if !sqlite::query(
@@ -54,7 +55,8 @@ impl Snapshot {
         count(&self.copy()) != count(&self.file)
     }
 
-    /// Puts all rows back on the same server. Nodes notice that only if they have seen a higher mark than the snapshot's.
+    /// Puts all rows back on the same server. Nodes notice that only if they have seen a higher mark than the
+    /// snapshot's.
     pub async fn restore_silently(&self) {
         self.restore("");
     }
@@ -70,7 +72,8 @@ impl Snapshot {
         sqlite::query(file, "UPDATE tim_timeline SET server = 'standby'");
     }
 
-    /// Whether the database's high-water mark has risen since the snapshot, which it does within seconds of a write.
+    /// Whether the database's high-water mark has risen since the snapshot, which it does within seconds of a
+    /// write.
     pub fn has_lower_mark(&self) -> bool {
         let mark = |file: &Path| {
             let rows = sqlite::query(file, "SELECT mark FROM tim_timeline");
@@ -126,8 +129,8 @@ fn running(cluster: &TestCluster) -> Vec<usize> {
         .collect()
 }
 
-/// Waits until all running nodes have replaced the rewind epoch `previous`, which is 0 at first, the repair is complete, and the
-/// lost accounts are hidden. Returns the new epoch.
+/// Waits until all running nodes have replaced the rewind epoch `previous`, which is 0 at first, the repair
+/// is complete, and the lost accounts are hidden. Returns the new epoch.
 pub async fn await_scanned(cluster: &TestCluster, previous: u64) -> u64 {
     let mut wait = Wait::start();
     loop {
@@ -165,7 +168,8 @@ pub async fn acknowledge(cluster: &TestCluster, epoch: u64) {
 
 /// [`await_scanned`] and [`acknowledge`]. It then waits until no SQLite database has an account to delete.
 ///
-/// Deleting a lost account takes `accounts.deletion.settle_seconds`, whose default exceeds the limit of a [`Wait`].
+/// Deleting a lost account takes `accounts.deletion.settle_seconds`, whose default exceeds the limit of a
+/// [`Wait`].
 pub async fn await_repaired(cluster: &TestCluster, previous: u64) -> u64 {
     let epoch = await_scanned(cluster, previous).await;
     acknowledge(cluster, epoch).await;

@@ -52,8 +52,8 @@ impl Socket {
         self.send(&message(payload)).await;
     }
 
-    /// Returns the first byte and the payload of the next WebSocket frame. Asserts that its length has the shortest
-    /// encoding, which browsers require.
+    /// Returns the first byte and the payload of the next WebSocket frame. Asserts that its length has the
+    /// shortest encoding, which browsers require.
     pub async fn frame(&mut self) -> (u8, Vec<u8>) {
         let frame = async {
             let first = self.stream.read_u8().await.unwrap();

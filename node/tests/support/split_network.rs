@@ -1,7 +1,8 @@
 //! A private network in which node 0 can be cut off from its peers while its clients still reach it.
 //!
-//! The test runs again in new user, mount, PID and network namespaces, so the host's network is untouched, and the kernel
-//! removes every process and interface when the test ends. Node 0 runs in a second network namespace with two links:
+//! The test runs again in new user, mount, PID and network namespaces, so the host's network is untouched,
+//! and the kernel removes every process and interface when the test ends. Node 0 runs in a second network
+//! namespace with two links:
 //!
 //! ```text
 //! test, other nodes                          node 0
@@ -18,7 +19,8 @@ const INSIDE: &str = "TIM_TEST_IN_SPLIT_NETWORK";
 const NODE_0_NAMESPACE: &str = "--net=/run/netns/node0";
 const NODE_0_CLIENT_HOST: &str = "198.51.100.2";
 
-/// With ARP, or with the bridge's hardware address, `peers-port` would receive node 0's packets even outside the bridge.
+/// With ARP, or with the bridge's hardware address, `peers-port` would receive node 0's packets even outside
+/// the bridge.
 const SETUP: &str = r#"
 export PATH="$PATH:/usr/sbin:/sbin"
 mount -t tmpfs tmpfs /run
@@ -45,7 +47,8 @@ exec "$@"
 pub struct SplitNetwork(());
 
 impl SplitNetwork {
-    /// In the outer run, runs the test `module::name` in the private network, asserts that it passed and returns `None`.
+    /// In the outer run, runs the test `module::name` in the private network, asserts that it passed and
+    /// returns `None`.
     pub fn enter(module: &str, name: &str) -> Option<Self> {
         if std::env::var_os(INSIDE).is_some() {
             return Some(Self(()));
@@ -73,7 +76,8 @@ impl SplitNetwork {
         None
     }
 
-    /// Starts all nodes. Node 0's client and admin ports are forwarded from loopback, where the test helpers expect them.
+    /// Starts all nodes. Node 0's client and admin ports are forwarded from loopback, where the test helpers
+    /// expect them.
     pub async fn run(&self, cluster: &mut TestCluster) {
         let peer_address = |(index, node): (usize, &super::Node)| {
             format!("192.0.2.{}:{}", if index == 0 { 2 } else { 1 }, node.peer_port)

@@ -1,5 +1,5 @@
-//! Background load: a room whose members all write continuously, and the check that each receives every message once
-//! and in the same order.
+//! Background load: a room whose members all write continuously, and the check that each receives every
+//! message once and in the same order.
 
 use super::load::{LAST, Pause, Texts, assert_delivered, client, receive_until, send_until_stopped};
 use super::{TestCluster, WAIT_TIMEOUT};
@@ -27,7 +27,8 @@ struct Member {
 }
 
 impl TalkingRoom {
-    /// Creates a room with one member on each node, and starts their messages. Members can fail over to any node.
+    /// Creates a room with one member on each node, and starts their messages. Members can fail over to any
+    /// node.
     pub async fn begin(cluster: &TestCluster, number: usize, pause: Duration) -> Self {
         let names: Vec<String> = (0..cluster.nodes.len())
             .map(|place| format!("talker{number}-{place}"))

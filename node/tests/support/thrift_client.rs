@@ -1,5 +1,5 @@
-//! A client of the server API that is independent of the node's codec. The `thrift` crate encodes untyped trees of
-//! values, and the tests spell out upstream tim's field numbers.
+//! A client of the server API that is independent of the node's codec. The `thrift` crate encodes untyped
+//! trees of values, and the tests spell out upstream tim's field numbers.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

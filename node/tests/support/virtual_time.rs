@@ -1,9 +1,9 @@
 //! One virtual clock for the test's runtime and those of its nodes.
 //!
-//! Tokio advances a paused clock whenever its runtime is idle, even while SQLite's thread works for it or a socket has data.
-//! That is turned off here. One thread advances all clocks together instead, a step at a time, when the kernel reports every
-//! other thread of the process as asleep. A thread that waits for a CPU or a disk is not asleep, so a busy machine stops the
-//! clock. This needs Linux, and a process for each test.
+//! Tokio advances a paused clock whenever its runtime is idle, even while SQLite's thread works for it or a
+//! socket has data. That is turned off here. One thread advances all clocks together instead, a step at a
+//! time, when the kernel reports every other thread of the process as asleep. A thread that waits for a CPU
+//! or a disk is not asleep, so a busy machine stops the clock. This needs Linux, and a process for each test.
 
 use futures::future::LocalBoxFuture;
 use parking_lot::Mutex;
@@ -27,7 +27,8 @@ const LONG_WAIT_STEPS: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 /// While threads stay busy, the interval grows to this, because looking takes CPU time from them.
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(5);
-/// Work that never pauses also advances the clock, by one step per this much CPU time. Timers would starve otherwise.
+/// Work that never pauses also advances the clock, by one step per this much CPU time. Timers would starve
+/// otherwise.
 const CPU_MICROS_PER_STEP: i64 = 50_000;
 /// Set in the process of one scenario.
 const ISOLATED: &str = "TIM_TEST_ISOLATED";
@@ -69,7 +70,8 @@ thread_local! {
     static PROGRESS: RefCell<Weak<Mutex<Duration>>> = RefCell::default();
 }
 
-/// Runs a `#[scenario]` with paused time, alone in a process. On a shared clock, one test's work would time out another's.
+/// Runs a `#[scenario]` with paused time, alone in a process. On a shared clock, one test's work would time
+/// out another's.
 pub fn isolate(module: &str, function: &str, test: fn() -> LocalBoxFuture<'static, ()>) {
     // nextest starts a process for each test itself.
     if std::env::var_os(ISOLATED).is_some() || std::env::var_os("NEXTEST").is_some() {
@@ -102,7 +104,8 @@ pub(super) fn is_paused() -> bool {
     before == tokio::time::Instant::now()
 }
 
-/// Puts a test with paused time on the virtual clock, and returns whether it is one. Call it before waiting for another thread.
+/// Puts a test with paused time on the virtual clock, and returns whether it is one. Call it before waiting
+/// for another thread.
 pub fn enter() -> bool {
     if !is_paused() {
         return false;
@@ -164,8 +167,8 @@ pub fn block_until_idle() {
         .expect("a thread never becomes idle");
 }
 
-/// Hands the clock to `pacer`, which gets the elapsed time whenever all threads are idle, and returns the length of the next
-/// step. No time passes while it runs, so it can wait for another process.
+/// Hands the clock to `pacer`, which gets the elapsed time whenever all threads are idle, and returns the
+/// length of the next step. No time passes while it runs, so it can wait for another process.
 pub fn pace(pacer: impl FnMut(Duration) -> Duration + Send + 'static) {
     *CLOCK.pacer.lock() = Some(Box::new(pacer));
 }

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 /// Most waits are shorter, and never compute their state.
 const OBSERVATION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Ends after [`WAIT_TIMEOUT`] without progress. Virtual time does not depend on the machine's load, so there it ends after
-/// [`WAIT_TIMEOUT`] in total.
+/// Ends after [`WAIT_TIMEOUT`] without progress. Virtual time does not depend on the machine's load, so there
+/// it ends after [`WAIT_TIMEOUT`] in total.
 pub struct Wait {
     progress: Progress,
     started: Instant,

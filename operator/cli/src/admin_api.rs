@@ -232,7 +232,8 @@ impl Endpoint {
             .map_err(|failed| self.failure(failed))
     }
 
-    /// Makes a call that is safe to repeat. It retries transient errors, and waits while the node builds its lists.
+    /// Makes a call that is safe to repeat. It retries transient errors, and waits while the node builds its
+    /// lists.
     ///
     /// # Errors
     /// As [`Self::once`].

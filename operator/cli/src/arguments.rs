@@ -1,5 +1,5 @@
-//! The clap definition of the command line. Help begins with examples. Options shared by all subcommands are in
-//! [`Global`].
+//! The clap definition of the command line. Help begins with examples. Options shared by all subcommands are
+//! in [`Global`].
 
 mod admin;
 mod backup;

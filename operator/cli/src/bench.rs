@@ -1,5 +1,5 @@
-//! `tim bench`: benchmarks any server that implements the tim protocol, and checks that no message is lost, duplicated
-//! or reordered.
+//! `tim bench`: benchmarks any server that implements the tim protocol, and checks that no message is lost,
+//! duplicated or reordered.
 //!
 //! ```text
 //!   accounts ──▶ load (direct, rooms, idle, ...) ──▶ measured + checker ──▶ report, exit code
@@ -79,7 +79,8 @@ struct Bench<'a> {
 /// Runs a benchmark and prints its report.
 ///
 /// # Errors
-/// No server responds, the server refuses the accounts, or a message was lost, duplicated or reordered (exit 1).
+/// No server responds, the server refuses the accounts, or a message was lost, duplicated or reordered (exit
+/// 1).
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArguments) -> Outcome {
     AppOptions::validate(arguments)?;
     if arguments.sync_lists && arguments.load != BenchLoad::Reconnect {
@@ -220,8 +221,8 @@ impl<'a> Bench<'a> {
         })
     }
 
-    /// Returns the addresses rotated for client `number`, so that clients spread evenly over the nodes, and after a
-    /// failure over the remaining ones.
+    /// Returns the addresses rotated for client `number`, so that clients spread evenly over the nodes, and
+    /// after a failure over the remaining ones.
     fn server(&self, number: usize) -> Server {
         let mut server = self.everywhere.clone();
         let nodes = server.addresses.len().max(1);

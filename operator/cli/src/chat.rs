@@ -1,8 +1,8 @@
 //! `tim chat`: a chat client for a terminal or a pipe.
 //!
-//! Each input line is a message, and its state is shown as it changes: sent, then stored with its number. Incoming
-//! messages are printed as they arrive, offline messages first. A line that begins with a slash is a command (`/help`
-//! lists them). The client fails over if its node stops, and reports that.
+//! Each input line is a message, and its state is shown as it changes: sent, then stored with its number.
+//! Incoming messages are printed as they arrive, offline messages first. A line that begins with a slash is a
+//! command (`/help` lists them). The client fails over if its node stops, and reports that.
 
 mod accounts;
 mod command;

@@ -1,8 +1,8 @@
 //! The `tim` CLI, also installed as `kubectl-tim`.
 //!
-//! Results go to standard output, everything else to standard error. Subcommands act on a target: the clusters of a
-//! local directory, or those of a Kubernetes namespace. This is a library so that the command reference and JSON
-//! Schemas can be generated from it; the binary only calls [`main`].
+//! Results go to standard output, everything else to standard error. Subcommands act on a target: the
+//! clusters of a local directory, or those of a Kubernetes namespace. This is a library so that the command
+//! reference and JSON Schemas can be generated from it; the binary only calls [`main`].
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -116,7 +116,8 @@ fn run(terminal: &Terminal, arguments: Arguments) -> Outcome {
     }
 }
 
-/// Runs a subcommand that needs the async runtime. Ctrl-C aborts it, except that `tim up` first stops its cluster.
+/// Runs a subcommand that needs the async runtime. Ctrl-C aborts it, except that `tim up` first stops its
+/// cluster.
 fn run_asynchronously(terminal: &Terminal, global: &Global, verb: Verb) -> Outcome {
     let plugin = global.is_plugin;
     target::refuse_kubernetes(global, plugin, &verb)?;

@@ -58,8 +58,8 @@ impl LocalServer {
         })
     }
 
-    /// Returns the path of a file with the passwords that this program has generated. Data centres share their accounts, and so
-    /// the file. It starts as a copy of the cluster's own.
+    /// Returns the path of a file with the passwords that this program has generated. Data centres share
+    /// their accounts, and so the file. It starts as a copy of the cluster's own.
     ///
     /// # Errors
     /// The copy fails.
@@ -96,8 +96,8 @@ impl LocalServer {
     }
 }
 
-/// Returns a TLS configuration that trusts a local listener's externally issued certificate and the cluster's CA.
-/// Returns `None` if there is no such certificate.
+/// Returns a TLS configuration that trusts a local listener's externally issued certificate and the cluster's
+/// CA. Returns `None` if there is no such certificate.
 ///
 /// # Errors
 /// The files are unusable.

@@ -1,7 +1,7 @@
 //! The model behind `tim status`, for both local and Kubernetes clusters.
 //!
-//! A target gathers an [`Observation`]. [`verdict::judge`] derives the verdict from that alone, never from an earlier
-//! phase. [`document`] is the machine-readable output, and [`screen`] the text.
+//! A target gathers an [`Observation`]. [`verdict::judge`] derives the verdict from that alone, never from an
+//! earlier phase. [`document`] is the machine-readable output, and [`screen`] the text.
 
 pub mod capacity;
 pub mod data_centers;

@@ -93,8 +93,8 @@ impl Table {
     }
 }
 
-/// Wraps the text to `columns` if needed. Wrapped text loses its colour marks, since a split pair would colour the rest
-/// of the line.
+/// Wraps the text to `columns` if needed. Wrapped text loses its colour marks, since a split pair would
+/// colour the rest of the line.
 fn folded(text: &str, columns: usize) -> Vec<String> {
     if width(text) <= columns {
         return vec![text.to_owned()];

@@ -1,6 +1,7 @@
 //! The target of a subcommand: the clusters of a local directory, or those of a Kubernetes namespace.
 //!
-//! An unknown name, directory or context is an error that lists the known ones. It never falls back to a default.
+//! An unknown name, directory or context is an error that lists the known ones. It never falls back to a
+//! default.
 
 mod admin_status;
 pub mod forward;
@@ -200,7 +201,8 @@ fn pick_cluster(known: &[String], name: Option<&str>) -> Outcome<String> {
     }
 }
 
-/// Sorts repartitions: the active one, the queued ones in turn, the blocked ones, then finished ones, newest first.
+/// Sorts repartitions: the active one, the queued ones in turn, the blocked ones, then finished ones, newest
+/// first.
 pub fn order_by_turn(repartitions: &mut [TimRepartition]) {
     repartitions.sort_by_cached_key(|object| {
         let created = object

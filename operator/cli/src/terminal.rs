@@ -1,8 +1,8 @@
 //! Terminal output: streams, colour and glyphs.
 //!
-//! Results go to standard output, progress and messages to standard error. Colour is off without a terminal, and with
-//! `NO_COLOR`, `TERM=dumb` or `--color=never`. In a locale that is not UTF-8, all output is ASCII. Colour and glyphs
-//! never carry information that the text lacks.
+//! Results go to standard output, progress and messages to standard error. Colour is off without a terminal,
+//! and with `NO_COLOR`, `TERM=dumb` or `--color=never`. In a locale that is not UTF-8, all output is ASCII.
+//! Colour and glyphs never carry information that the text lacks.
 //!
 //! Lines may contain untrusted text, so control characters are replaced. Only this module emits escape codes.
 
@@ -135,8 +135,8 @@ impl Terminal {
         let _ = write!(io::stdout(), "{text}").and_then(|()| io::stdout().flush());
     }
 
-    /// Erases the line that was just typed, so that it can be reprinted with its state. A line that wrapped is kept,
-    /// because its layout is unknown.
+    /// Erases the line that was just typed, so that it can be reprinted with its state. A line that wrapped
+    /// is kept, because its layout is unknown.
     pub fn erase_typed(&self, line: &str) {
         let (columns, _) = size();
         if self.can_watch() && io::stdin().is_terminal() && width(line) < columns {

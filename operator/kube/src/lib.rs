@@ -1,7 +1,8 @@
 //! Connects to the Kubernetes API server, through the proxy that kubectl would use.
 //!
-//! kube's features `http-proxy` and `socks5` must stay off. With them, it matches `NO_PROXY` against the proxy instead of
-//! the server, refuses to load a kubeconfig if that list has an empty entry, and ignores a SOCKS password.
+//! kube's features `http-proxy` and `socks5` must stay off. With them, it matches `NO_PROXY` against the
+//! proxy instead of the server, refuses to load a kubeconfig if that list has an empty entry, and ignores a
+//! SOCKS password.
 
 mod proxy;
 mod tunnel;
@@ -60,7 +61,8 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Uses the pod's service account, and no proxy: a pod's proxy variables are meant for servers outside its cluster.
+    /// Uses the pod's service account, and no proxy: a pod's proxy variables are meant for servers outside
+    /// its cluster.
     ///
     /// # Errors
     /// This process is not in a pod.
@@ -69,7 +71,8 @@ impl Connection {
         Ok(Self { config, proxy: None })
     }
 
-    /// Uses a context of `file`, by default the current one. Its `proxy-url` overrides `HTTPS_PROXY` and `NO_PROXY`.
+    /// Uses a context of `file`, by default the current one. Its `proxy-url` overrides `HTTPS_PROXY` and
+    /// `NO_PROXY`.
     ///
     /// # Errors
     /// The context or its proxy is invalid.

@@ -19,7 +19,8 @@ pub(crate) struct Proxy {
     pub(crate) credentials: Option<(String, String)>,
 }
 
-/// Returns the proxy for `server`, or `None` for a direct connection. `declared` is the kubeconfig's `proxy-url`.
+/// Returns the proxy for `server`, or `None` for a direct connection. `declared` is the kubeconfig's
+/// `proxy-url`.
 pub(crate) fn select(
     server: &Uri,
     declared: Option<String>,

@@ -61,7 +61,8 @@ fn connect<C>(proxy: Proxy, connector: C) -> Tunnel<C> {
     }
 }
 
-/// Adds the TLS, timeouts, retries and authentication of a direct client, for which kube accepts no connector.
+/// Adds the TLS, timeouts, retries and authentication of a direct client, for which kube accepts no
+/// connector.
 fn through<C>(config: &Config, tunnel: C, address: Uri) -> Result<Client, Error>
 where
     C: Service<Uri> + Clone + Send + Sync + 'static,

@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Secret;
 use tim_crds::TimCluster;
 use tim_plan::attachments::credential_files;
 
-/// Removes a file if the Secret or its key is missing; the nodes report that. Without `spec.attachments.s3` the files stay,
-/// because nodes of the previous revision may still need them.
+/// Removes a file if the Secret or its key is missing; the nodes report that. Without `spec.attachments.s3`
+/// the files stay, because nodes of the previous revision may still need them.
 pub(crate) fn write_credentials(
     store: &ObjectStore,
     directory: &ClusterDirectory,

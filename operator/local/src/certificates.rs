@@ -1,6 +1,7 @@
 //! Copies externally issued listener certificates from Secrets to the files that nodes read.
 //!
-//! If a Secret is missing, the nodes use their own certificate, so that Kubernetes manifests also run locally.
+//! If a Secret is missing, the nodes use their own certificate, so that Kubernetes manifests also run
+//! locally.
 
 use crate::directory::ClusterDirectory;
 use crate::file::{Readers, write_if_changed};

@@ -17,7 +17,8 @@ use tonic::{Code, Response, Status};
 /// Timeout of every call except status requests.
 const CALL_MAX: Duration = Duration::from_secs(5);
 
-/// A call to a node failed. Whether it took effect is unknown. Retrying is safe, because every call is idempotent.
+/// A call to a node failed. Whether it took effect is unknown. Retrying is safe, because every call is
+/// idempotent.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{node}: {reason}")]
 pub struct ControlError {

@@ -23,8 +23,8 @@ pub fn stored_secret(
     }
 }
 
-/// Generates the Secret of `spec.dataCenter` unless it exists. It takes over the storage key of the lowest-numbered
-/// member that already has one.
+/// Generates the Secret of `spec.dataCenter` unless it exists. It takes over the storage key of the
+/// lowest-numbered member that already has one.
 ///
 /// # Errors
 /// See [`ObjectError`].

@@ -88,8 +88,8 @@ pub fn places(
         .collect())
 }
 
-/// Writes the list of databases and the DSN files, which running nodes reload. Returns the databases of the spec,
-/// followed by the retained ones. SQLite files are never deleted.
+/// Writes the list of databases and the DSN files, which running nodes reload. Returns the databases of the
+/// spec, followed by the retained ones. SQLite files are never deleted.
 ///
 /// # Errors
 /// A Secret cannot be read, or a file not written.

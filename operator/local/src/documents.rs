@@ -15,8 +15,8 @@ use tim_crds::cluster::{Database, PlanApproval};
 use tim_crds::document::{self, Object, Origin, Problems, Secret, Skipped};
 use tim_crds::{TimCluster, TimRepartition, TimRepartitionSpec};
 
-/// On a TimCluster: the comma-separated databases that `tim split` has added. Applying a manifest that omits them keeps
-/// them, as server-side apply keeps another manager's fields.
+/// On a TimCluster: the comma-separated databases that `tim split` has added. Applying a manifest that omits
+/// them keeps them, as server-side apply keeps another manager's fields.
 pub const ANNOTATION_SPLIT_DATABASES: &str = "local.timcluster.io/split-databases";
 /// On a TimCluster: the files it was applied from, one per line.
 pub const ANNOTATION_SOURCE: &str = "local.timcluster.io/source";
@@ -42,7 +42,8 @@ pub struct Source {
     pub files: Vec<PathBuf>,
     /// The cluster that [`Source::load`] returns.
     pub cluster: Option<String>,
-    /// A replica count from the command line. It overrides the manifest until the manifest's own count changes.
+    /// A replica count from the command line. It overrides the manifest until the manifest's own count
+    /// changes.
     pub replicas: Option<ReplicasOverride>,
 }
 
@@ -79,7 +80,8 @@ pub struct AppliedSource {
 }
 
 impl Source {
-    /// Reads and checks the files, and returns the cluster that [`Source::cluster`] names, or else the first one.
+    /// Reads and checks the files, and returns the cluster that [`Source::cluster`] names, or else the first
+    /// one.
     ///
     /// # Errors
     /// See [`SourceError`].
@@ -244,7 +246,8 @@ impl Loaded {
             .map(stored)
     }
 
-    /// Checks the Secret of `spec.dataCenter` against the cluster's storage key. A missing Secret is generated later.
+    /// Checks the Secret of `spec.dataCenter` against the cluster's storage key. A missing Secret is
+    /// generated later.
     ///
     /// # Errors
     /// The Secret is malformed or has another storage key.
@@ -277,8 +280,8 @@ impl Loaded {
     /// Applies the manifests to the store.
     ///
     /// # Errors
-    /// See [`SourceError`]. Nothing was changed unless a write failed partway, in which case applying again completes
-    /// it.
+    /// See [`SourceError`]. Nothing was changed unless a write failed partway, in which case applying again
+    /// completes it.
     pub fn apply(self, store: &ObjectStore, source: &Source) -> Result<AppliedSource, SourceError> {
         self.check_against(store)?;
         for secret in &self.secrets {
@@ -332,7 +335,8 @@ pub fn remove_split_database(cluster: &mut TimCluster, name: &str) {
     }
 }
 
-/// Keeps the settings that `tim repartition` has changed, unless the manifest has changed them since its last apply.
+/// Keeps the settings that `tim repartition` has changed, unless the manifest has changed them since its last
+/// apply.
 fn keep_commanded_settings(present: &TimRepartition, wanted: &mut TimRepartition) {
     fn keep<T: PartialEq + Copy>(wanted: &mut T, applied: T, present: T) {
         if *wanted == applied {
@@ -357,7 +361,8 @@ fn keep_commanded_settings(present: &TimRepartition, wanted: &mut TimRepartition
     );
 }
 
-/// Keeps an approval from `tim layout --approve`, unless the manifest has changed that field since its last apply.
+/// Keeps an approval from `tim layout --approve`, unless the manifest has changed that field since its last
+/// apply.
 fn keep_approval(present: &TimCluster, wanted: &mut TimCluster) {
     let applied = last_applied(present).unwrap_or_default();
     let applied = applied["partitioning"]["balance"]["approvedPlan"].as_str();

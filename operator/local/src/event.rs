@@ -98,7 +98,8 @@ pub enum Event {
         restarted_after: Duration,
         /// The number of sessions that it had, and the time until as many had reconnected to any node.
         sessions_back: Option<(u64, Duration)>,
-        /// Acknowledged messages that never arrived, as counted by a running load generator. `None` without one.
+        /// Acknowledged messages that never arrived, as counted by a running load generator. `None` without
+        /// one.
         messages_lost: Option<u64>,
     },
     /// A node does not respond, but is not hung. It keeps running.

@@ -44,7 +44,8 @@ impl Exposure {
         self.is_public || self.client.is_some_and(|address| !address.is_loopback())
     }
 
-    /// Returns a suffix for the image name, so that adopted nodes are replaced if they listen on other addresses.
+    /// Returns a suffix for the image name, so that adopted nodes are replaced if they listen on other
+    /// addresses.
     pub(crate) fn image_suffix(self) -> String {
         let parts = [
             self.is_public.then(|| "+public".to_owned()),
@@ -66,7 +67,8 @@ pub fn parse_address(text: &str) -> Result<Ipv4Addr, &'static str> {
     }
 }
 
-/// Returns the listeners that `--public` opens. Without TLS, the client port is left to a reverse proxy on this machine.
+/// Returns the listeners that `--public` opens. Without TLS, the client port is left to a reverse proxy on
+/// this machine.
 fn public_listeners(cluster: &TimCluster) -> Vec<ListenerName> {
     let has_tls = cluster.spec.listener(ListenerName::Client).tls;
     let is_federated = cluster.spec.federation.is_some();

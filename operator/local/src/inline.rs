@@ -1,4 +1,5 @@
-//! Checks `spec.config.inline` and `spec.federation` as the nodes will, and finds the line of the key at fault.
+//! Checks `spec.config.inline` and `spec.federation` as the nodes will, and finds the line of the key at
+//! fault.
 
 use crate::launch::configuration_problem;
 use serde_json::{Value, json};

@@ -246,8 +246,9 @@ pub fn program_identity(program: &Path) -> String {
     format!("{}@{}", program.display(), written.unwrap_or_default())
 }
 
-/// Adapts the spec to one machine: drains need not wait for a load balancer, and logs are for humans. Unless the
-/// cluster or its profile is public, all clients share one address, including load tests that register thousands of accounts.
+/// Adapts the spec to one machine: drains need not wait for a load balancer, and logs are for humans. Unless
+/// the cluster or its profile is public, all clients share one address, including load tests that register
+/// thousands of accounts.
 fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;

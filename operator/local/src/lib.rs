@@ -1,7 +1,7 @@
 //! The local driver: runs a cluster's nodes as processes on this machine.
 //!
-//! `.tim/` takes the place of the API server and holds the same objects that Kubernetes would ([`objects`]). One
-//! process per cluster, the supervisor, observes the nodes, calls the planner and executes its actions.
+//! `.tim/` takes the place of the API server and holds the same objects that Kubernetes would ([`objects`]).
+//! One process per cluster, the supervisor, observes the nodes, calls the planner and executes its actions.
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -1,5 +1,5 @@
-//! The counters of a load generator that runs against the local cluster. The supervisor reads them to report how many
-//! messages a node's crash has lost.
+//! The counters of a load generator that runs against the local cluster. The supervisor reads them to report
+//! how many messages a node's crash has lost.
 
 use crate::directory::ClusterDirectory;
 use crate::file::{FileError, Readers, read_optional, remove_file, write_atomically};

@@ -1,9 +1,9 @@
-//! The local counterpart of the API server: objects in files, with generations, resource versions and a status file
-//! each.
+//! The local counterpart of the API server: objects in files, with generations, resource versions and a
+//! status file each.
 //!
-//! Every change to the desired state goes through here, whether from a manifest or from `tim scale` or `tim split` in
-//! another terminal. The supervisor watches the files. A lock file makes each read-modify-write atomic. Readers need no
-//! lock, because files are replaced atomically.
+//! Every change to the desired state goes through here, whether from a manifest or from `tim scale` or
+//! `tim split` in another terminal. The supervisor watches the files. A lock file makes each
+//! read-modify-write atomic. Readers need no lock, because files are replaced atomically.
 
 use crate::changes::{FieldChange, between};
 use crate::file::{
@@ -43,7 +43,8 @@ pub struct Applied<T> {
     pub created: bool,
     /// Fields of its body that changed.
     pub changes: Vec<FieldChange>,
-    /// The subset of `changes` that reverts a command such as `tim scale`, in fields that the manifest did not change.
+    /// The subset of `changes` that reverts a command such as `tim scale`, in fields that the manifest did
+    /// not change.
     pub reverted: Vec<FieldChange>,
 }
 
@@ -109,8 +110,8 @@ impl ObjectStore {
         Ok(names)
     }
 
-    /// Applies a document like `kubectl apply`. `adjust` first receives the stored object and the new one, and can keep
-    /// what another command added.
+    /// Applies a document like `kubectl apply`. `adjust` first receives the stored object and the new one,
+    /// and can keep what another command added.
     ///
     /// # Errors
     /// See [`ObjectError`].
@@ -162,7 +163,8 @@ impl ObjectStore {
     /// Modifies the object under the lock.
     ///
     /// # Errors
-    /// [`ObjectError::Missing`] if there is no such object, any other [`ObjectError`], or the error of `change`.
+    /// [`ObjectError::Missing`] if there is no such object, any other [`ObjectError`], or the error of
+    /// `change`.
     pub fn edit<T: Stored, E: From<ObjectError>>(
         &self,
         name: &str,
@@ -245,7 +247,8 @@ impl ObjectStore {
 
     fn create<T: Stored>(&self, mut object: T) -> Result<T, ObjectError> {
         let name = name_of(&object)?;
-        // A status that was written while an earlier object of this name was deleted does not belong to this one.
+        // A status that was written while an earlier object of this name was deleted does not belong to this
+        // one.
         remove_file(&self.status_path::<T>(&name))?;
         let metadata = object.meta_mut();
         metadata.generation = Some(1);
@@ -389,7 +392,8 @@ fn without_status(tree: &Value) -> Value {
     tree
 }
 
-/// Returns the user-written part: `spec`, or for kinds without one, all fields except metadata, status and type.
+/// Returns the user-written part: `spec`, or for kinds without one, all fields except metadata, status and
+/// type.
 fn body(tree: &Value) -> Value {
     if let Some(spec) = tree.get("spec") {
         return spec.clone();

@@ -15,7 +15,8 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
 
-/// Random ports lie below the ephemeral range, so that no outgoing connection takes a node's port while it restarts.
+/// Random ports lie below the ephemeral range, so that no outgoing connection takes a node's port while it
+/// restarts.
 const CHOICE_FIRST: u16 = 20_000;
 /// See [`CHOICE_FIRST`].
 const CHOICE_LAST: u16 = 31_999;

@@ -1,7 +1,8 @@
-//! Identifies a process by its ID **and** start time, so that a recycled ID is never mistaken for a node or signalled.
+//! Identifies a process by its ID **and** start time, so that a recycled ID is never mistaken for a node or
+//! signalled.
 //!
-//! Linux reads `/proc`, and other systems use `sysinfo`. On Linux that library's start time would not do: it changes when
-//! the clock is set, and differs from the value in the records of released versions.
+//! Linux reads `/proc`, and other systems use `sysinfo`. On Linux that library's start time would not do: it
+//! changes when the clock is set, and differs from the value in the records of released versions.
 
 #[cfg(any(test, not(target_os = "linux")))]
 mod portable;
@@ -97,8 +98,8 @@ impl ProcessId {
     }
 }
 
-/// Starts a process that outlives this one, with no input and its output appended to `log`. It gets its own process
-/// group, so that Ctrl-C in the terminal does not reach it.
+/// Starts a process that outlives this one, with no input and its output appended to `log`. It gets its own
+/// process group, so that Ctrl-C in the terminal does not reach it.
 ///
 /// # Errors
 /// The log cannot be opened, or the binary cannot be executed.

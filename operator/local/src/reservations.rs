@@ -1,7 +1,8 @@
 //! Ports reserved for the first node of each cluster, in `.tim/ports.json`.
 //!
-//! Data centres must know each other's ports before they start, and clusters that start together must not compete for
-//! the default ports. Other data centres and federated clusters connect to a cluster's first node.
+//! Data centres must know each other's ports before they start, and clusters that start together must not
+//! compete for the default ports. Other data centres and federated clusters connect to a cluster's first
+//! node.
 
 use crate::assignment::{self, Request};
 use crate::directory::LocalDirectory;
@@ -34,8 +35,8 @@ pub(crate) fn exists(directory: &LocalDirectory, cluster: &str) -> bool {
     read(directory).is_ok_and(|reservations| reservations.contains_key(cluster))
 }
 
-/// Reserves or updates the ports of a cluster, and reserves ports for its peers that have none yet. `client_port` is
-/// the value of `--port`.
+/// Reserves or updates the ports of a cluster, and reserves ports for its peers that have none yet.
+/// `client_port` is the value of `--port`.
 ///
 /// # Errors
 /// The file cannot be read or written, or no port is free.
@@ -47,7 +48,8 @@ pub fn reserve(
     reserve_claimed(directory, cluster, client_port, None)
 }
 
-/// Like [`reserve`], for a supervisor that may have claimed its first node's ports. Those and a running node's are kept.
+/// Like [`reserve`], for a supervisor that may have claimed its first node's ports. Those and a running
+/// node's are kept.
 pub(crate) fn reserve_claimed(
     directory: &LocalDirectory,
     cluster: &TimCluster,
@@ -100,8 +102,9 @@ pub(crate) fn reserve_claimed(
     })
 }
 
-/// Returns the port that the border or directory listener must use because the spec has an explicit address for it: the
-/// listener's port if there is one (the address may be a proxy's), or else the port of a loopback address.
+/// Returns the port that the border or directory listener must use because the spec has an explicit address
+/// for it: the listener's port if there is one (the address may be a proxy's), or else the port of a loopback
+/// address.
 pub(crate) fn required_port(cluster: &TimCluster, name: ListenerName) -> Option<u16> {
     let spec = &cluster.spec;
     let address = match (name, &spec.federation) {

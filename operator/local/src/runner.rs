@@ -1,7 +1,8 @@
 //! Keeps node processes running, as the kubelet and the StatefulSet controller do on Kubernetes.
 //!
-//! Ordinals below the workload's replica count run, and others are stopped. A process that exits is restarted: at once
-//! the first time, then with backoff. Stopping sends SIGTERM, and SIGKILL after the grace period.
+//! Ordinals below the workload's replica count run, and others are stopped. A process that exits is
+//! restarted: at once the first time, then with backoff. Stopping sends SIGTERM, and SIGKILL after the grace
+//! period.
 
 mod ending;
 mod ports;
@@ -141,7 +142,8 @@ impl Runner {
         events
     }
 
-    /// Stops the node if `uid` is its current process, and returns whether it is. `cause` is logged at the restart.
+    /// Stops the node if `uid` is its current process, and returns whether it is. `cause` is logged at the
+    /// restart.
     pub fn terminate(&mut self, node: &str, uid: &str, grace: Duration, cause: &str) -> bool {
         let current = self.node_mut(node);
         let Some(node) = current.filter(|node| node.life().is_some_and(|life| life.uid() == uid)) else {

@@ -220,7 +220,8 @@ impl Supervisor {
         if self.read_changed_objects()? {
             self.plan_due = now;
         }
-        // The revision is unknown before the first plan. Starting with a guess would cost a restart of every node.
+        // The revision is unknown before the first plan. Starting with a guess would cost a restart of every
+        // node.
         if !self.revision.is_empty() && self.run_processes() {
             self.plan_due = now;
         }

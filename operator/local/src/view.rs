@@ -152,8 +152,8 @@ pub fn cluster_names(directory: &LocalDirectory) -> Result<Vec<String>, ObjectEr
     ObjectStore::new(directory.objects()).names::<TimCluster>()
 }
 
-/// Stops the nodes of a cluster without a supervisor, and kills those that outlast `grace`. Returns how many were
-/// running.
+/// Stops the nodes of a cluster without a supervisor, and kills those that outlast `grace`. Returns how many
+/// were running.
 ///
 /// # Errors
 /// The records cannot be read.

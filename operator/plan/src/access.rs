@@ -1,6 +1,7 @@
 //! Brings changes of credentials to the nodes of earlier revisions, as files that they poll.
 //!
-//! The files depend only on what each revision grants. Nothing here knows whether an update proceeds, or why it waits.
+//! The files depend only on what each revision grants. Nothing here knows whether an update proceeds, or why
+//! it waits.
 
 mod grants;
 

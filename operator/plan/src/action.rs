@@ -1,7 +1,7 @@
 //! The actions that a plan asks a driver (Kubernetes or local) to execute.
 //!
-//! Every action is idempotent. It carries a UID or resource version where needed, so that it has no effect on an object
-//! that has been replaced since it was observed.
+//! Every action is idempotent. It carries a UID or resource version where needed, so that it has no effect on
+//! an object that has been replaced since it was observed.
 
 use jiff::Timestamp;
 use tim_crds::TimRepartition;
@@ -46,8 +46,8 @@ pub enum Action {
         /// Version of the observed workload; `None` if it must not exist yet.
         resource_version: Option<String>,
     },
-    /// Delete the workload but keep its nodes running, so that a later plan can recreate it with changed immutable
-    /// fields.
+    /// Delete the workload but keep its nodes running, so that a later plan can recreate it with changed
+    /// immutable fields.
     OrphanWorkload {
         /// UID of the observed workload.
         uid: String,
@@ -151,7 +151,8 @@ pub enum SecretKind {
     NodeTls,
     /// The first administrator's token. A token that a user provides or edits is never overwritten.
     Administrator,
-    /// The key from which the cluster's ID in its network derives. Created once, and only with `spec.federation`.
+    /// The key from which the cluster's ID in its network derives. Created once, and only with
+    /// `spec.federation`.
     Federation,
 }
 
@@ -164,10 +165,12 @@ impl SecretKind {
         Self::Administrator,
         Self::Federation,
     ];
-    /// The keys that cannot be regenerated. They have no owner, so that they outlive the TimCluster like its data.
+    /// The keys that cannot be regenerated. They have no owner, so that they outlive the TimCluster like its
+    /// data.
     pub const RETAINED: [Self; 2] = [Self::Storage, Self::Federation];
 
-    /// Returns whether the operator does not need to write it, so that a user or a secret manager may provide it.
+    /// Returns whether the operator does not need to write it, so that a user or a secret manager may provide
+    /// it.
     pub fn is_read_only(self) -> bool {
         !matches!(self, Self::Authority | Self::NodeTls)
     }

@@ -1,4 +1,5 @@
-//! What a TimCluster inherits from objects that are older than itself, after a namespace restore or an orphan deletion.
+//! What a TimCluster inherits from objects that are older than itself, after a namespace restore or an orphan
+//! deletion.
 
 use std::{borrow::Cow, collections::BTreeSet};
 
@@ -21,7 +22,8 @@ pub struct Adoption {
     pub cluster_ids: BTreeSet<String>,
 }
 
-/// The parts of a configuration that can change without a new revision, because they come from the object's identity.
+/// The parts of a configuration that can change without a new revision, because they come from the object's
+/// identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
     pub cluster_id: String,
@@ -48,8 +50,8 @@ impl Origin {
     }
 }
 
-/// Reports pods of another cluster ID. Nothing may be written meanwhile: new certificates would disconnect them, and an
-/// owner reference would delete them with a TimCluster that has to be recreated.
+/// Reports pods of another cluster ID. Nothing may be written meanwhile: new certificates would disconnect
+/// them, and an owner reference would delete them with a TimCluster that has to be recreated.
 pub(crate) fn other_cluster_id(observed: &Observed) -> Option<Report> {
     let own = observed.cluster.cluster_id();
     let mut found = observed.kubernetes.adoption.cluster_ids.iter();
@@ -60,7 +62,8 @@ pub(crate) fn other_cluster_id(observed: &Observed) -> Option<Report> {
     Some(Report::new(&OTHER_CLUSTER_ID, message))
 }
 
-/// Returns the cluster with `status.restoredFrom`, if its workload shows that `spec.restore` has already been carried out.
+/// Returns the cluster with `status.restoredFrom`, if its workload shows that `spec.restore` has already been
+/// carried out.
 pub fn with_finished_restore<'a>(
     cluster: &'a TimCluster,
     workload: Option<&ObjectMeta>,

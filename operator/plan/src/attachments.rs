@@ -20,7 +20,8 @@ pub fn credential_files(secret: &S3Credentials) -> [(&str, &'static str); 2] {
 pub(crate) fn s3_section(s3: &S3, credentials: &Path) -> Table {
     let has_keys = s3.credentials_secret_ref.is_some();
     let file = |name| has_keys.then(|| credentials.join(name).display().to_string());
-    // Nodes of earlier releases refuse `credentials`, `checksum` and `virtual_hosted_style`, so their defaults are left out.
+    // Nodes of earlier releases refuse `credentials`, `checksum` and `virtual_hosted_style`, so their
+    // defaults are left out.
     let source = match s3.credentials {
         None | Some(CredentialSource::Static) => None,
         Some(CredentialSource::WebIdentity) => Some("web_identity"),

@@ -1,10 +1,11 @@
-//! The plan of one TimBackup. A node writes the backup; the operator starts it, polls it and limits the retries.
+//! The plan of one TimBackup. A node writes the backup; the operator starts it, polls it and limits the
+//! retries.
 //!
-//! One reconciliation is [`request`], that call to a node, [`plan`] with the response, the status write, and last
-//! [`Plan::then`]. Calls are idempotent, so the operator may be killed between any two steps.
+//! One reconciliation is [`request`], that call to a node, [`plan`] with the response, the status write, and
+//! last [`Plan::then`]. Calls are idempotent, so the operator may be killed between any two steps.
 //!
-//! Only `spec.deleteData` deletes a completed backup. There is no finalizer, so deleting the object, its cluster or its
-//! namespace never reaches the bucket.
+//! Only `spec.deleteData` deletes a completed backup. There is no finalizer, so deleting the object, its
+//! cluster or its namespace never reaches the bucket.
 
 mod origin;
 pub mod schedule;
@@ -106,7 +107,8 @@ pub struct Plan {
 /// A step that follows the status write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Stops a failed backup and removes the files that the next backup cannot continue from. `spec.deleteData` removes all.
+    /// Stops a failed backup and removes the files that the next backup cannot continue from.
+    /// `spec.deleteData` removes all.
     Abort(Request),
     /// Deletes the TimBackup, whose data is gone.
     DeleteObject,
@@ -214,8 +216,8 @@ pub fn plan(observed: &Observed, exchange: Option<(Request, Response)>) -> Plan 
     plan
 }
 
-/// Returns the node of the running attempt, or else the first one. All TimBackups choose alike, so that node queues them.
-/// A retry goes to the next node, because the first may be cut off from a database.
+/// Returns the node of the running attempt, or else the first one. All TimBackups choose alike, so that node
+/// queues them. A retry goes to the next node, because the first may be cut off from a database.
 fn choose_node(observed: &Observed) -> Result<&str, Report> {
     let name = &observed.backup.spec.cluster_ref.name;
     let no_destination = |problem: &str| {
@@ -374,7 +376,8 @@ fn complete(observed: &Observed, reported: &Backup, status: &mut TimBackupStatus
         damaged_attachments: number(loss.n_damaged_attachments),
         damaged_rows: number(loss.n_damaged_rows),
     });
-    // The phase stays Completed, because retention deletes failed backups. A wait for the condition Complete does not end.
+    // The phase stays Completed, because retention deletes failed backups. A wait for the condition Complete
+    // does not end.
     if let Some(loss) = status.known_loss() {
         let report = Report::new(
             &storage::BACKUP_LACKS_DATA,
@@ -387,7 +390,8 @@ fn complete(observed: &Observed, reported: &Backup, status: &mut TimBackupStatus
     status.conditions = merge(&[], vec![judgement], status.observed_generation, observed.now);
 }
 
-/// Reports an obstacle, and returns whether it has lasted too long. Only the timeout limits the wait for another backup.
+/// Reports an obstacle, and returns whether it has lasted too long. Only the timeout limits the wait for
+/// another backup.
 fn wait(observed: &Observed, obstacle: &Report, status: &mut TimBackupStatus) -> bool {
     let is_queued = obstacle.cause().code == NODE_BUSY;
     let was_queued = status

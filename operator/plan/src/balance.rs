@@ -1,4 +1,5 @@
-//! Derives a layout from the databases' weights and the measured load. [`crate::layout`] plans the steps towards it.
+//! Derives a layout from the databases' weights and the measured load. [`crate::layout`] plans the steps
+//! towards it.
 
 mod assign;
 

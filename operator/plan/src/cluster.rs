@@ -1,7 +1,7 @@
 //! Plans the reconciliation of one TimCluster.
 //!
-//! Actions are in dependency order: Secrets and certificates, objects, the workload, then individual nodes. At most one
-//! node is voluntarily disrupted at a time; see `disruption`.
+//! Actions are in dependency order: Secrets and certificates, objects, the workload, then individual nodes.
+//! At most one node is voluntarily disrupted at a time; see `disruption`.
 
 mod backup;
 mod balance;

@@ -1,7 +1,7 @@
 //! `spec.commonMetadata` on generated objects.
 //!
-//! An object that the operator applies as a whole gets it through [`add`]. Pods, volume claims and generated keys get it at
-//! creation, and later changes through [`patch`].
+//! An object that the operator applies as a whole gets it through [`add`]. Pods, volume claims and generated
+//! keys get it at creation, and later changes through [`patch`].
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,8 @@ pub fn of_pods(cluster: &TimCluster) -> CommonMetadata {
     common
 }
 
-/// Returns the common metadata of volume claims and generated keys, which must not override their protection from pruning.
+/// Returns the common metadata of volume claims and generated keys, which must not override their protection
+/// from pruning.
 pub fn of_retained(cluster: &TimCluster) -> CommonMetadata {
     let mut common = cluster.spec.common_metadata.clone();
     for (key, _) in crate::ownership::missing_prune_protection(&ObjectMeta::default()) {
@@ -65,7 +66,8 @@ pub fn add_typed(common: &CommonMetadata, metadata: &mut ObjectMeta) {
     }
 }
 
-/// Returns the merge patch that gives a live object `common` and removes earlier common entries, or `None` if it is up to date.
+/// Returns the merge patch that gives a live object `common` and removes earlier common entries, or `None` if
+/// it is up to date.
 pub fn patch(common: &CommonMetadata, live: &ObjectMeta) -> Option<Value> {
     let listed = live
         .annotations

@@ -51,8 +51,8 @@ fn first_key(text: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     decode_keys(text)?.into_iter().next()
 }
 
-/// Validates the Secret of `spec.dataCenter` against the storage key that the cluster already has, if any. Returns
-/// `None` for a cluster without that field.
+/// Validates the Secret of `spec.dataCenter` against the storage key that the cluster already has, if any.
+/// Returns `None` for a cluster without that field.
 ///
 /// # Errors
 /// The Secret is missing or malformed (`TIM-K114`), or has another storage key (`TIM-K115`).
@@ -112,8 +112,8 @@ pub struct Endpoints {
     pub client: String,
 }
 
-/// Returns the cluster with the default `address` and `clientUrl` of each member that is not retired. `endpoints` is
-/// called with the name of the member's TimCluster.
+/// Returns the cluster with the default `address` and `clientUrl` of each member that is not retired.
+/// `endpoints` is called with the name of the member's TimCluster.
 pub fn with_endpoints(cluster: &TimCluster, mut endpoints: impl FnMut(&str) -> Endpoints) -> TimCluster {
     let mut filled = cluster.clone();
     let Some(data_center) = &mut filled.spec.data_center else {

@@ -1,7 +1,7 @@
 //! The list of databases that nodes read while they run.
 //!
-//! It holds the databases of the spec. A database that leaves the spec is *retained*: it stays in the list until the
-//! nodes report that it is unused.
+//! It holds the databases of the spec. A database that leaves the spec is *retained*: it stays in the list
+//! until the nodes report that it is unused.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,8 @@ impl Usage<'_> {
         if !has_served && self.newest_map().is_none() {
             return declared;
         }
-        // The order is kept, because nodes of release 0.1.0 look for the bootstrap record in the first database.
+        // The order is kept, because nodes of release 0.1.0 look for the bootstrap record in the first
+        // database.
         let mut list = previous.to_vec();
         list.retain(|name| declared.contains(name) || !self.is_map_current() || self.of(name).is_some());
         list.extend(declared.into_iter().filter(|name| !previous.contains(name)));

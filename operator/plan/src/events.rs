@@ -4,7 +4,8 @@ use tim_crds::{Condition, TimClusterStatus, cluster::ClusterPhase};
 
 use crate::condition::is_true;
 
-/// Conditions of a cluster whose every change is announced. The others are announced for a problem and its end.
+/// Conditions of a cluster whose every change is announced. The others are announced for a problem and its
+/// end.
 const ANNOUNCED: [&str; 2] = ["Paused", "Restored"];
 /// Conditions of a cluster that repeat the problem of another one, or whose recovery `Ready` announces.
 const SUMMARIES: [&str; 8] = [

@@ -32,7 +32,8 @@ pub fn cluster_id(key_file: &[u8]) -> Option<String> {
     Some(KeyFile::parse(&text).ok()?.cluster().to_string())
 }
 
-/// Returns the node that reports running the directory. During a takeover two may, and the first node has precedence.
+/// Returns the node that reports running the directory. During a takeover two may, and the first node has
+/// precedence.
 pub fn directory_node(nodes: &[Node]) -> Option<&Node> {
     let serves = |node: &&Node| {
         node.report
@@ -45,7 +46,8 @@ pub fn directory_node(nodes: &[Node]) -> Option<&Node> {
         .max_by_key(|node| (node.ordinal == 0, node.ordinal))
 }
 
-/// Returns the ordinal for the directory's Service: that of [`directory_node`], or else the one that the nodes will elect.
+/// Returns the ordinal for the directory's Service: that of [`directory_node`], or else the one that the
+/// nodes will elect.
 pub fn directory_ordinal(nodes: &[Node]) -> u32 {
     let ready = nodes.iter().filter(|node| node.ready);
     let next = ready.max_by_key(|node| (node.ordinal == 0, node.ordinal));
@@ -58,8 +60,8 @@ pub fn client_url(cluster: &TimCluster, address: &str) -> String {
     format!("{}://{address}/tim", if tls { "wss" } else { "ws" })
 }
 
-/// Resolves `spec.federation`, if the cluster has it. `neighbours` are the TimClusters that `bootstrap` names and that
-/// exist.
+/// Resolves `spec.federation`, if the cluster has it. `neighbours` are the TimClusters that `bootstrap` names
+/// and that exist.
 pub fn resolve(cluster: &TimCluster, defaults: Advertise, neighbours: &[TimCluster]) -> Option<Resolved> {
     let spec = cluster.spec.federation.as_ref()?;
     let mut section = section(spec, defaults);

@@ -1,4 +1,5 @@
-//! Traces volumes, node settings, objects and revisions back to fields of the spec, so that a problem can name its field.
+//! Traces volumes, node settings, objects and revisions back to fields of the spec, so that a problem can
+//! name its field.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,8 @@ use crate::{action::ObjectId, names, observed::Observed};
 /// The field behind the volumes that the operator does not define.
 pub(crate) const OVERLAY: &str = "spec.pod.overlay";
 
-/// The operator's volumes with Secrets that users provide or may edit: the volume, the node's setting and the field.
+/// The operator's volumes with Secrets that users provide or may edit: the volume, the node's setting and the
+/// field.
 const VOLUMES: [(&str, &str, &str); 11] = [
     ("databases", "storage.databases", "spec.databases"),
     ("storage", "trust.storage_key_file", "the storage key"),

@@ -47,8 +47,8 @@ impl Intent {
         )
     }
 
-    /// Derives the intent from a spec. `default_image` is the one recorded at cluster creation, or else the operator's.
-    /// `config_secrets` is as in [`Observed::config_secrets`].
+    /// Derives the intent from a spec. `default_image` is the one recorded at cluster creation, or else the
+    /// operator's. `config_secrets` is as in [`Observed::config_secrets`].
     pub fn new(
         cluster: &TimCluster,
         default_image: &str,
@@ -84,8 +84,8 @@ impl Intent {
     }
 }
 
-/// Returns the observation with [`Intent::legacy_revision`] replaced by the current revision. Nodes of release 0.1.0 thereby
-/// count as up to date until the spec changes.
+/// Returns the observation with [`Intent::legacy_revision`] replaced by the current revision. Nodes of
+/// release 0.1.0 thereby count as up to date until the spec changes.
 pub(crate) fn with_current_revisions<'a>(observed: &'a Observed, intent: &Intent) -> Cow<'a, Observed> {
     let legacy = &intent.legacy_revision;
     if !observed.nodes.iter().any(|node| node.revision == *legacy) {
@@ -104,8 +104,8 @@ pub(crate) fn with_current_revisions<'a>(observed: &'a Observed, intent: &Intent
     Cow::Owned(observed)
 }
 
-/// Returns the default image that the cluster was created with. It is recorded twice, because the workload is deleted
-/// when volumes grow and the status is lost in a restore.
+/// Returns the default image that the cluster was created with. It is recorded twice, because the workload is
+/// deleted when volumes grow and the status is lost in a restore.
 pub fn pinned_image<'a>(cluster: &'a TimCluster, on_workload: Option<&'a str>) -> Option<&'a str> {
     on_workload.or_else(|| cluster.status.as_ref()?.default_image.as_deref())
 }
@@ -118,8 +118,9 @@ pub fn config_hashes(contents: &BTreeMap<String, Option<String>>) -> BTreeMap<St
         .collect()
 }
 
-/// Returns the settings from which revisions are hashed. They include nothing that a release of the operator adds, so an
-/// upgrade of the operator restarts no node. Layout, DSNs, certificates and keys are reloaded, and are left out too.
+/// Returns the settings from which revisions are hashed. They include nothing that a release of the operator
+/// adds, so an upgrade of the operator restarts no node. Layout, DSNs, certificates and keys are reloaded,
+/// and are left out too.
 fn restarting_settings(
     cluster: &TimCluster,
     config_secrets: &BTreeMap<String, Option<String>>,
@@ -164,7 +165,8 @@ fn restarting_settings(
     if let Some(backup) = &spec.backup {
         settings["backup"] = json!(backup.s3);
     }
-    // Its completion replaces the pods, whose init container would otherwise run again after a reboot of their machine.
+    // Its completion replaces the pods, whose init container would otherwise run again after a reboot of
+    // their machine.
     if let Some(restore) = crate::backup::unfinished_restore(cluster) {
         settings["restore"] = json!(restore);
     }
@@ -178,8 +180,8 @@ fn restarting_settings(
     settings
 }
 
-/// Returns a listener's part of the revision. An unset certificate is omitted, so that existing clusters keep their
-/// revision.
+/// Returns a listener's part of the revision. An unset certificate is omitted, so that existing clusters keep
+/// their revision.
 fn listener_in_revision(listener: &Listener) -> serde_json::Value {
     let Listener { port, tls, .. } = listener;
     match &listener.certificate_secret_ref {

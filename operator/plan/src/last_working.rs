@@ -1,7 +1,8 @@
-//! Keeps the pod template and the outbound secrets that last worked, for the pods that start while a change is wrong.
+//! Keeps the pod template and the outbound secrets that last worked, for the pods that start while a change
+//! is wrong.
 //!
-//! Both are in the Secret `NAME-last-working`, which every pod mounts beside the present values. Nodes choose between the
-//! two for each setting. Only Kubernetes has it, because only there do others create nodes.
+//! Both are in the Secret `NAME-last-working`, which every pod mounts beside the present values. Nodes choose
+//! between the two for each setting. Only Kubernetes has it, because only there do others create nodes.
 
 mod copies;
 mod grants;
@@ -125,8 +126,8 @@ impl Record {
 
     /// Returns the template with which pods can start now, and their revision.
     ///
-    /// A Secret is optional only while it is missing, and those pods are replaced afterwards. Otherwise deleting the storage
-    /// key and its copy would also erase it from all running pods.
+    /// A Secret is optional only while it is missing, and those pods are replaced afterwards. Otherwise
+    /// deleting the storage key and its copy would also erase it from all running pods.
     fn startable(&self, copies: &Copies<'_>) -> (Value, String) {
         let mut template = self.template.clone();
         let mut revision = self.revision.clone().unwrap_or_default();
@@ -179,8 +180,8 @@ pub fn secret_names(cluster: &TimCluster, current: &SecretData) -> BTreeSet<Stri
         .collect()
 }
 
-/// Completes an observation and its desired objects: adds the Secret, and gives the workload the last working template if
-/// new pods need it.
+/// Completes an observation and its desired objects: adds the Secret, and gives the workload the last working
+/// template if new pods need it.
 pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) {
     let name = Intent::of(observed).name;
     let store = names::last_working_secret(&name);

@@ -1,7 +1,8 @@
 //! Plans the operations that turn a partition map into a layout.
 //!
-//! A layout is reached when every slot is on its database and no two ranges of one database meet at a slot that the
-//! layout does not name. A boundary between two ranges of one database is never created for its own sake.
+//! A layout is reached when every slot is on its database and no two ranges of one database meet at a slot
+//! that the layout does not name. A boundary between two ranges of one database is never created for its own
+//! sake.
 
 use tim_crds::{SLOT_COUNT, TimClusterSpec, TimRepartition, cluster::Range, labels};
 
@@ -12,8 +13,9 @@ use crate::{
 
 /// Returns the operations, in order, that turn the map `ranges` into `layout`. Both may be in any order.
 ///
-/// No sequence of splits, moves and merges copies fewer slots. Each slot moves at most once, except that a slot which
-/// stays on its database moves out and back if a lower slot of its range must leave: a split moves only the upper part.
+/// No sequence of splits, moves and merges copies fewer slots. Each slot moves at most once, except that a
+/// slot which stays on its database moves out and back if a lower slot of its range must leave: a split moves
+/// only the upper part.
 pub fn steps(ranges: &[ReportedRange], layout: &[Range]) -> Vec<Movement> {
     let mut map: Vec<Range> = ranges
         .iter()
@@ -102,7 +104,8 @@ pub fn initial(spec: &TimClusterSpec) -> Vec<Range> {
     ranges.collect()
 }
 
-/// Returns the step number of a TimRepartition that the operator created for a layout, and `None` for any other.
+/// Returns the step number of a TimRepartition that the operator created for a layout, and `None` for any
+/// other.
 pub fn step_number(repartition: &TimRepartition) -> Option<i64> {
     let label = repartition
         .metadata

@@ -6,9 +6,9 @@
 //!   processes                                  status, requeue }    order; see `steps` for failures
 //! ```
 //!
-//! Nothing here reads a clock, a socket or a random number, except that [`trust`] generates keys. Every plan is
-//! computed from one observation and all state lives in the objects, so an operator that is killed at any point can
-//! resume. If the observation matches the spec, the plan has no actions and an unchanged status.
+//! Nothing here reads a clock, a socket or a random number, except that [`trust`] generates keys. Every plan
+//! is computed from one observation and all state lives in the objects, so an operator that is killed at any
+//! point can resume. If the observation matches the spec, the plan has no actions and an unchanged status.
 
 #![allow(missing_docs, reason = "internal crate")]
 

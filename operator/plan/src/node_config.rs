@@ -18,8 +18,8 @@ use crate::{attachments, federation, names, restrictions, trust};
 /// The addresses and paths that the driver chooses.
 #[derive(Debug, Clone)]
 pub struct DriverSettings {
-    /// Address of the client listener. The port comes from the spec on Kubernetes, and is a free one in a local
-    /// cluster.
+    /// Address of the client listener. The port comes from the spec on Kubernetes, and is a free one in a
+    /// local cluster.
     pub client: SocketAddr,
     /// Address of the admin listener.
     pub admin: SocketAddr,
@@ -53,7 +53,8 @@ pub struct DriverSettings {
     pub s3_credentials_directory: PathBuf,
     /// A directory that all nodes share, for attachments if no bucket is configured.
     pub attachments_directory: Option<PathBuf>,
-    /// Directory of each listener's externally issued certificate. Empty if the node's environment provides them.
+    /// Directory of each listener's externally issued certificate. Empty if the node's environment provides
+    /// them.
     pub certificates: BTreeMap<ListenerName, PathBuf>,
     /// Set if each node has its own file. If `None`, name and host come from the environment.
     pub node: Option<NodeIdentity>,
@@ -116,11 +117,12 @@ pub fn databases(cluster: &TimCluster) -> Vec<String> {
         .collect()
 }
 
-/// Renders `node.toml`. The caller first fills in the members' addresses with [`crate::data_centers::with_endpoints`].
+/// Renders `node.toml`. The caller first fills in the members' addresses with
+/// [`crate::data_centers::with_endpoints`].
 ///
 /// # Errors
-/// `config.inline` has an unknown key (`TIM-C101`), or an invalid value or reserved key (`TIM-C102`), or a restriction has
-/// no value (`TIM-C124`). The error lasts until the spec is fixed.
+/// `config.inline` has an unknown key (`TIM-C101`), or an invalid value or reserved key (`TIM-C102`), or a
+/// restriction has no value (`TIM-C124`). The error lasts until the spec is fixed.
 pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<String, Report> {
     restrictions::check(cluster)?;
     let mut table = own(cluster, surroundings);
@@ -212,11 +214,13 @@ fn attachment_storage(
     }
 }
 
-/// Validates the content of `config.secretRefs`, given as (`NAME/KEY`, text), on top of the rendered `node.toml`.
+/// Validates the content of `config.secretRefs`, given as (`NAME/KEY`, text), on top of the rendered
+/// `node.toml`.
 ///
 /// # Errors
-/// A file is not TOML (`TIM-C103`), or has an unknown key (`TIM-C101`) or an invalid value (`TIM-C102`). The report
-/// names the key or line but never a value. Missing keys are left to the node, whose environment may supply them.
+/// A file is not TOML (`TIM-C103`), or has an unknown key (`TIM-C101`) or an invalid value (`TIM-C102`). The
+/// report names the key or line but never a value. Missing keys are left to the node, whose environment may
+/// supply them.
 pub fn check_secrets(
     cluster: &TimCluster,
     node_toml: &str,
@@ -326,8 +330,8 @@ fn invalid(reason: &str) -> Report {
     )
 }
 
-/// Returns the settings from the spec and the driver. Only values that differ from the node's defaults belong here, so
-/// that an operator release does not freeze those defaults.
+/// Returns the settings from the spec and the driver. Only values that differ from the node's defaults belong
+/// here, so that an operator release does not freeze those defaults.
 fn own(cluster: &TimCluster, surroundings: &DriverSettings) -> Table {
     let spec = &cluster.spec;
     let path = |path: &PathBuf| Value::from(path.display().to_string());

@@ -1,7 +1,8 @@
 //! Pure functions from the spec to a cluster's desired Kubernetes objects.
 //!
-//! Everything is written by server-side apply with one field manager, so the operator owns exactly the fields listed
-//! here. Each object carries its hash in an annotation, and is not written again while that is unchanged.
+//! Everything is written by server-side apply with one field manager, so the operator owns exactly the fields
+//! listed here. Each object carries its hash in an annotation, and is not written again while that is
+//! unchanged.
 
 mod attachments;
 mod backup;
@@ -112,8 +113,8 @@ pub struct Desired {
     problem: Option<Report>,
 }
 
-/// Builds the desired objects. `default_image` is as for [`Intent::new`]. `config_secrets` has the content of each of
-/// `config.secretRefs` by `NAME/KEY`, or `None` if it is missing.
+/// Builds the desired objects. `default_image` is as for [`Intent::new`]. `config_secrets` has the content of
+/// each of `config.secretRefs` by `NAME/KEY`, or `None` if it is missing.
 pub fn desired(
     cluster: &TimCluster,
     default_image: &str,
@@ -179,9 +180,9 @@ impl Desired {
         states
     }
 
-    /// Adds the Secret with the federation settings, and returns the value for [`crate::Observed::federation`].
-    /// `load_balancers` has the IP address or host name of each Service's load balancer, by the Service's name.
-    /// `neighbours` are as for [`resolve`].
+    /// Adds the Secret with the federation settings, and returns the value for
+    /// [`crate::Observed::federation`]. `load_balancers` has the IP address or host name of each Service's
+    /// load balancer, by the Service's name. `neighbours` are as for [`resolve`].
     pub fn add_federation(
         &mut self,
         cluster: &TimCluster,
@@ -274,8 +275,9 @@ impl Desired {
         hash_of(&self.workload)
     }
 
-    /// Uses the claim template of the existing StatefulSet, which is immutable. The hash is unchanged. Returns whether its
-    /// class or metadata differ from the spec, for [`crate::observed::Workload::claim_template_differs`].
+    /// Uses the claim template of the existing StatefulSet, which is immutable. The hash is unchanged.
+    /// Returns whether its class or metadata differ from the spec, for
+    /// [`crate::observed::Workload::claim_template_differs`].
     pub fn keep_claim_template(&mut self, cluster: &TimCluster, live: &PersistentVolumeClaim) -> bool {
         let Some(claim) = self.workload.pointer_mut("/spec/volumeClaimTemplates/0") else {
             return false;

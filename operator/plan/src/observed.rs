@@ -15,11 +15,12 @@ use tim_crds::{
 
 use crate::action::{Action, ObjectId, SecretKind};
 
-/// Appended to the revision of a node that must be replaced although the spec is unchanged, as after `kubectl rollout restart`.
+/// Appended to the revision of a node that must be replaced although the spec is unchanged, as after
+/// `kubectl rollout restart`.
 pub const RESTART_SUFFIX: &str = "-restart";
 
-/// A running node that has not responded for this long counts as broken. Drivers do not report a node that is only slow
-/// as unresponsive any earlier.
+/// A running node that has not responded for this long counts as broken. Drivers do not report a node that is
+/// only slow as unresponsive any earlier.
 pub const SILENCE: SignedDuration = SignedDuration::from_secs(10);
 
 /// The input of the cluster planner.
@@ -55,7 +56,8 @@ pub struct Observed {
     pub nodes: Vec<Node>,
     /// This cluster's unfinished TimRepartitions.
     pub repartitions: Vec<RepartitionSummary>,
-    /// The TimRepartitions of this cluster that have a [`crate::layout::step_number`], including finished ones.
+    /// The TimRepartitions of this cluster that have a [`crate::layout::step_number`], including finished
+    /// ones.
     pub layout_steps: Vec<TimRepartition>,
     /// `spec.federation` with its defaults; empty without that field.
     pub federation: crate::federation::Resolved,
@@ -100,9 +102,11 @@ pub struct Kubernetes {
 /// The pod template and the Secrets that last worked.
 #[derive(Debug, Clone, Default)]
 pub struct Fallback {
-    /// The template's revision; `None` if the cluster has been stopped and changed since, so that nothing runs that could be kept.
+    /// The template's revision; `None` if the cluster has been stopped and changed since, so that nothing
+    /// runs that could be kept.
     pub revision: Option<String>,
-    /// The revision of pods that are created from it. It has a suffix if they start without a mandatory Secret.
+    /// The revision of pods that are created from it. It has a suffix if they start without a mandatory
+    /// Secret.
     pub pod_revision: String,
     /// The fields of the spec that have changed since.
     pub changed: Vec<String>,
@@ -403,7 +407,8 @@ pub struct NodeReport {
     pub applied_index: u64,
     /// Error code and details for each unreachable database. The details name the database.
     pub database_causes: Vec<(String, String)>,
-    /// The kinds of request that keep failing. It is not among the causes, because it must delay nothing that may be its remedy.
+    /// The kinds of request that keep failing. It is not among the causes, because it must delay nothing that
+    /// may be its remedy.
     pub failing_requests: Option<String>,
     /// The databases that it has opened and can reach.
     pub open_databases: Vec<String>,
@@ -415,7 +420,8 @@ pub struct NodeReport {
     pub directory_peers: Option<u64>,
     /// The cluster's latest rewind.
     pub rewind: Option<tim_proto::control::v1::RewindStatus>,
-    /// Its measurements, which drivers request only in Balanced mode. `None` if the call has failed, as before 0.6.0.
+    /// Its measurements, which drivers request only in Balanced mode. `None` if the call has failed, as
+    /// before 0.6.0.
     pub balance: Option<tim_proto::control::v1::BalanceReply>,
 }
 
@@ -463,7 +469,8 @@ pub struct RepartitionSummary {
     pub blocked: bool,
     /// Whether a rolling update must wait for it.
     pub defers_rollout: bool,
-    /// Databases that it uses: the target and, once it runs, the source. They cannot leave the spec meanwhile.
+    /// Databases that it uses: the target and, once it runs, the source. They cannot leave the spec
+    /// meanwhile.
     pub targets: Vec<String>,
     /// What it is waiting for, if an administrator can end the wait.
     pub awaits: Option<Awaits>,

@@ -20,7 +20,8 @@ pub fn location(cluster: &TimCluster) -> StorageKeySecret {
     })
 }
 
-/// Returns where the pod template still takes the storage key from, if the spec now names another place and nodes have stored data.
+/// Returns where the pod template still takes the storage key from, if the spec now names another place and
+/// nodes have stored data.
 pub fn previous_location(cluster: &TimCluster, set: &StatefulSet) -> Option<StorageKeySecret> {
     const VOLUME: &str = "storage";
     cluster.status.as_ref()?.partitions.as_ref()?;
@@ -67,7 +68,8 @@ pub fn read<'a>(reference: &StorageKeySecret, secret: Option<&'a Secret>) -> Res
     }
 }
 
-/// Checks that `provided` begins with all keys of `used`, the ring with which the cluster may have encrypted data.
+/// Checks that `provided` begins with all keys of `used`, the ring with which the cluster may have encrypted
+/// data.
 ///
 /// # Errors
 /// It lacks one of them (`TIM-K120`).

@@ -1,4 +1,5 @@
-//! Kubernetes quantities. The API server rewrites them (`1024Mi` becomes `1Gi`), so they are compared by value.
+//! Kubernetes quantities. The API server rewrites them (`1024Mi` becomes `1Gi`), so they are compared by
+//! value.
 
 const NANOS: i128 = 1_000_000_000;
 

@@ -1,7 +1,8 @@
-//! Plans one TimRepartition: validates it, waits for its turn, starts it on the nodes and reports their progress.
+//! Plans one TimRepartition: validates it, waits for its turn, starts it on the nodes and reports their
+//! progress.
 //!
-//! The nodes run the operation and persist its state. Its ID is fixed beforehand, so starting is idempotent, and an
-//! operator that was killed before recording the start finds the operation again.
+//! The nodes run the operation and persist its state. Its ID is fixed beforehand, so starting is idempotent,
+//! and an operator that was killed before recording the start finds the operation again.
 
 mod checks;
 mod movement;
@@ -290,7 +291,8 @@ fn is_rewound(status: &TimRepartitionStatus) -> bool {
     status.phase == RepartitionPhase::Failed && reason.starts_with(REWOUND.code)
 }
 
-/// Returns whether the repartition failed only because of a rewind, and was still wanted. A layout continues after such a step.
+/// Returns whether the repartition failed only because of a rewind, and was still wanted. A layout continues
+/// after such a step.
 pub fn was_interrupted(repartition: &TimRepartition) -> bool {
     repartition.status.as_ref().is_some_and(is_rewound) && !is_withdrawn(&repartition.spec)
 }
@@ -342,7 +344,8 @@ fn changed_settings(observed: &Observed, report: &OperationReport) -> Option<Set
                 ..present
             };
         }
-        // Without the object, no rollback can be requested, so the window would only block other repartitions.
+        // Without the object, no rollback can be requested, so the window would only block other
+        // repartitions.
         RepartitionPhase::Switched if deleting && !wanted.rollback => wanted.rollback_window_seconds = 0,
         _ => {}
     }
@@ -355,8 +358,8 @@ fn is_past_return(phase: RepartitionPhase) -> bool {
     matches!(phase, Switched | Cleaning | Completed | RollingBack | RolledBack)
 }
 
-/// Plans the deletion. The finalizer is removed once the operation has finished or been cleaned up, with the cluster,
-/// or at a deadline.
+/// Plans the deletion. The finalizer is removed once the operation has finished or been cleaned up, with the
+/// cluster, or at a deadline.
 fn deletion(observed: &Observed, before: &TimRepartitionStatus, actions: &mut Vec<Action>) {
     if !has_finalizer(observed) {
         return;
@@ -383,8 +386,8 @@ fn deletion(observed: &Observed, before: &TimRepartitionStatus, actions: &mut Ve
     }
 }
 
-/// Returns whether the nodes can finish the operation without further requests. Otherwise it needs its object, or it
-/// would block all later repartitions.
+/// Returns whether the nodes can finish the operation without further requests. Otherwise it needs its
+/// object, or it would block all later repartitions.
 fn ends_unattended(observed: &Observed, before: &TimRepartitionStatus) -> bool {
     let spec = &observed.repartition.spec;
     let (phase, paused) = match running(observed) {

@@ -66,7 +66,8 @@ pub fn check_secret(name: &str, text: &str) -> Result<(), Report> {
     }
 }
 
-/// Returns whether an object must stay as it is, because it would lose a restriction. It takes effect without a new revision.
+/// Returns whether an object must stay as it is, because it would lose a restriction. It takes effect without
+/// a new revision.
 pub(crate) fn holds_back(cluster: &TimCluster, id: &ObjectId) -> bool {
     let name = cluster.metadata.name.as_deref().unwrap_or_default();
     let field = match id.kind.as_str() {

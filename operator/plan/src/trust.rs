@@ -1,7 +1,8 @@
-//! Generates and validates a cluster's keys and certificates, and defines the files that nodes read them from.
+//! Generates and validates a cluster's keys and certificates, and defines the files that nodes read them
+//! from.
 //!
-//! The operator stores them in Secrets, the local supervisor in files. Randomness comes from the operating system and
-//! the time from the caller. Private keys are zeroized on drop and have no `Debug` output.
+//! The operator stores them in Secrets, the local supervisor in files. Randomness comes from the operating
+//! system and the time from the caller. Private keys are zeroized on drop and have no `Debug` output.
 
 mod authority;
 mod keys;
@@ -30,7 +31,8 @@ pub const LINK_KEY_FILE: &str = "link.key";
 pub const FEDERATION_KEY_FILE: &str = "cluster.key";
 /// File name of the first administrator's token, in the Secret and on the node.
 pub const ADMINISTRATOR_TOKEN_FILE: &str = "token";
-/// File with the CA bundle: the current certificate first, then earlier ones that leaf certificates may still chain to.
+/// File with the CA bundle: the current certificate first, then earlier ones that leaf certificates may still
+/// chain to.
 pub const AUTHORITY_FILE: &str = "ca.crt";
 /// File with the CA's private key. Nodes never receive it.
 pub const AUTHORITY_KEY_FILE: &str = "ca.key";

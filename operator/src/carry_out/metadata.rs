@@ -65,7 +65,8 @@ pub(super) async fn set_zone(context: &Context, seen: &ObservedCluster, node: &s
     };
     let zone = zone(context, pod).await?.filter(|zone| !zone.is_empty());
     let annotations = json!({labels::ANNOTATION_ZONE: zone.as_deref().unwrap_or(NO_ZONE)});
-    // The resource version would conflict with the kubelet's status updates. The UID is immutable, so it guards as well.
+    // The resource version would conflict with the kubelet's status updates. The UID is immutable, so it
+    // guards as well.
     let patch = Patch::Merge(json!({"metadata": {"uid": pod.uid(), "annotations": annotations}}));
     context.api_writes.add(1, &[]);
     let pods = namespaced::<Pod>(context, &seen.observed.cluster);

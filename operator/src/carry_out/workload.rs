@@ -52,7 +52,8 @@ pub(super) async fn apply(
         .iter()
         .any(|workload| replicas < workload.replicas)
     {
-        // Scale-in continues while the desired template is invalid or refused, so it must not write the template.
+        // Scale-in continues while the desired template is invalid or refused, so it must not write the
+        // template.
         return scale(context, seen, replicas, resource_version).await;
     }
     let desired = seen.desired.workload(replicas);
@@ -161,7 +162,8 @@ pub(super) async fn grow_volume(
     Ok(())
 }
 
-/// Deletes the volume claim of that uid, unless it has changed since it was observed: it may have got a volume.
+/// Deletes the volume claim of that uid, unless it has changed since it was observed: it may have got a
+/// volume.
 pub(super) async fn delete_volume(
     context: &Context,
     seen: &ObservedCluster,

@@ -67,7 +67,8 @@ impl Retries {
         attempts
     }
 
-    /// Drops the actions that are no longer planned, and sorts the rest in plan order to keep the status stable.
+    /// Drops the actions that are no longer planned, and sorts the rest in plan order to keep the status
+    /// stable.
     pub(super) fn retain_planned(&mut self, planned: &[Action]) {
         let position = |failed: &FailedAction| {
             planned

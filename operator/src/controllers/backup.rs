@@ -171,7 +171,8 @@ async fn call(context: &Context, nodes: &Nodes, backup: &TimBackup, request: &Re
     })
 }
 
-/// The resource version rejects a status that was planned from an outdated copy, which could fail a completed backup.
+/// The resource version rejects a status that was planned from an outdated copy, which could fail a completed
+/// backup.
 async fn write_status(
     context: &Context,
     api: &Api<TimBackup>,

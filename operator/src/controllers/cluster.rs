@@ -15,7 +15,8 @@ use tim_crds::TimCluster;
 use tim_plan::{Plan, steps};
 use tim_telemetry::{Kind, Span, attribute, names};
 
-/// The shortest interval for a cluster that has no action to retry and no node to poll. Watches report its changes.
+/// The shortest interval for a cluster that has no action to retry and no node to poll. Watches report its
+/// changes.
 const WAITING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The result of executing a plan.
@@ -103,8 +104,8 @@ async fn step(cluster: &TimCluster, context: &Context) -> Result<(Progress, Acti
     Ok((progress, Action::requeue(plan.requeue)))
 }
 
-/// The watched TimCluster can be older than the objects that were just read. Acting on it would adopt the objects that
-/// an orphan deletion has released, and the garbage collector would then delete them.
+/// The watched TimCluster can be older than the objects that were just read. Acting on it would adopt the
+/// objects that an orphan deletion has released, and the garbage collector would then delete them.
 async fn was_deleted_meanwhile(cluster: &TimCluster, context: &Context) -> Result<bool, Failure> {
     let name = cluster.name_any();
     let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());

@@ -1,7 +1,7 @@
 //! Limits concurrent reconciliations and starts them in order of arrival.
 //!
-//! The limit of `kube::runtime::Controller` takes waiting objects in hash order. Once more are due than it can run, the
-//! same ones are requeued and taken again, and the others starve.
+//! The limit of `kube::runtime::Controller` takes waiting objects in hash order. Once more are due than it
+//! can run, the same ones are requeued and taken again, and the others starve.
 
 use super::DEBOUNCE;
 use futures::future::BoxFuture;
@@ -49,7 +49,8 @@ where
         })
     }
 
-    /// Waits for the object's turn and reconciles its latest version. Does nothing after a deletion or a shutdown.
+    /// Waits for the object's turn and reconciles its latest version. Does nothing after a deletion or a
+    /// shutdown.
     pub(super) fn run<E, F>(
         self: &Arc<Self>,
         object: &K,

@@ -1,4 +1,5 @@
-//! Reconciles a TimRepartition: starts the operation on the nodes, which do the work, and reports their progress.
+//! Reconciles a TimRepartition: starts the operation on the nodes, which do the work, and reports their
+//! progress.
 
 use super::status;
 use crate::carry_out::{annotate, write_finalizer};

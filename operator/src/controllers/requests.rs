@@ -1,6 +1,8 @@
-//! Forwards a request of `tim recover`, `rebalance` or `switchover` from the TimCluster's annotation to a node, and writes back the result.
+//! Forwards a request of `tim recover`, `rebalance` or `switchover` from the TimCluster's annotation to a
+//! node, and writes back the result.
 //!
-//! The node makes every decision. The request is removed whatever the result, so it cannot take effect in a later outage.
+//! The node makes every decision. The request is removed whatever the result, so it cannot take effect in a
+//! later outage.
 
 use super::repartition::{Nodes, nodes};
 use crate::context::Context;

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 /// With more nodes than this in all clusters, each poll connects again.
 const CONNECTIONS_MAX: usize = 64;
 
-/// Connections with their pods' UIDs, the least recently used first. An evicted one closes when its calls have ended.
+/// Connections with their pods' UIDs, the least recently used first. An evicted one closes when its calls
+/// have ended.
 pub(super) struct Pool<T>(VecDeque<(String, T)>);
 
 impl<T> Default for Pool<T> {

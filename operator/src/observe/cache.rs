@@ -16,7 +16,8 @@ const UNWATCHED_AGE_MAX: Duration = Duration::from_secs(10);
 /// While a pod is missing or pending and no watch reports a change, the lifetime doubles up to this.
 const WAITING_AGE_MAX: Duration = Duration::from_secs(5 * 60);
 
-/// Receives a snapshot once it has been read. If the entry is invalidated during the read, the result is not cached.
+/// Receives a snapshot once it has been read. If the entry is invalidated during the read, the result is not
+/// cached.
 pub(super) type Slot = Arc<OnceLock<Packed>>;
 
 struct Entry {
@@ -54,7 +55,8 @@ impl Cache {
         slot.get()?.unpack().map(Arc::new)
     }
 
-    /// Creates an empty entry. Call it before reading, so that a change during the read invalidates the result.
+    /// Creates an empty entry. Call it before reading, so that a change during the read invalidates the
+    /// result.
     pub(super) fn reserve(&self, cluster: &TimCluster) -> Slot {
         let slot = Slot::default();
         let key = ObjectRef::from_obj(cluster);

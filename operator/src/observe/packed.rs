@@ -1,4 +1,5 @@
-//! The cached form of a snapshot. Its Kubernetes objects are kept as compressed JSON, which is many times smaller than their Rust types.
+//! The cached form of a snapshot. Its Kubernetes objects are kept as compressed JSON, which is many times
+//! smaller than their Rust types.
 
 use super::snapshot::Snapshot;
 use flate2::{Compression, bufread::DeflateDecoder, write::DeflateEncoder};

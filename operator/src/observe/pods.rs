@@ -174,8 +174,9 @@ pub(super) fn waits_for_zone(pod: &Pod) -> bool {
 
 /// Returns whether `kubectl rollout restart` was run after the pod was created.
 ///
-/// Earlier releases ignored that command, and an upgrade must not act on an old request. For their pods, a request
-/// counts only if it is newer than `configured_since`, the creation of the cluster's oldest configuration Secret.
+/// Earlier releases ignored that command, and an upgrade must not act on an old request. For their pods, a
+/// request counts only if it is newer than `configured_since`, the creation of the cluster's oldest
+/// configuration Secret.
 pub(super) fn restart_is_requested(
     pod: &Pod,
     set: &StatefulSet,
@@ -194,7 +195,8 @@ pub(super) fn restart_is_requested(
 
 /// Returns whether Reloader has changed the template since the pod was created.
 ///
-/// Releases up to 0.5.0 ignored Reloader, and an upgrade must not act on an old request. Their pods name no default container.
+/// Releases up to 0.5.0 ignored Reloader, and an upgrade must not act on an old request. Their pods name no
+/// default container.
 pub(super) fn reload_is_requested(pod: &Pod, set: &StatefulSet) -> bool {
     let Some(template) = set.spec.as_ref().map(|spec| &spec.template) else {
         return false;
@@ -265,7 +267,8 @@ fn container_start_failure(container: &ContainerStatus) -> Option<StartFailure> 
     }))
 }
 
-/// Returns the last exit of a crash-looping container, in every state of the loop, so that the status stays the same.
+/// Returns the last exit of a crash-looping container, in every state of the loop, so that the status stays
+/// the same.
 fn repeated_exit(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let previous = container.last_state.as_ref()?.terminated.as_ref()?;
     if waiting_reason(container) == Some(CRASHING) {

@@ -17,7 +17,8 @@ use tim_plan::objects::{CONFIG_COMPONENT, Desired};
 use tim_plan::observed::{Present, Workload};
 use tim_plan::ownership::Ownership;
 
-/// Reads the objects whose names the operator uses. Other objects are ignored, whatever their labels or owners.
+/// Reads the objects whose names the operator uses. Other objects are ignored, whatever their labels or
+/// owners.
 pub(super) async fn read(
     context: &Context,
     cluster: &TimCluster,
@@ -153,7 +154,8 @@ fn volume_size(set: &StatefulSet) -> Option<&str> {
     Some(requests.get("storage")?.0.as_str())
 }
 
-/// Returns whether the cluster controls the object, or the operator wrote it and can adopt it by applying it again.
+/// Returns whether the cluster controls the object, or the operator wrote it and can adopt it by applying it
+/// again.
 fn is_ours(object: &impl Resource, cluster: &TimCluster) -> bool {
     match Ownership::of(object.meta(), cluster) {
         Ownership::Orphaned => object.annotations().contains_key(labels::ANNOTATION_DESIRED),
@@ -172,8 +174,8 @@ fn is_drifted(context: &Context, object: &impl Resource, live: &Value, wanted: &
     applied.get(meta.uid.as_deref().unwrap_or_default()) != Some(&version)
 }
 
-/// Returns a version that changes only when the object is edited. Prefers the generation, because the resource version
-/// also changes with every status update.
+/// Returns a version that changes only when the object is edited. Prefers the generation, because the
+/// resource version also changes with every status update.
 pub(crate) fn version(generation: Option<i64>, resource_version: Option<&str>) -> String {
     match generation {
         Some(generation) => format!("generation {generation}"),

@@ -40,7 +40,8 @@ pub(crate) struct Snapshot {
     pub(super) backups: Vec<TimBackup>,
     /// The TimClusters that `federation.bootstrap` names.
     pub(super) neighbours: Vec<TimCluster>,
-    /// The latest warning about each pending pod and its unbound claim, and about the StatefulSet if a pod is missing, by UID.
+    /// The latest warning about each pending pod and its unbound claim, and about the StatefulSet if a pod is
+    /// missing, by UID.
     pub(super) warnings: BTreeMap<String, Warning>,
     /// Whether the snapshot depends on Events, which are not watched.
     pub(super) has_waiting_objects: bool,
@@ -130,7 +131,8 @@ impl Snapshot {
         hosts.collect()
     }
 
-    /// Returns a patch for each pod, volume claim and generated key whose `spec.commonMetadata` is out of date.
+    /// Returns a patch for each pod, volume claim and generated key whose `spec.commonMetadata` is out of
+    /// date.
     pub(crate) fn metadata_patches(&self, cluster: &TimCluster) -> BTreeMap<ObjectId, serde_json::Value> {
         let common = &common_metadata::of_retained(cluster);
         let of_pods = common_metadata::of_pods(cluster);

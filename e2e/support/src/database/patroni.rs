@@ -49,7 +49,8 @@ impl Etcd {
         let port = free_port()?;
         let peer_port = free_port()?;
         let program = vec![
-            // The user `postgres` cannot run the Kubernetes test cluster's etcd, which may be first on `PATH`.
+            // The user `postgres` cannot run the Kubernetes test cluster's etcd, which may be first on
+            // `PATH`.
             text(binary("/usr/bin/etcd", "etcd-server")?),
             format!("--listen-client-urls=http://127.0.0.1:{port}"),
             format!("--advertise-client-urls=http://127.0.0.1:{port}"),
@@ -129,7 +130,8 @@ impl Patroni {
         Ok(Self { members, _etcd: etcd })
     }
 
-    /// Runs `patronictl switchover` until the standby `index` is the primary. Patroni refuses while that is still starting.
+    /// Runs `patronictl switchover` until the standby `index` is the primary. Patroni refuses while that is
+    /// still starting.
     pub fn switch_over(&self, index: usize) -> Result<()> {
         let standby = &self.members[index];
         let mut program = vec![

@@ -17,7 +17,8 @@ pub struct PgBouncer {
 }
 
 impl PgBouncer {
-    /// Pools all databases of the PostgreSQL server at `server_port`, with its defaults except for the `settings` lines.
+    /// Pools all databases of the PostgreSQL server at `server_port`, with its defaults except for the
+    /// `settings` lines.
     pub fn start(server_port: u16, settings: &str) -> Result<Self> {
         let directory = new_directory()?;
         let port = crate::free_port()?;

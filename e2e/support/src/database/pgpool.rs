@@ -15,7 +15,8 @@ pub struct Pgpool {
 }
 
 impl Pgpool {
-    /// Has its defaults except for the `settings` lines, and for the weights: every balanced read goes to the standby.
+    /// Has its defaults except for the `settings` lines, and for the weights: every balanced read goes to the
+    /// standby.
     pub fn start(primary: &Server, standby: &Server, settings: &str) -> Result<Self> {
         let directory = new_directory()?;
         let port = crate::free_port()?;

@@ -127,7 +127,8 @@ impl RedisCluster {
         format!("redis+cluster://:{}@{}", Redis::PASSWORD, hosts(&self.servers))
     }
 
-    /// Moves the slot of an existing key to the primary `to`, one key at a time, in the steps of `redis-cli --cluster reshard`.
+    /// Moves the slot of an existing key to the primary `to`, one key at a time, in the steps of
+    /// `redis-cli --cluster reshard`.
     pub fn move_slot(&self, key: &str, to: usize) -> Result<()> {
         let primaries = &self.servers[..3];
         let target = &self.servers[to];

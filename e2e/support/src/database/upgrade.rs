@@ -10,9 +10,11 @@ use super::{Server, as_postgres, init_postgres_with, postgres_binary, postgres_p
 const TOOLS: &str = "/var/cache/timcluster";
 
 impl Server {
-    /// Stops the server, runs `script` as its user, and starts PostgreSQL 18 on the same port. It cannot be restarted afterwards.
+    /// Stops the server, runs `script` as its user, and starts PostgreSQL 18 on the same port. It cannot be
+    /// restarted afterwards.
     ///
-    /// The script gets the directories `OLD_BIN`, `NEW_BIN`, `OLD_DATA` and `NEW_DATA`. The last is newly initialised.
+    /// The script gets the directories `OLD_BIN`, `NEW_BIN`, `OLD_DATA` and `NEW_DATA`. The last is newly
+    /// initialised.
     pub fn upgrade(&mut self, script: &str) -> Result<()> {
         let old = postgres_binary("postgres")?;
         let new = fs::canonicalize(format!("{TOOLS}/pg_upgrade-18"))

@@ -19,7 +19,8 @@ const BUFFER: (usize, usize) = (1_024, 64 << 10);
 const MOBILE_BUFFER: (usize, usize) = (64, 16 << 10);
 
 impl Link {
-    /// Carries a connection to its end. It counts as open before `server` is polled, so no fault misses one that is connecting.
+    /// Carries a connection to its end. It counts as open before `server` is polled, so no fault misses one
+    /// that is connecting.
     pub fn forward<S: AsyncRead + AsyncWrite + Send + 'static>(
         &self,
         client: impl AsyncRead + AsyncWrite + Send + 'static,

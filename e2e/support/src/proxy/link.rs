@@ -15,7 +15,8 @@ pub enum Mode {
     Down,
     /// Holds their bytes until the mode changes.
     Stalled,
-    /// Forwards requests, drops responses and closes new connections. The others are closed when the mode changes.
+    /// Forwards requests, drops responses and closes new connections. The others are closed when the mode
+    /// changes.
     Deaf,
 }
 
@@ -94,8 +95,8 @@ impl Link {
         self.state.send_modify(|state| state.frozen = state.accepted);
     }
 
-    /// Drops the first chunk of a client that contains `text`, and all its later ones, which stalls the client at that
-    /// request. `None` blocks no further connections.
+    /// Drops the first chunk of a client that contains `text`, and all its later ones, which stalls the
+    /// client at that request. `None` blocks no further connections.
     pub fn block(&self, text: Option<&str>) {
         self.state.send_modify(|state| {
             state.blocked_text = text.map(str::to_owned);
@@ -119,8 +120,8 @@ impl Link {
         self.state.send_modify(|state| state.cut_every = bytes);
     }
 
-    /// Opens the link, and returns a future that ends when it has gone down after this many points. There is one point before
-    /// and one after each chunk that a client sends.
+    /// Opens the link, and returns a future that ends when it has gone down after this many points. There is
+    /// one point before and one after each chunk that a client sends.
     pub fn fail_after(&self, points: Option<u64>) -> impl Future<Output = ()> + use<> {
         self.set(Mode::OPEN);
         self.state.send_modify(|state| state.points_left = points);

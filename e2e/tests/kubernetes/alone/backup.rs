@@ -1,5 +1,6 @@
-//! A backup to SeaweedFS under chat, during which the operator and the working node are killed; the loss of the namespace; and
-//! a restore with another layout, which skips a file that the bucket has lost. The restore drill follows.
+//! A backup to SeaweedFS under chat, during which the operator and the working node are killed; the loss of
+//! the namespace; and a restore with another layout, which skips a file that the bucket has lost. The restore
+//! drill follows.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -189,7 +190,8 @@ async fn check_listed(sandbox: &Sandbox, backup_name: &str) -> anyhow::Result<()
     Ok(())
 }
 
-/// The operator verifies the only backup by itself, and again on request after the bucket has lost one of its files.
+/// The operator verifies the only backup by itself, and again on request after the bucket has lost one of its
+/// files.
 async fn verify_and_damage(
     sandbox: &Sandbox,
     cluster: &Cluster,
@@ -326,7 +328,8 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
     Ok(())
 }
 
-/// The cluster waits for its key, does not start from a backup that is absent or damaged, and starts once it may skip the damage.
+/// The cluster waits for its key, does not start from a backup that is absent or damaged, and starts once it
+/// may skip the damage.
 async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result<Cluster> {
     let spec = json!({
         "replicas": 2,
@@ -381,7 +384,8 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
     Ok(cluster)
 }
 
-/// Every account logs in. Its history is a prefix of the original, with all that was acknowledged before the backup.
+/// Every account logs in. Its history is a prefix of the original, with all that was acknowledged before the
+/// backup.
 async fn compare(server: &Server, saved: &Saved) -> anyhow::Result<()> {
     let clients = log_in(server).await?;
     let restored = histories(&clients).await?;

@@ -1,4 +1,5 @@
-//! Moving the operator between release names, namespaces and ways of installing, as `docs/how-to/install.md` describes it.
+//! Moving the operator between release names, namespaces and ways of installing, as `docs/how-to/install.md`
+//! describes it.
 
 use std::collections::BTreeMap;
 

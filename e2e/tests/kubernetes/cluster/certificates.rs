@@ -1,5 +1,5 @@
-//! An externally issued listener certificate: clients trust it, its Secret may appear late, and a renewal restarts
-//! nothing.
+//! An externally issued listener certificate: clients trust it, its Secret may appear late, and a renewal
+//! restarts nothing.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
-//! A database that is missing, misconfigured, down or bound to another cluster sets a condition with a code, which
-//! clears once it is fixed.
+//! A database that is missing, misconfigured, down or bound to another cluster sets a condition with a code,
+//! which clears once it is fixed.
 
 use anyhow::Context as _;
 use k8s_openapi::api::apps::v1::StatefulSet;

@@ -33,8 +33,8 @@ async fn objects(sandbox: &Sandbox) -> anyhow::Result<BTreeSet<String>> {
         .collect())
 }
 
-/// Creates the minimal cluster with a NetworkPolicy and that retention policy, deletes it, and returns the remaining
-/// objects.
+/// Creates the minimal cluster with a NetworkPolicy and that retention policy, deletes it, and returns the
+/// remaining objects.
 async fn left_by(sandbox: &Sandbox, retain: &str) -> anyhow::Result<BTreeSet<String>> {
     let yaml = format!(
         "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {{name: minimal}}\nspec:\n  \

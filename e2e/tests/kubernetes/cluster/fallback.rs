@@ -1,4 +1,5 @@
-//! One input is wrong, or an update waits, while access is revoked, a DSN begins to work, or the cluster is scaled.
+//! One input is wrong, or an update waits, while access is revoked, a DSN begins to work, or the cluster is
+//! scaled.
 
 use std::time::Duration;
 

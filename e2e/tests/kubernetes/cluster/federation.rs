@@ -1,4 +1,5 @@
-//! Independent clusters in one namespace: those of `examples/federation.yaml`, a key rotation and the directory's failover.
+//! Independent clusters in one namespace: those of `examples/federation.yaml`, a key rotation and the
+//! directory's failover.
 
 use std::time::Duration;
 
@@ -50,7 +51,8 @@ async fn receive(events: &mut Events, is_wanted: impl Fn(&TimMessage) -> bool) -
     }
 }
 
-/// A new user of `one` finds a new user of `other` by bare address, and gets an encrypted reply. Both are named `account`.
+/// A new user of `one` finds a new user of `other` by bare address, and gets an encrypted reply. Both are
+/// named `account`.
 async fn chat(one: &Cluster, other: &Cluster, account: &str) -> anyhow::Result<()> {
     let chatted = while_progressing(Box::pin(exchange(one, other, account))).await;
     chatted

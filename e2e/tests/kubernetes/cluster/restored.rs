@@ -61,7 +61,8 @@ async fn split_and_merge(sandbox: &Sandbox) -> anyhow::Result<Vec<(&'static str,
 async fn full_a_restore_into_another_namespace_names_the_id_and_repeats_no_repartition() -> anyhow::Result<()>
 {
     Sandbox::run("moved", async |target| {
-        // The databases outlive the original namespace. The nodes' volumes, with their record of operations, do not.
+        // The databases outlive the original namespace. The nodes' volumes, with their record of operations,
+        // do not.
         target.apply_file("examples/postgresql.yaml").await?;
         let source = Sandbox::create(target.surroundings.clone(), "original").await?;
         let dsn = |name| {

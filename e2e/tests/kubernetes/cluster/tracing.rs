@@ -99,8 +99,8 @@ fn seen(signals: &Signals, nodes: &BTreeSet<String>) -> String {
     format!("these nodes have the spans {names:?}")
 }
 
-/// Checks that every span's parent is in the trace, that spans start in stage order, and that the stages up to the
-/// commit add up to the acknowledgement latency.
+/// Checks that every span's parent is in the trace, that spans start in stage order, and that the stages up
+/// to the commit add up to the acknowledgement latency.
 fn check(spans: &[&Span]) -> anyhow::Result<()> {
     let ids: BTreeSet<&str> = spans.iter().map(|span| span.id.as_str()).collect();
     let roots: Vec<&str> = spans

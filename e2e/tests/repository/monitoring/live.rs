@@ -1,6 +1,7 @@
 //! Runs every shipped query on a real Prometheus that scrapes a real node under load.
 //!
-//! The operator needs Kubernetes, so this process exports the operator's metrics from their definitions instead.
+//! The operator needs Kubernetes, so this process exports the operator's metrics from their definitions
+//! instead.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -28,8 +29,8 @@ use super::{DASHBOARD, alerts, items, promql, read, render, text};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const HISTORY_COMMAND: u8 = 21;
 
-/// Two local data centres and a federated cluster with one node each, stopped on drop. `chat` has every other optional
-/// feature that has metrics.
+/// Two local data centres and a federated cluster with one node each, stopped on drop. `chat` has every other
+/// optional feature that has metrics.
 struct Node {
     directory: TempDir,
 }

@@ -16,7 +16,8 @@ use tim_node_service::{Error, Principal, Service};
 /// In a bot's request, `{account}` may be this instead of its ID.
 const OWN_ACCOUNT: &str = "me";
 
-/// An administrator with the role `N` who acts for `{account}`, or that account's bot if the route's [`Scope`] accepts it.
+/// An administrator with the role `N` who acts for `{account}`, or that account's bot if the route's
+/// [`Scope`] accepts it.
 #[derive(Debug)]
 pub(crate) struct Actor<N = Admin> {
     /// Audits the call. For a bot it grants nothing, so the route must act only through `principal`.

@@ -1,4 +1,5 @@
-//! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its calls.
+//! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its
+//! calls.
 
 use super::{Concerned, Confinement, Interface, Observed, Scope, Tenants, Token};
 use crate::access::AdminState;
@@ -196,7 +197,8 @@ impl<N> Caller<N> {
         self.role
     }
 
-    /// Returns the tenant that it is confined to. The IDs that its request names have been checked by the extractors.
+    /// Returns the tenant that it is confined to. The IDs that its request names have been checked by the
+    /// extractors.
     pub(crate) fn tenant(&self) -> Option<&Tenant> {
         self.tenant.as_ref()
     }
@@ -209,7 +211,8 @@ impl<N> Caller<N> {
         }
     }
 
-    /// Keeps the accounts that exist for the caller, in order. A list that is not read as an account must pass it.
+    /// Keeps the accounts that exist for the caller, in order. A list that is not read as an account must
+    /// pass it.
     pub(crate) async fn visible(&self, accounts: Vec<AccountId>) -> Result<Vec<AccountId>, Problem> {
         let Some(tenant) = self.tenant() else {
             return Ok(accounts);
@@ -218,7 +221,8 @@ impl<N> Caller<N> {
         visible.map_err(Problem::database)
     }
 
-    /// Returns one page of the [visible](Self::visible) accounts in a sorted list, and the next page's cursor.
+    /// Returns one page of the [visible](Self::visible) accounts in a sorted list, and the next page's
+    /// cursor.
     pub(crate) async fn visible_page(
         &self,
         sorted: &[AccountId],
@@ -241,7 +245,8 @@ impl<N> Caller<N> {
         Ok((page, next))
     }
 
-    /// Requires the `admin` role if a request would let an account read messages, or would write as an account.
+    /// Requires the `admin` role if a request would let an account read messages, or would write as an
+    /// account.
     pub(crate) fn require_admin_if(&self, applies: bool, purpose: &str) -> Result<(), Problem> {
         if !applies || self.role >= Role::Admin {
             return Ok(());
@@ -264,7 +269,8 @@ impl<N> Caller<N> {
         )
     }
 
-    // The next three are not `async fn`: rustc would prove `work: Send` again at every use of the returned type.
+    // The next three are not `async fn`: rustc would prove `work: Send` again at every use of the returned
+    // type.
 
     /// Runs a read-only operation.
     pub(crate) fn read<'a, T: 'a>(
@@ -275,8 +281,8 @@ impl<N> Caller<N> {
         observe(&self.service, (self.interface, operation), Box::pin(work))
     }
 
-    /// Runs a modifying operation, and writes it to the audit log. It completes and is logged even if the caller
-    /// disconnects or times out.
+    /// Runs a modifying operation, and writes it to the audit log. It completes and is logged even if the
+    /// caller disconnects or times out.
     pub(crate) fn change<T: Send + 'static>(
         &self,
         operation: &'static str,
@@ -286,8 +292,8 @@ impl<N> Caller<N> {
         self.make(operation, concerned, work, |concerned, _| concerned)
     }
 
-    /// Like [`Self::change`], for an operation whose subject is known only from its result. `name_it` adds it to the
-    /// log entry.
+    /// Like [`Self::change`], for an operation whose subject is known only from its result. `name_it` adds it
+    /// to the log entry.
     pub(crate) fn make<T: Send + 'static>(
         &self,
         operation: &'static str,

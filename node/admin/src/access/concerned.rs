@@ -1,5 +1,5 @@
-//! The subjects of an admin call, for the audit log. They are hashed to keep names out of the log, and an account or
-//! room has the same hash in every line.
+//! The subjects of an admin call, for the audit log. They are hashed to keep names out of the log, and an
+//! account or room has the same hash in every line.
 
 use tim_core::id::{AccountId, RoomId, SessionId, VirtualRoomId};
 use tim_core::placement::hash;

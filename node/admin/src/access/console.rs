@@ -3,8 +3,8 @@
 use aws_lc_rs::hmac;
 use std::sync::OnceLock;
 
-/// A console user, and the HMAC of its password once that has been verified. A changed file creates new users, which
-/// clears the HMAC.
+/// A console user, and the HMAC of its password once that has been verified. A changed file creates new
+/// users, which clears the HMAC.
 #[derive(Debug)]
 pub struct User {
     pub(super) configured: tim_config::ConsoleUser,

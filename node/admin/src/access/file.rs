@@ -16,8 +16,8 @@ use zeroize::Zeroizing;
 
 /// Maximum size of a credentials file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// Allowed length of the bootstrap token, which may be chosen by hand: too long to guess at the rate limit for
-/// failures, and short enough for a header.
+/// Allowed length of the bootstrap token, which may be chosen by hand: too long to guess at the rate limit
+/// for failures, and short enough for a header.
 const FIRST_TOKEN_LENGTH: RangeInclusive<usize> = 20..=1_024;
 
 /// Reads all credentials from the configuration and the files. An unusable file contributes none.
@@ -55,7 +55,8 @@ fn read(path: &Path) -> Result<Administrators, Report> {
     Administrators::parse(&text, &path.display().to_string()).map_err(|error| error.report().clone())
 }
 
-/// Reads the bootstrap token, which was created with the cluster. Returns `None` if the file is absent or empty.
+/// Reads the bootstrap token, which was created with the cluster. Returns `None` if the file is absent or
+/// empty.
 fn first_token(path: &Path) -> Result<Option<Token>, Report> {
     let key = "admin.first_token_file";
     let text = match text(path) {

@@ -1,5 +1,5 @@
-//! Authentication for the admin APIs: the tokens and console users in the configuration and in the tokens file, and the
-//! cluster's bootstrap token.
+//! Authentication for the admin APIs: the tokens and console users in the configuration and in the tokens
+//! file, and the cluster's bootstrap token.
 
 mod actor;
 mod caller;
@@ -65,7 +65,8 @@ pub struct Credentials {
     pub problem: Option<Report>,
 }
 
-/// The configured credential that a connection authenticated with. Long-lived connections check it with [`Access::is_current`].
+/// The configured credential that a connection authenticated with. Long-lived connections check it with
+/// [`Access::is_current`].
 #[derive(Debug)]
 pub(super) enum Credential {
     /// The SHA-256 of a token with the `admin` role and without a tenant.
@@ -138,8 +139,8 @@ pub fn new_token(name: &str, role: Role) -> NewToken {
     }
 }
 
-/// Returns whether a token has the generated form: the prefix and `TOKEN_BYTES` random bytes. Any other was chosen by
-/// hand and may be guessable.
+/// Returns whether a token has the generated form: the prefix and `TOKEN_BYTES` random bytes. Any other was
+/// chosen by hand and may be guessable.
 pub fn is_random(token: &str) -> bool {
     let text = token.strip_prefix(ADMIN_TOKEN_PREFIX);
     let random = text.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
@@ -260,8 +261,8 @@ impl Access {
         token.filter(|token| self.known.load().by_token(token).is_none())
     }
 
-    /// Takes a request's places from the shares of its tenant. A bot's domain is not verified yet, but a forged credential holds
-    /// them only until it is refused.
+    /// Takes a request's places from the shares of its tenant. A bot's domain is not verified yet, but a
+    /// forged credential holds them only until it is refused.
     pub(super) fn take_shares(&self, headers: &HeaderMap) -> Option<[Share; 2]> {
         let known = self.known.load();
         let limit = self.config.requests_max as usize;
@@ -296,8 +297,9 @@ impl Access {
         Err(wrong("unknown token"))
     }
 
-    /// Applies the address's failure limit to a correct token. A random token is exempt, because it cannot be guessed
-    /// and many callers may share an address. A hand-chosen one is not, or the limit would not slow down guessing.
+    /// Applies the address's failure limit to a correct token. A random token is exempt, because it cannot be
+    /// guessed and many callers may share an address. A hand-chosen one is not, or the limit would not slow
+    /// down guessing.
     fn may_be_right(&self, service: &Service, token: &str, from: IpAddr) -> Result<(), Error> {
         if is_random(token) {
             Ok(())
@@ -306,8 +308,9 @@ impl Access {
         }
     }
 
-    /// Authenticates a console user. An unknown user costs the same hashing time. The name and value of a token with
-    /// the role `admin` and no tenant are also accepted, because it includes everything a console user may do.
+    /// Authenticates a console user. An unknown user costs the same hashing time. The name and value of a
+    /// token with the role `admin` and no tenant are also accepted, because it includes everything a console
+    /// user may do.
     #[crate::boxed]
     pub(super) async fn by_password(
         &self,
@@ -328,7 +331,8 @@ impl Access {
         if let Some(user) = user.filter(|user| user.is_known_by(&self.password_tags, password)) {
             return Ok(Credential::User(user.configured.clone()));
         }
-        // Count a certain failure before waiting for the hash, so that concurrent guesses cannot bypass the limit.
+        // Count a certain failure before waiting for the hash, so that concurrent guesses cannot bypass the
+        // limit.
         let is_wrong = user.is_none_or(User::is_verified);
         if is_wrong {
             self.failures.take(from, &service.runtime.metrics)?;

@@ -1,4 +1,5 @@
-//! Which confined credentials a route accepts. The router attaches the scope of the route that it has matched to the request.
+//! Which confined credentials a route accepts. The router attaches the scope of the route that it has matched
+//! to the request.
 
 use axum::http::Method;
 use axum::http::request::Parts;
@@ -13,7 +14,8 @@ pub enum Tenants {
     OwnNamespace,
 }
 
-/// Which bot credentials of the account in its path a route accepts. An ordinary user's permissions apply on top.
+/// Which bot credentials of the account in its path a route accepts. An ordinary user's permissions apply on
+/// top.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bots {
     NoBots,
@@ -35,7 +37,8 @@ impl Scope {
         bots: Bots::NoBots,
     };
 
-    /// Returns the scope of a request's route. Axum serves HEAD with the handler of GET, but no route declares it.
+    /// Returns the scope of a request's route. Axum serves HEAD with the handler of GET, but no route
+    /// declares it.
     pub(super) fn of(parts: &Parts) -> Self {
         match parts.extensions.get::<Self>() {
             Some(scope) if parts.method != Method::HEAD => *scope,

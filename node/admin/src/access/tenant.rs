@@ -1,5 +1,5 @@
-//! Confines a request to a tenant. The extractors pass every path parameter, query parameter and body field through here, by
-//! its name, before a handler sees it.
+//! Confines a request to a tenant. The extractors pass every path parameter, query parameter and body field
+//! through here, by its name, before a handler sees it.
 
 use crate::problem::Problem;
 use axum::http::StatusCode;

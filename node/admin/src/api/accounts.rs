@@ -26,7 +26,8 @@ pub(super) struct Registration {
     password: String,
     /// Namespace of the login name. Clients must log in with the same domain.
     domain: Option<String>,
-    /// The profile's `nickname`, at most 256 bytes. Without it, others see the account ID: the login name is not stored.
+    /// The profile's `nickname`, at most 256 bytes. Without it, others see the account ID: the login name is
+    /// not stored.
     display_name: Option<String>,
 }
 
@@ -59,7 +60,8 @@ pub(super) enum AccountOrPage {
 pub(super) struct Password {
     /// 1 to 256 bytes.
     password: String,
-    /// Whether clients ask the user to replace it. It then needs at least 8 characters, and feature level 5. Default: false.
+    /// Whether clients ask the user to replace it. It then needs at least 8 characters, and feature level 5.
+    /// Default: false.
     temporary: Option<bool>,
 }
 
@@ -191,8 +193,8 @@ pub(super) async fn find(
 
 /// Binds an account to its login name.
 ///
-/// Other names with the same derived ID are then refused. If the account was bound to another name, its sessions and login tokens
-/// are revoked.
+/// Other names with the same derived ID are then refused. If the account was bound to another name, its
+/// sessions and login tokens are revoked.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/name", tag = "accounts",
     operation_id = "bindName", params(("account" = String, Path, description = "Account ID.")), request_body = Named,
     responses((status = 204, description = "The name is bound."), OrProblem))]

@@ -199,7 +199,8 @@ pub(super) async fn begin_upload(
 
 /// Copies a message's attachment into a completed upload, to forward it.
 ///
-/// The account must be allowed to read the message and to send to the target, and its quota applies. Send the upload's message next.
+/// The account must be allowed to read the message and to send to the target, and its quota applies. Send the
+/// upload's message next.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/attachment-copies", tag = "attachments",
     operation_id = "copyAttachment", params(("account" = String, Path, description = "Account ID of the sender.")),
     request_body = NewCopy, responses((status = 201, description = "The completed upload.", body = Attachment), OrProblem))]

@@ -1,5 +1,5 @@
-//! Extractors for paths, query parameters and bodies. An unknown parameter or field is rejected, with the most similar
-//! name as a hint. The values of a caller that has a tenant pass its [`Confinement`].
+//! Extractors for paths, query parameters and bodies. An unknown parameter or field is rejected, with the
+//! most similar name as a hint. The values of a caller that has a tenant pass its [`Confinement`].
 
 use crate::access::{AdminState, Confinement};
 use crate::limits;
@@ -30,12 +30,13 @@ pub(super) struct Path<T>(pub(super) T);
 #[derive(Debug)]
 pub(super) struct Params<T>(pub(super) T);
 
-/// The parameter `domain`, or else the caller's tenant. It is for routes that were released without a query, and so must keep
-/// ignoring other parameters.
+/// The parameter `domain`, or else the caller's tenant. It is for routes that were released without a query,
+/// and so must keep ignoring other parameters.
 #[derive(Debug)]
 pub(super) struct Domain(pub(super) Option<Tenant>);
 
-/// A message's ID or number. It may be a decimal string, because webhooks, streams and the SDKs return some as strings.
+/// A message's ID or number. It may be a decimal string, because webhooks, streams and the SDKs return some
+/// as strings.
 #[derive(Debug, Clone, Copy)]
 pub struct Integer<T>(pub T);
 

@@ -83,7 +83,8 @@ pub(super) struct BotCredential {
 
 /// Creates a bot account with a credential, and optionally a webhook.
 ///
-/// A refused request creates nothing. If a database fails after the account was created, issue a credential and set the webhook separately.
+/// A refused request creates nothing. If a database fails after the account was created, issue a credential
+/// and set the webhook separately.
 #[utoipa::path(post, path = "/api/v1/bots", tag = "accounts", operation_id = "createBot",
     request_body = NewBot, responses((status = 201, description = "The bot.", body = CreatedBot), OrProblem))]
 pub(super) async fn create(
@@ -162,8 +163,9 @@ pub(super) async fn remove_webhook(
 
 /// Issues a credential that acts only as this account.
 ///
-/// It is valid on the operations that list the role `bot`, with the permissions and rate limits of an ordinary user. That of a
-/// bot account also has the role `botAccount`, and logs in. To revoke it, remove its device.
+/// It is valid on the operations that list the role `bot`, with the permissions and rate limits of an
+/// ordinary user. That of a bot account also has the role `botAccount`, and logs in. To revoke it, remove its
+/// device.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/bot-credentials", tag = "accounts",
     operation_id = "issueBotCredential", params(("account" = String, Path, description = "Account ID.")),
     request_body = NewBotCredential, responses((status = 201, description = "The credential.", body = BotCredential), OrProblem))]

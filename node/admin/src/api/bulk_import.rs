@@ -62,8 +62,9 @@ pub(super) struct FileOptions {
 
 /// Imports, validates or compares a batch of records.
 ///
-/// The call is idempotent, and causes no delivery, push or webhook. Send all records of a relation in one batch, and each
-/// conversation's batches one after another in the order of time. `tim bulk-import` does that.
+/// The call is idempotent, and causes no delivery, push or webhook. Send all records of a relation in one
+/// batch, and each conversation's batches one after another in the order of time. `tim bulk-import` does
+/// that.
 #[utoipa::path(post, path = "/api/v1/import", tag = "import", operation_id = "importRecords",
     params(("mode" = Option<String>, Query, description = "`apply` (the default), `validate` or `compare`. Only `apply` writes."),
         ("late" = Option<String>, Query, description = "For a message that is older than its conversation's newest: `refuse` (the default), `skip` or `append`."),

@@ -49,8 +49,8 @@ pub(super) async fn rebalance_progress(
 
 /// Spreads the sessions over the nodes once.
 ///
-/// Clients of the fullest nodes reconnect, until every node is within 15% of the mean. The request is safe to repeat. It
-/// expires after an hour, and can be lost when a node joins or leaves.
+/// Clients of the fullest nodes reconnect, until every node is within 15% of the mean. The request is safe to
+/// repeat. It expires after an hour, and can be lost when a node joins or leaves.
 #[utoipa::path(post, path = "/api/v1/cluster/rebalance", tag = "cluster", operation_id = "rebalance",
     responses((status = 200, description = "The run has been requested.", body = RebalanceOverview), OrProblem))]
 pub(super) async fn rebalance(

@@ -22,7 +22,8 @@ const NANOS_PER_MILLI: i64 = 1_000_000;
 /// Which part of a conversation list to return.
 #[derive(Debug, Deserialize, ToSchema)]
 pub(super) struct ConversationQuery {
-    /// The `token` of the previous response, for the next page or for the changes since. Omit for the first page.
+    /// The `token` of the previous response, for the next page or for the changes since. Omit for the first
+    /// page.
     token: Option<String>,
     /// Page size, 1 to 100. Default: 50.
     limit: Option<u32>,
@@ -55,7 +56,8 @@ pub(super) struct Conversation {
     room: Option<String>,
     /// Time of the latest activity, in Unix milliseconds.
     unix_millis: i64,
-    /// The newest message as edited, or the open friend request. It has at most 256 bytes of text and no binary data.
+    /// The newest message as edited, or the open friend request. It has at most 256 bytes of text and no
+    /// binary data.
     #[serde(skip_serializing_if = "Option::is_none")]
     preview: Option<Message>,
     /// Number of unread messages, at most 100.
@@ -76,7 +78,8 @@ pub(super) struct Conversation {
     pinned: bool,
     /// Whether the account has turned its notifications off.
     muted: bool,
-    /// Direct conversations: `friend`, `incoming` or `outgoing` (an open friend request), `blocked`, `self` or `none`.
+    /// Direct conversations: `friend`, `incoming` or `outgoing` (an open friend request), `blocked`, `self`
+    /// or `none`.
     #[serde(skip_serializing_if = "Option::is_none")]
     contact: Option<String>,
     /// Rooms: the first 256 bytes of the topic.
@@ -155,7 +158,8 @@ pub(super) struct ConversationChange {
     /// Makes the messages up to this number unreadable for the account. This is final.
     #[schema(value_type = Option<u64>)]
     cleared_number: Option<Integer<u64>>,
-    /// Takes the conversation off the account's list until it has a message after this number. 0 stands for the newest message.
+    /// Takes the conversation off the account's list until it has a message after this number. 0 stands for
+    /// the newest message.
     #[schema(value_type = Option<u64>)]
     hidden_number: Option<Integer<u64>>,
 }

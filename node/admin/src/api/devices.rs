@@ -82,7 +82,8 @@ pub(super) async fn list(
 
 /// Removes a named device and logs it out.
 ///
-/// Its credential is revoked, and its login token no longer resumes a session. It can log in again with the account's password, as a new device.
+/// Its credential is revoked, and its login token no longer resumes a session. It can log in again with the
+/// account's password, as a new device.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/devices/{device}", tag = "sessions",
     operation_id = "removeDevice",
     params(("account" = String, Path, description = "Account ID."), ("device" = String, Path, description = "Device ID.")),

@@ -1,4 +1,5 @@
-//! Message history. It requires the `admin` role or a bot account's credential. The audit log records every page that is read.
+//! Message history. It requires the `admin` role or a bot account's credential. The audit log records every
+//! page that is read.
 
 use super::OrProblem;
 use super::body::{Params, Path};
@@ -32,8 +33,8 @@ pub(super) struct Part {
     newest: Option<String>,
     /// Excludes messages after this time, in Unix milliseconds. Ignored if `newest` is set.
     until_unix_millis: Option<String>,
-    /// Returns the messages after this number instead, oldest first. 0 starts at the beginning. It cannot be combined with
-    /// `newest` or `untilUnixMillis`.
+    /// Returns the messages after this number instead, oldest first. 0 starts at the beginning. It cannot be
+    /// combined with `newest` or `untilUnixMillis`.
     after: Option<String>,
 }
 

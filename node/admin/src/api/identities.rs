@@ -53,7 +53,8 @@ pub(super) struct NewIdentity {
     provider: Option<String>,
     /// In place of `provider`: an issuer, which need not be configured yet.
     issuer: Option<String>,
-    /// With `issuer`: its `account_claim`. The default is the configured one, or `sub` if the issuer is not configured yet.
+    /// With `issuer`: its `account_claim`. The default is the configured one, or `sub` if the issuer is not
+    /// configured yet.
     claim: Option<String>,
     /// Value of the provider's `account_claim`, which is usually the user's ID there.
     subject: String,
@@ -93,8 +94,9 @@ pub(super) async fn list(
 
 /// Links a provider's user to an account.
 ///
-/// The user's next sign-on opens this account. Another account that had the identity loses it, and its sign-ons with it end.
-/// An identity that this account already has stays bound to its user's `sub`. Unlink it first to admit another `sub`.
+/// The user's next sign-on opens this account. Another account that had the identity loses it, and its
+/// sign-ons with it end. An identity that this account already has stays bound to its user's `sub`. Unlink it
+/// first to admit another `sub`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/identities", tag = "accounts",
     operation_id = "linkIdentity", params(("account" = String, Path, description = "Account ID.")), request_body = NewIdentity,
     responses((status = 200, description = "The identity is linked.", body = LinkedIdentity), OrProblem))]

@@ -23,7 +23,8 @@ pub(super) struct NewInvitationCode {
     seconds: Option<u64>,
     /// A text for administrators, of at most 200 bytes.
     note: Option<String>,
-    /// The only tenant that the code admits to; needs feature level 4. Default: the token's tenant, or all if it has none.
+    /// The only tenant that the code admits to; needs feature level 4. Default: the token's tenant, or all if
+    /// it has none.
     domain: Option<String>,
 }
 
@@ -56,7 +57,8 @@ pub(super) struct InvitationCodes {
     /// The tenant that the codes belong to; absent if they admit to all.
     #[serde(skip_serializing_if = "Option::is_none")]
     domain: Option<String>,
-    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is `invitation`.
+    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is
+    /// `invitation`.
     registration: &'static str,
     /// Oldest first, at most 1000.
     codes: Vec<InvitationCode>,

@@ -20,7 +20,8 @@ use utoipa::ToSchema;
 pub(super) struct NewLink {
     /// How long the link is valid, in seconds. At most 30 days.
     seconds: i64,
-    /// Account to act as: the founder (default) or a manager. The link is valid only while that account leads the room.
+    /// Account to act as: the founder (default) or a manager. The link is valid only while that account leads
+    /// the room.
     by: Option<String>,
 }
 

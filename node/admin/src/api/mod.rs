@@ -1,6 +1,7 @@
 //! The admin API under `/api/v1`: HTTP and JSON, described by OpenAPI.
 //!
-//! `routes.rs` lists the endpoints with their access. The caller is authenticated before the request body is read.
+//! `routes.rs` lists the endpoints with their access. The caller is authenticated before the request body is
+//! read.
 
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod accounts;

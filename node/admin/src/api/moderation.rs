@@ -50,7 +50,8 @@ pub(super) struct Mute {
 pub(super) struct RoomSettings {
     /// Whether the room rejects messages and new members. Its history stays readable.
     closed: Option<bool>,
-    /// Whether members can read only the messages sent during their membership. `false` needs the `admin` role.
+    /// Whether members can read only the messages sent during their membership. `false` needs the `admin`
+    /// role.
     history_hidden: Option<bool>,
     /// Whether only the founder and the managers can send.
     announcement: Option<bool>,
@@ -58,8 +59,8 @@ pub(super) struct RoomSettings {
 
 /// Deletes a message between two accounts.
 ///
-/// Either account may be its author, but a bot deletes only its own. Devices receive a revoke from the author. Its edits,
-/// reactions and attachment are deleted too.
+/// Either account may be its author, but a bot deletes only its own. Devices receive a revoke from the
+/// author. Its edits, reactions and attachment are deleted too.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "moderation",
     operation_id = "deleteMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
@@ -110,8 +111,8 @@ async fn delete(
 
 /// Erases the messages that an account has recently sent to other accounts and to rooms.
 ///
-/// Block the account first, and repeat the call until `next` is null. Devices receive a revoke for each message. Open reports
-/// keep their evidence.
+/// Block the account first, and repeat the call until `next` is null. Devices receive a revoke for each
+/// message. Open reports keep their evidence.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/message-erasure", tag = "moderation",
     operation_id = "eraseRecentMessages", params(("account" = String, Path, description = "Account ID.")), request_body = MessageErasure,
     responses((status = 200, description = "The step is done.", body = MessageErasureStep), OrProblem))]
@@ -168,7 +169,8 @@ pub(super) async fn remove_reaction(
 
 /// Mutes a member of a room, or ends the mute.
 ///
-/// A muted member can read and revoke, but cannot send, edit or react. The mute continues if it leaves and rejoins.
+/// A muted member can read and revoke, but cannot send, edit or react. The mute continues if it leaves and
+/// rejoins.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/muted/{account}", tag = "moderation",
     operation_id = "muteRoomMember", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID.")),
     request_body = Mute, responses((status = 204, description = "The mute was set."), OrProblem))]

@@ -44,7 +44,8 @@ pub(super) struct TokenPermissions {
     tenant: Option<String>,
     /// The value of `tenants.enabled`.
     tenants_enabled: bool,
-    /// The routes below `/api/v1` that accept it, such as `PUT /accounts/{account}/block`. Some parameters need a higher role.
+    /// The routes below `/api/v1` that accept it, such as `PUT /accounts/{account}/block`. Some parameters
+    /// need a higher role.
     routes: Vec<String>,
 }
 

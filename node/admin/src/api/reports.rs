@@ -1,4 +1,5 @@
-//! Users' reports of abuse. They hold the reported text, so the role `read` cannot see them, and reads are audited.
+//! Users' reports of abuse. They hold the reported text, so the role `read` cannot see them, and reads are
+//! audited.
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
@@ -400,8 +401,8 @@ pub(super) async fn file(caller: Caller<Operate>, Path(id): Path<String>) -> Res
 
 /// Resolves a report.
 ///
-/// It records the decision in place of any earlier one, deletes the report's copy of a file, and notifies no user.
-/// Ban or delete through the other routes.
+/// It records the decision in place of any earlier one, deletes the report's copy of a file, and notifies no
+/// user. Ban or delete through the other routes.
 #[utoipa::path(put, path = "/api/v1/reports/{report}/resolution", tag = "reports", request_body = ReportDecision,
     operation_id = "resolveReport", params(("report" = String, Path, description = "Report ID.")),
     responses((status = 200, description = "The resolved report.", body = Report), OrProblem))]

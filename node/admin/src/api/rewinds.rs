@@ -19,7 +19,8 @@ const SWITCHOVER_SECONDS: u32 = 600;
 /// The accounts that rewinds have hit. Each list is sorted, and has at most 100,000 IDs per database.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct RewoundAccounts {
-    /// Missing accounts with conversations in other databases. They are hidden, and deleted once the rewind is confirmed.
+    /// Missing accounts with conversations in other databases. They are hidden, and deleted once the rewind
+    /// is confirmed.
     lost: Vec<String>,
     /// Accounts that are blocked because their name had another owner on an old copy.
     contested: Vec<String>,
@@ -80,7 +81,8 @@ pub(super) async fn accounts(caller: Caller<Read>) -> Result<Json<RewoundAccount
 
 /// Accepts the losses of all rewinds so far.
 ///
-/// The nodes then delete the lost accounts' friendships, memberships and files, which cannot be undone. Safe to repeat.
+/// The nodes then delete the lost accounts' friendships, memberships and files, which cannot be undone. Safe
+/// to repeat.
 #[utoipa::path(post, path = "/api/v1/cluster/rewind/acknowledge", tag = "cluster", operation_id = "acknowledgeRewind",
     request_body = RewindAcknowledgement,
     responses((status = 204, description = "The rewinds are confirmed."), OrProblem))]
@@ -102,7 +104,8 @@ pub(super) async fn acknowledge(
 
 /// Announces a switchover that loses no commits.
 ///
-/// The database's next change of server then does not count as a rewind, unless the nodes find that commits are missing.
+/// The database's next change of server then does not count as a rewind, unless the nodes find that commits
+/// are missing.
 #[utoipa::path(post, path = "/api/v1/cluster/switchover", tag = "cluster", operation_id = "announceSwitchover",
     request_body = Switchover,
     responses((status = 200, description = "The switchover can begin.", body = AnnouncedSwitchover), OrProblem))]

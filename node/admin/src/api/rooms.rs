@@ -1,5 +1,5 @@
-//! Rooms. Changes are made on behalf of the founder or of the account in `by`, with that account's permissions and the
-//! usual notices to members.
+//! Rooms. Changes are made on behalf of the founder or of the account in `by`, with that account's
+//! permissions and the usual notices to members.
 
 use super::OrProblem;
 use super::blocks::Page;
@@ -117,8 +117,8 @@ pub(super) struct By {
 #[into_params(parameter_in = Query)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Cancellation {
-    /// Closes the room and removes its members first. They are notified of their removal. If the request fails or times
-    /// out, repeat it. Default: false.
+    /// Closes the room and removes its members first. They are notified of their removal. If the request
+    /// fails or times out, repeat it. Default: false.
     remove_members: Option<bool>,
 }
 
@@ -311,8 +311,8 @@ pub(super) async fn banned(
 
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.
 ///
-/// A private room needs the `admin` role. With `rooms.invitations_need_consent`, an account that is not a friend of `by` is
-/// only invited; `acceptInvitation` makes it a member.
+/// A private room needs the `admin` role. With `rooms.invitations_need_consent`, an account that is not a
+/// friend of `by` is only invited; `acceptInvitation` makes it a member.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms",
     operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is a member, or invited."), OrProblem))]

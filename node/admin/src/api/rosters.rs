@@ -1,5 +1,5 @@
-//! An account's friends, blocked accounts and rooms. Changes are made on behalf of the account, with the usual notices
-//! to the other side.
+//! An account's friends, blocked accounts and rooms. Changes are made on behalf of the account, with the
+//! usual notices to the other side.
 
 use super::OrProblem;
 use super::blocks::Page;

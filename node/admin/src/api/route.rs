@@ -65,7 +65,8 @@ impl Route {
         }
     }
 
-    /// Exempts it from the admin API's limits on time and concurrency. The handler must limit its body itself.
+    /// Exempts it from the admin API's limits on time and concurrency. The handler must limit its body
+    /// itself.
     pub(super) fn streaming(mut self) -> Self {
         self.is_streaming = true;
         self
@@ -112,7 +113,8 @@ impl Route {
 
 type AnyHandler = Arc<dyn Fn(Request, AdminState) -> BoxFuture<'static, Response> + Send + Sync>;
 
-/// Not generic, so that axum's services are compiled once. Each copy would prove again that its handler is `Send`.
+/// Not generic, so that axum's services are compiled once. Each copy would prove again that its handler is
+/// `Send`.
 fn serve(filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> {
     on(
         filter,
@@ -122,8 +124,8 @@ fn serve(filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> 
     )
 }
 
-/// Passes the lookups that precede a route's operation to the node's health, such as the check of a bot's credential.
-/// [`Caller`] does so for the operation itself.
+/// Passes the lookups that precede a route's operation to the node's health, such as the check of a bot's
+/// credential. [`Caller`] does so for the operation itself.
 fn watch(state: &AdminState, call: BoxFuture<'static, Response>) -> BoxFuture<'static, Response> {
     let Ok(service) = started(state) else { return call };
     let health = &service.runtime.health;

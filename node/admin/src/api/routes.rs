@@ -1,4 +1,5 @@
-//! Every route of the admin API with its access. The router, the OpenAPI document and the reference follow from this table.
+//! Every route of the admin API with its access. The router, the OpenAPI document and the reference follow
+//! from this table.
 
 use super::route::Route;
 use super::{

@@ -23,8 +23,8 @@ use utoipa::ToSchema;
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct NewMessage {
-    /// Non-zero idempotency key, and the `id` that clients see. It must be unique among the account's messages. A decimal string
-    /// is accepted too.
+    /// Non-zero idempotency key, and the `id` that clients see. It must be unique among the account's
+    /// messages. A decimal string is accepted too.
     #[schema(value_type = i64)]
     id: Integer<i64>,
     /// ID of the recipient.
@@ -54,7 +54,8 @@ pub(super) struct NewMessage {
 #[derive(Serialize, ToSchema)]
 pub(super) struct SentMessage {
     message: Message,
-    /// Whether the message has been erased since an earlier request stored it, or the account can no longer read it. It then has no content.
+    /// Whether the message has been erased since an earlier request stored it, or the account can no longer
+    /// read it. It then has no content.
     deleted: bool,
 }
 
@@ -121,9 +122,9 @@ impl NewMessage {
 
 /// Sends a message as an account, to an account or a room.
 ///
-/// The first request with an `id` wins. Any later one for the same conversation stores nothing, whatever its content, and
-/// returns the stored message with status 200. An administrator needs no friendship between the accounts; a bot has an
-/// ordinary user's permissions.
+/// The first request with an `id` wins. Any later one for the same conversation stores nothing, whatever its
+/// content, and returns the stored message with status 200. An administrator needs no friendship between the
+/// accounts; a bot has an ordinary user's permissions.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/messages", tag = "messages",
     operation_id = "sendMessage", params(("account" = String, Path, description = "Account ID of the sender.")),
     request_body = NewMessage, responses((status = 201, description = "The message was stored.", body = SentMessage),

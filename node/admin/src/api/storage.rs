@@ -17,13 +17,15 @@ pub(super) struct AccountStorage {
     used_bytes: u64,
     /// `limits.stored_bytes_per_account_max`, or the quota of the account's tenant. 0 is no limit.
     limit_bytes: u64,
-    /// False if the count has not finished or has failed, so that `usedBytes` is older. Repeat the request on the same node.
+    /// False if the count has not finished or has failed, so that `usedBytes` is older. Repeat the request on
+    /// the same node.
     current: bool,
 }
 
 /// Counts an account's stored data.
 ///
-/// It reads all of the account's conversations, and waits up to 5 s for the result. A node reuses a result for 10 s.
+/// It reads all of the account's conversations, and waits up to 5 s for the result. A node reuses a result
+/// for 10 s.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/storage", tag = "accounts",
     operation_id = "getAccountStorage", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's usage and limit.", body = AccountStorage), OrProblem))]

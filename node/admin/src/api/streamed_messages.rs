@@ -24,7 +24,8 @@ use utoipa::{IntoParams, ToSchema};
 /// How long, how much and for how many requests at once a body is still read after an error.
 const LINGER: Duration = Duration::from_secs(60);
 const LINGER_BYTES_MAX: usize = 1 << 20;
-/// After a reader's stop, the connection closes soon, because a simple client would otherwise go on producing text.
+/// After a reader's stop, the connection closes soon, because a simple client would otherwise go on producing
+/// text.
 const LINGER_AFTER_STOP: Duration = Duration::from_millis(200);
 static LINGERING: Semaphore = Semaphore::const_new(256);
 
@@ -37,7 +38,8 @@ pub(super) struct StreamTarget {
     peer: Option<String>,
     /// Room ID.
     room: Option<String>,
-    /// The message's `id`, a non-zero 64-bit integer. A repeat with the same ID and text is stored once. Default: a random ID.
+    /// The message's `id`, a non-zero 64-bit integer. A repeat with the same ID and text is stored once.
+    /// Default: a random ID.
     id: Option<String>,
     /// The message's `extend`, as a JSON object of strings.
     extend: Option<String>,
@@ -49,8 +51,8 @@ pub(super) struct StreamTarget {
     mentions: Option<String>,
     /// ID of a completed upload for the same conversation.
     attachment: Option<String>,
-    /// Stores the text without its leading white space. A writer that has no text yet can then send spaces, which show the
-    /// message as growing and restart the idle timeout.
+    /// Stores the text without its leading white space. A writer that has no text yet can then send spaces,
+    /// which show the message as growing and restart the idle timeout.
     trim_start: Option<bool>,
 }
 
@@ -105,8 +107,8 @@ impl StreamTarget {
     }
 }
 
-/// A request body that is read to its end even after an error. Simple clients read the response only after they have sent
-/// everything, and would otherwise see a broken connection instead of the error.
+/// A request body that is read to its end even after an error. Simple clients read the response only after
+/// they have sent everything, and would otherwise see a broken connection instead of the error.
 struct Upload(Option<BodyDataStream>, Duration);
 
 impl Upload {
@@ -140,9 +142,10 @@ impl Drop for Upload {
 
 /// Streams a message as an account.
 ///
-/// Send the text as a chunked body. Online devices show each chunk as it arrives, and the end of the body stores the message.
-/// If the request breaks off or reaches a limit of `[streamed_messages]`, the text so far is stored and marked as incomplete.
-/// If a reader stops the message, the same holds, and the response is sent at once: 409 with `TIM-P180`.
+/// Send the text as a chunked body. Online devices show each chunk as it arrives, and the end of the body
+/// stores the message. If the request breaks off or reaches a limit of `[streamed_messages]`, the text so far
+/// is stored and marked as incomplete. If a reader stops the message, the same holds, and the response is
+/// sent at once: 409 with `TIM-P180`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/streamed-messages", tag = "messages",
     operation_id = "streamMessage",
     params(("account" = String, Path, description = "Account ID of the author."), StreamTarget),

@@ -32,7 +32,8 @@ pub(super) struct ExportQuery {
     domain: Option<String>,
     /// `next` of the previous page.
     after: Option<String>,
-    /// The version of the format, the same for all pages. 3 adds unread messages, mutes, hidden history and sign-on identities. Default: 2.
+    /// The version of the format, the same for all pages. 3 adds unread messages, mutes, hidden history and
+    /// sign-on identities. Default: 2.
     version: Option<u64>,
 }
 
@@ -204,7 +205,8 @@ pub(super) async fn file(
     caller.change("export_file", concerned, work).await
 }
 
-/// Permanently deletes up to 100 of a tenant's accounts with their messages, and revokes its invitation codes.
+/// Permanently deletes up to 100 of a tenant's accounts with their messages, and revokes its invitation
+/// codes.
 ///
 /// Repeat it until `begun` is 0. The tenant is erased once its summary has no deletions.
 #[utoipa::path(post, path = "/api/v1/tenants/erasure", tag = "tenants", operation_id = "eraseTenant", request_body = TenantErasure,

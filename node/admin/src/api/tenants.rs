@@ -36,7 +36,8 @@ pub(super) struct InferenceQuery {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Crossing {
-    /// `friendship`, `request` or `block` with a peer; `member`, `application`, `invitation`, `ban` or `block` with a room.
+    /// `friendship`, `request` or `block` with a peer; `member`, `application`, `invitation`, `ban` or
+    /// `block` with a room.
     kind: &'static str,
     /// The account. It is the author of a request or block.
     account: String,
@@ -121,8 +122,8 @@ pub fn position(after: Option<&str>) -> Result<AccountPosition, Problem> {
 
 /// Lists the relations between tenants.
 ///
-/// With `tenants.enabled` they are suspended; without it, they are those that the setting would suspend. A page covers a
-/// bounded number of accounts, and changes nothing.
+/// With `tenants.enabled` they are suspended; without it, they are those that the setting would suspend. A
+/// page covers a bounded number of accounts, and changes nothing.
 #[utoipa::path(get, path = "/api/v1/tenants/crossings", tag = "tenants",
     operation_id = "listCrossings", params(CrossingsQuery),
     responses((status = 200, description = "One page.", body = Crossings), OrProblem))]
@@ -141,8 +142,8 @@ pub(super) async fn crossings(
 
 /// Records the domains of accounts that have none, from the sender's address in their own entries.
 ///
-/// A client that logged in with a login token could claim any domain there, so review a dry run first. A later login with a
-/// name and password corrects the domain.
+/// A client that logged in with a login token could claim any domain there, so review a dry run first. A
+/// later login with a name and password corrects the domain.
 #[utoipa::path(post, path = "/api/v1/tenants/inferences", tag = "tenants",
     operation_id = "inferDomains", params(InferenceQuery),
     responses((status = 200, description = "One page.", body = InferredDomains), OrProblem))]

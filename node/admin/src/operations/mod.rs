@@ -98,7 +98,8 @@ pub(super) async fn set_password(
     set.then_some(()).ok_or_else(Problem::no_such_account)
 }
 
-/// Returns an account's profile. It is empty for an external user who has never logged in, as it is for clients.
+/// Returns an account's profile. It is empty for an external user who has never logged in, as it is for
+/// clients.
 #[crate::boxed]
 pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<TimUserBean, Problem> {
     let found = service.runtime.databases.find_account(account).await;
@@ -111,8 +112,8 @@ pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<Ti
         .ok_or_else(Problem::no_such_account)
 }
 
-/// Replaces the given fields, and returns the resulting profile. It also works before an external user's first login,
-/// because backends set names when they create users.
+/// Replaces the given fields, and returns the resulting profile. It also works before an external user's
+/// first login, because backends set names when they create users.
 pub(super) async fn change_profile(
     service: Arc<Service>,
     account: AccountId,
@@ -138,8 +139,8 @@ async fn refuse_foreign(service: &Service, account: &AccountId) -> Result<(), Pr
     host.map(drop).ok_or_else(|| Problem::field("account", observed))
 }
 
-/// Returns a new login token and its expiry in Unix milliseconds. Without `domain`, the login uses the domain that the
-/// client sends.
+/// Returns a new login token and its expiry in Unix milliseconds. Without `domain`, the login uses the domain
+/// that the client sends.
 pub(super) async fn make_token(
     service: Arc<Service>,
     verified: Verified,
@@ -168,8 +169,8 @@ pub(super) fn block_end(field: &str, until_seconds: i64) -> Result<i64, Problem>
     ))
 }
 
-/// Returns the audit name of a block for `seconds` from now, and its end in Unix milliseconds. A negative duration
-/// lifts the block.
+/// Returns the audit name of a block for `seconds` from now, and its end in Unix milliseconds. A negative
+/// duration lifts the block.
 pub(super) fn block_for(field: &str, seconds: i64) -> Result<(&'static str, i64), Problem> {
     if seconds < 0 {
         return Ok(("unblock_account", 0));
@@ -178,8 +179,8 @@ pub(super) fn block_for(field: &str, seconds: i64) -> Result<(&'static str, i64)
     Ok(("block_account", block_end(field, now.saturating_add(seconds))?))
 }
 
-/// Blocks an account until a time in Unix milliseconds; 0 lifts the block. Returns the nodes that could not be
-/// notified.
+/// Blocks an account until a time in Unix milliseconds; 0 lifts the block. Returns the nodes that could not
+/// be notified.
 pub(super) async fn block(
     service: Arc<Service>,
     account: AccountId,
@@ -211,7 +212,8 @@ pub(super) async fn blocks(service: &Service) -> Result<Vec<(AccountId, i64)>, P
     Ok(listed.collect())
 }
 
-/// Returns an account's sessions in the whole cluster. The list is empty only if the account is certainly offline.
+/// Returns an account's sessions in the whole cluster. The list is empty only if the account is certainly
+/// offline.
 #[crate::boxed]
 pub(super) async fn sessions(service: &Service, account: &AccountId) -> Result<Vec<SessionEntry>, Problem> {
     service.accounts.require(account).await?;
@@ -344,7 +346,8 @@ pub(super) fn targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, P
     Ok(accounts)
 }
 
-/// Like [`targets`], for the tim APIs, whose backends send lists of any length that may include invalid entries.
+/// Like [`targets`], for the tim APIs, whose backends send lists of any length that may include invalid
+/// entries.
 pub(super) fn any_targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
     let accounts = accounts_among(names);
     if accounts.is_empty() {

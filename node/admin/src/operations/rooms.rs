@@ -143,8 +143,8 @@ pub(crate) async fn change(
     Ok(())
 }
 
-/// Like [`change`], for the tim APIs. Their calls name an account that need not lead the room, because an administrator
-/// may change everything.
+/// Like [`change`], for the tim APIs. Their calls name an account that need not lead the room, because an
+/// administrator may change everything.
 pub(crate) async fn change_any(
     service: Arc<Service>,
     room: String,

@@ -56,7 +56,8 @@ impl Machine {
         self.received.extend_from_slice(bytes);
     }
 
-    /// Records the result of authentication. Returns the response, which includes the number that identifies this node.
+    /// Records the result of authentication. Returns the response, which includes the number that identifies
+    /// this node.
     pub fn authenticated(
         &mut self,
         message: &Message,

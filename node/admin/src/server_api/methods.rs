@@ -172,8 +172,8 @@ async fn register(caller: &Caller<Admin>, given: AuthBean) -> Result<Ack, Proble
     ))
 }
 
-/// The positional arguments are the account, current password, new password and domain. Without the current password,
-/// this is a reset.
+/// The positional arguments are the account, current password, new password and domain. Without the current
+/// password, this is a reset.
 #[crate::boxed]
 async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack, Problem> {
     let whose = account("fromnode", given.node)?;
@@ -206,8 +206,8 @@ async fn change_password(caller: &Caller<Admin>, given: ModifyPwd) -> Result<Ack
     }
 }
 
-/// Blocks accounts for a number of seconds. A negative number lifts the blocks, and 0 only ends the sessions, as in
-/// upstream tim.
+/// Blocks accounts for a number of seconds. A negative number lifts the blocks, and 0 only ends the sessions,
+/// as in upstream tim.
 #[crate::boxed]
 async fn block(caller: &Caller<Admin>, given: AdmSysBlockUser) -> Result<Ack, Problem> {
     let names = given.nodelist.unwrap_or_default();
@@ -336,8 +336,8 @@ pub(super) fn connection(number: Option<i64>, field: &str) -> Result<SessionId, 
     Ok(SessionId(number.cast_unsigned()))
 }
 
-/// Sends a message on behalf of a connection if one is given. tim 2.1 backends give only the account, which need not be
-/// online.
+/// Sends a message on behalf of a connection if one is given. tim 2.1 backends give only the account, which
+/// need not be online.
 #[crate::boxed]
 async fn send_as(caller: &Caller<Admin>, given: AdmProxyMessage) -> Result<Ack, Problem> {
     let message = given.message.unwrap_or_default();

@@ -1,8 +1,9 @@
-//! The server API of tim 2.1: Thrift calls over TCP by console users (`docs/how-to/administer.md#tim-21-server-api`).
+//! The server API of tim 2.1: Thrift calls over TCP by console users
+//! (`docs/how-to/administer.md#tim-21-server-api`).
 //!
-//! This module drives each connection's protocol `machine` from its socket, one call at a time, so a caller that does
-//! not read its responses is not read either. Sizes, durations, connections and concurrent calls are limited. Calls run
-//! the same operations as the other APIs, with the same audit log and rate limits.
+//! This module drives each connection's protocol `machine` from its socket, one call at a time, so a caller
+//! that does not read its responses is not read either. Sizes, durations, connections and concurrent calls
+//! are limited. Calls run the same operations as the other APIs, with the same audit log and rate limits.
 
 pub(crate) mod convert;
 pub(crate) mod machine;

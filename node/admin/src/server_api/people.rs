@@ -314,8 +314,8 @@ async fn let_push(caller: &Caller<Admin>, given: WithRoom, may: bool) -> Result<
     Ok(Ack::named(&told))
 }
 
-/// Runs a subscription request on behalf of a connection, which also gets the response. `wsid` 0 means every connection
-/// of `fromnode`.
+/// Runs a subscription request on behalf of a connection, which also gets the response. `wsid` 0 means every
+/// connection of `fromnode`.
 #[crate::boxed]
 async fn subscribe(caller: &Caller<Admin>, given: VirtualRoomSub, number: i32) -> Result<Ack, Problem> {
     let (sessions, concerned, subscriber) = match given.wsid.unwrap_or_default() {

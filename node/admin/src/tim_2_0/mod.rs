@@ -1,7 +1,9 @@
-//! The HTTP admin API of tim 2.0 (`docs/how-to/administer.md#tim-20-http-admin-api`). The console user and password are
-//! in headers, the fields are in a JSON or form body or in the query, and the response is a `TimAck`.
+//! The HTTP admin API of tim 2.0 (`docs/how-to/administer.md#tim-20-http-admin-api`). The console user and
+//! password are in headers, the fields are in a JSON or form body or in the query, and the response is a
+//! `TimAck`.
 //!
-//! The routes that upstream tim registers but leaves empty are implemented according to their names ([`people`]).
+//! The routes that upstream tim registers but leaves empty are implemented according to their names
+//! ([`people`]).
 
 mod people;
 
@@ -178,8 +180,8 @@ async fn token(call: Call) -> Response {
     told(try_token(call).await)
 }
 
-/// With a password, the name is a login name. Without one, it is an account ID or, if no such account exists, a login
-/// name.
+/// With a password, the name is a login name. Without one, it is an account ID or, if no such account exists,
+/// a login name.
 #[crate::boxed]
 async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let service = Arc::clone(&caller.service);
@@ -204,8 +206,8 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
     Ok(Ack::Token(account, token))
 }
 
-/// Returns the account with this ID, or else the ID of this login name in the domain, without checking that it exists.
-/// Published versions of tim 2.0 support only login names.
+/// Returns the account with this ID, or else the ID of this login name in the domain, without checking that
+/// it exists. Published versions of tim 2.0 support only login names.
 #[crate::boxed]
 async fn named(service: &Service, name: &str, domain: Option<&str>) -> Result<AccountId, Problem> {
     let is_login = operations::login_name(service, name, domain).is_some();
@@ -283,8 +285,8 @@ async fn block(call: Call) -> Response {
     told(try_block(call).await)
 }
 
-/// Blocks an account for a number of seconds. A negative number lifts the block. Zero or no duration only ends the
-/// sessions, because upstream tim logs the account out on every such call.
+/// Blocks an account for a number of seconds. A negative number lifts the block. Zero or no duration only
+/// ends the sessions, because upstream tim logs the account out on every such call.
 #[crate::boxed]
 async fn try_block(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let account = operations::account("account", &input.text("account")?)?;
@@ -401,8 +403,8 @@ async fn message(call: FrameCall) -> Response {
     told(try_message(call).await)
 }
 
-/// Sends a message on behalf of the connection in the header `id`. Without that header it is a system message, like
-/// `/timOsMessage`, as in the first versions of tim 2.0.
+/// Sends a message on behalf of the connection in the header `id`. Without that header it is a system
+/// message, like `/timOsMessage`, as in the first versions of tim 2.0.
 #[crate::boxed]
 async fn try_message(call: FrameCall) -> Result<Ack, Problem> {
     let FrameCall {

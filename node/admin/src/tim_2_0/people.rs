@@ -1,6 +1,6 @@
-//! Rosters and rooms: the routes that upstream tim implements for its own rooms, and those that it registers but leaves
-//! empty. The latter use the server API's argument names as fields: `fromnode` (the account to act as), `tonode`,
-//! `room` and `msg`.
+//! Rosters and rooms: the routes that upstream tim implements for its own rooms, and those that it registers
+//! but leaves empty. The latter use the server API's argument names as fields: `fromnode` (the account to act
+//! as), `tonode`, `room` and `msg`.
 
 use super::{Call, call, json, refused, told};
 use crate::access::{AdminState, Concerned};

@@ -1,4 +1,5 @@
-//! The catalogue says which objects hold a backup's rows and files. The order of all fields is part of the format.
+//! The catalogue says which objects hold a backup's rows and files. The order of all fields is part of the
+//! format.
 
 use crate::{Chunk, Inventory, Object};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! A chunk of a table, stored as layers that each add and remove rows. Its rows are numbered in the order in which they were added.
+//! A chunk of a table, stored as layers that each add and remove rows. Its rows are numbered in the order in
+//! which they were added.
 
 use crate::{Error, Object};
 use serde::{Deserialize, Serialize};
@@ -75,7 +76,8 @@ impl Stamps {
         Ok(())
     }
 
-    /// Returns the numbers of the live rows that `current` lacks, and the indexes of those that only `current` has.
+    /// Returns the numbers of the live rows that `current` lacks, and the indexes of those that only
+    /// `current` has.
     fn difference(&self, current: &[u64]) -> (Vec<usize>, Vec<usize>) {
         let mut old = Vec::from_iter(
             self.0
@@ -141,8 +143,8 @@ impl Chunk {
         age.is_some_and(|age| age >= removed_age_max) || self.damaged_rows > 0
     }
 
-    /// Plans the change to the `current` rows. `stored` is not read if it [holds](Self::holds) them already. The result keeps no
-    /// row that was removed `removed_age_max` before `point_ms`, or earlier.
+    /// Plans the change to the `current` rows. `stored` is not read if it [holds](Self::holds) them already.
+    /// The result keeps no row that was removed `removed_age_max` before `point_ms`, or earlier.
     #[must_use]
     pub fn update(
         mut self,

@@ -1,4 +1,5 @@
-//! The manifest: one line of JSON that describes the backup, and one with its checksum and authentication tag.
+//! The manifest: one line of JSON that describes the backup, and one with its checksum and authentication
+//! tag.
 
 use crate::{Cipher, Error, FORMAT, Object, hex, is_id};
 use aws_lc_rs::constant_time::verify_slices_are_equal;

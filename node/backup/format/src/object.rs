@@ -1,4 +1,5 @@
-//! An *object* is an immutable byte string in one or more segments. An *inventory* lists the objects that a backup needs.
+//! An *object* is an immutable byte string in one or more segments. An *inventory* lists the objects that a
+//! backup needs.
 
 use crate::segment::{OVERHEAD_BYTES, PLAIN_BYTES};
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,8 @@ impl TryFrom<String> for RunId {
 pub struct Object {
     pub run: RunId,
     pub number: u32,
-    /// The size of the plaintext. Every segment but the last holds exactly [`PLAIN_BYTES`] of it, and the last one less.
+    /// The size of the plaintext. Every segment but the last holds exactly [`PLAIN_BYTES`] of it, and the
+    /// last one less.
     pub size: u64,
 }
 

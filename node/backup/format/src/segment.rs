@@ -1,4 +1,5 @@
-//! A segment: ciphertext, AES-256-GCM tag, and a SHA-256 checksum of both, which can be checked without the key.
+//! A segment: ciphertext, AES-256-GCM tag, and a SHA-256 checksum of both, which can be checked without the
+//! key.
 //!
 //! The checksum also covers the segment's `name`, which is empty in format 1.
 

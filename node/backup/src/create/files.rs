@@ -1,4 +1,5 @@
-//! Copies the attachments' files that the catalogue lacks. It reads their rows from the backup, so no snapshot is open meanwhile.
+//! Copies the attachments' files that the catalogue lacks. It reads their rows from the backup, so no
+//! snapshot is open meanwhile.
 
 use super::run::Run;
 use crate::loss::Findings;
@@ -21,8 +22,8 @@ const CONCURRENT_FILES: usize = 8;
 #[derive(Default)]
 pub(super) struct FileTotals {
     pub(super) files: u64,
-    /// The attachments that have been deleted since the snapshot. The row of a lost file is restored, because it holds the key of a
-    /// file that may be found again.
+    /// The attachments that have been deleted since the snapshot. The row of a lost file is restored, because
+    /// it holds the key of a file that may be found again.
     pub(super) deleted: BTreeSet<[u8; 16]>,
     pub(super) findings: Findings,
 }

@@ -1,4 +1,5 @@
-//! Converts a finished catalogue to format 1, so that a cluster that returns to 0.5.0 can use the backups that it took meanwhile.
+//! Converts a finished catalogue to format 1, so that a cluster that returns to 0.5.0 can use the backups
+//! that it took meanwhile.
 
 use super::run::Run;
 use crate::chunks::omit;
@@ -77,7 +78,8 @@ impl Run<'_> {
         !self.place.is_incremental && self.described.feature_level < self.cluster.tuning.format_2_level.0
     }
 
-    /// Returns the manifest to publish. After a conversion nothing refers to the catalogue's objects, so the sweep deletes them.
+    /// Returns the manifest to publish. After a conversion nothing refers to the catalogue's objects, so the
+    /// sweep deletes them.
     #[crate::boxed]
     pub(super) async fn convert_for_rollback(&self, manifest: Manifest) -> Result<Manifest, Report> {
         let catalogue = self.catalogue.lock().await;

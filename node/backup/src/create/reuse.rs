@@ -1,5 +1,5 @@
-//! Removes the damaged and expired objects from the catalogue that a backup starts with. The backup then copies their data like
-//! any other that it lacks.
+//! Removes the damaged and expired objects from the catalogue that a backup starts with. The backup then
+//! copies their data like any other that it lacks.
 
 use super::run::Run;
 use crate::chunks::layer_objects;
@@ -170,7 +170,8 @@ impl Check<'_> {
             return Ok(Verdict::Reuse);
         };
         if !is_damage(&report) {
-            // Tells an outage from one unreadable object, such as a bad sector, which must not stop all backups.
+            // Tells an outage from one unreadable object, such as a bad sector, which must not stop all
+            // backups.
             self.run.pool.reader(self.probe).read().await?;
         }
         self.damage.lock().await.add(object, part, report);

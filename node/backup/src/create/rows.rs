@@ -1,7 +1,8 @@
 //! Makes the catalogue's chunks equal to one snapshot.
 //!
-//! A *pass* compares chunks with a snapshot and copies their differences. If that takes long, it stops, and the next pass skips what
-//! is done. The last pass skips nothing, so the result is its snapshot, whatever the catalogue held before.
+//! A *pass* compares chunks with a snapshot and copies their differences. If that takes long, it stops, and
+//! the next pass skips what is done. The last pass skips nothing, so the result is its snapshot, whatever the
+//! catalogue held before.
 
 use super::run::Run;
 use crate::chunks::frame;

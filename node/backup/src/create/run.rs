@@ -66,7 +66,8 @@ impl<'a> Run<'a> {
         Ok(run)
     }
 
-    /// Adopts a snapshot's settings. With another storage key it starts over, so that a backup never needs a retired key.
+    /// Adopts a snapshot's settings. With another storage key it starts over, so that a backup never needs a
+    /// retired key.
     pub(super) fn describe(&mut self, settings: &Settings, write_pause: Duration) {
         if self.pool.generation != settings.newest_key {
             self.pool.generation = settings.newest_key;

@@ -1,4 +1,5 @@
-//! The rules of AWS that SeaweedFS and MinIO do not enforce, against a mock on loopback that follows the S3 API reference.
+//! The rules of AWS that SeaweedFS and MinIO do not enforce, against a mock on loopback that follows the S3
+//! API reference.
 
 use super::{Site, code, ended};
 use axum::Router;

@@ -1,4 +1,5 @@
-//! Incremental and resumed backups against a model of the rows and files. Each operation has a runtime of its own, like a process.
+//! Incremental and resumed backups against a model of the rows and files. Each operation has a runtime of its
+//! own, like a process.
 
 mod damage;
 
@@ -307,7 +308,8 @@ impl Shared {
                 if is_killed(&progress) {
                     return Poll::Ready(());
                 }
-                // Occupies the only blocking thread, so that no file operation both begins and ends between two checks.
+                // Occupies the only blocking thread, so that no file operation both begins and ends between
+                // two checks.
                 let (_polling, polled) = std::sync::mpsc::channel::<()>();
                 tokio::task::spawn_blocking(move || polled.recv());
                 backup.as_mut().poll(context).map(|result| drop(result.unwrap()))
@@ -448,7 +450,8 @@ fn full_more_histories_on_every_engine() {
     }
 }
 
-/// Returns the pages of `tim_trimmed` and its index that PostgreSQL has visited. A session reports them when it ends.
+/// Returns the pages of `tim_trimmed` and its index that PostgreSQL has visited. A session reports them when
+/// it ends.
 fn pages(world: &Shared) -> i64 {
     let dsn = world.get().site.dsns().remove(0).1;
     if !dsn.starts_with("postgres") {
@@ -538,7 +541,8 @@ fn killed_backup_repeats_nothing_before_its_checkpoint() {
     }
 }
 
-/// Lets each attempt record only a few steps in each database, so a restore that repeats its steps never ends.
+/// Lets each attempt record only a few steps in each database, so a restore that repeats its steps never
+/// ends.
 fn restore_ends_although_every_attempt_fails(rows: usize, server: Option<&Server>) {
     let world = Shared::new(10, 1, None);
     world.get().change(rows, 0, 0);
@@ -746,7 +750,8 @@ fn unreadable_manifest_stops_the_sweep_and_an_abandoned_checkpoint_does_not() {
     assert!(!keeps_erased_row("c"));
 }
 
-/// Every later version must restore this backup, which has two layers. `TIM_WRITE_BACKUP_FIXTURE=1` creates it if it is missing.
+/// Every later version must restore this backup, which has two layers. `TIM_WRITE_BACKUP_FIXTURE=1` creates
+/// it if it is missing.
 #[test]
 fn backup_of_format_2_is_restored() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/format-2");

@@ -1,4 +1,5 @@
-//! Serves this data centre's attachments to the others, which have authorised their client already, and copies theirs.
+//! Serves this data centre's attachments to the others, which have authorised their client already, and
+//! copies theirs.
 
 mod compare;
 

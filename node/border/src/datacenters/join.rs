@@ -164,7 +164,8 @@ impl Join<'_> {
     }
 
     fn report_progress(&mut self, source: &Member, position: &Position) {
-        // Slots are filled evenly. The health registry logs every change, so progress is reported in steps of ten.
+        // Slots are filled evenly. The health registry logs every change, so progress is reported in steps of
+        // ten.
         let percent = position.slot.0 * 100 / SLOT_COUNT;
         let what = match position.stage {
             Stage::Accounts | Stage::Blocks | Stage::Deletions | Stage::Keys => "accounts",

@@ -1,7 +1,8 @@
 //! Replicates mailboxes.
 //!
-//! The sender offers a mailbox's state, the peer responds with its heads, and the sender ships the entries after those. The same
-//! exchange serves owed mailboxes and the sweep, which fills a new data centre and repairs a restored one.
+//! The sender offers a mailbox's state, the peer responds with its heads, and the sender ships the entries
+//! after those. The same exchange serves owed mailboxes and the sweep, which fills a new data centre and
+//! repairs a restored one.
 
 use crate::{Border, MESSAGE_BYTES_MAX};
 use futures::TryFutureExt as _;

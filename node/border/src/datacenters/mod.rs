@@ -1,7 +1,8 @@
 //! Replication between data centres.
 //!
-//! [`link`] authenticates peers, and takes this data centre through its phases. The other modules each provide a gRPC service
-//! and a task that calls the same service at the peers. The tasks start once this data centre replicates.
+//! [`link`] authenticates peers, and takes this data centre through its phases. The other modules each
+//! provide a gRPC service and a task that calls the same service at the peers. The tasks start once this data
+//! centre replicates.
 
 mod accounts;
 mod attachments;

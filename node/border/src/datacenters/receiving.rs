@@ -1,7 +1,7 @@
 //! Stores the events of other data centres, through the same lanes and homes as local messages.
 //!
-//! The requests of a stream are prepared and submitted one after the other, which keeps each conversation in order. Their
-//! commits are awaited concurrently.
+//! The requests of a stream are prepared and submitted one after the other, which keeps each conversation in
+//! order. Their commits are awaited concurrently.
 
 mod arrival;
 mod lists;

@@ -1,8 +1,8 @@
 //! Sessions in other data centres.
 //!
-//! [`gossip`] runs [`tim_core::border::coordinates`] and, on the gateway, registers foreign sessions in the presence shards.
-//! Their entries name the session's own node, so a sending node forwards transient frames straight to that data centre, and
-//! the gateway is not on their path.
+//! [`gossip`] runs [`tim_core::border::coordinates`] and, on the gateway, registers foreign sessions in the
+//! presence shards. Their entries name the session's own node, so a sending node forwards transient frames
+//! straight to that data centre, and the gateway is not on their path.
 
 mod gossip;
 mod server;

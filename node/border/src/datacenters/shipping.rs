@@ -1,4 +1,5 @@
-//! The border gateway: for each database and peer, one node ships the owed events, cursors, member states and mailboxes.
+//! The border gateway: for each database and peer, one node ships the owed events, cursors, member states and
+//! mailboxes.
 
 mod outbound;
 mod traces;

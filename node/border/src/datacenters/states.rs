@@ -118,9 +118,11 @@ impl Pass<'_> {
 
 /// A peer's request, sorted by what is done with each item.
 pub(crate) struct Received<T> {
-    /// Per item, whether the sender can clear its owed row. So far that holds for the items of deleted accounts.
+    /// Per item, whether the sender can clear its owed row. So far that holds for the items of deleted
+    /// accounts.
     pub(crate) merged: Vec<bool>,
-    /// The items to merge, and their indexes in the request. Those whose database is unavailable are left out.
+    /// The items to merge, and their indexes in the request. Those whose database is unavailable are left
+    /// out.
     pub(crate) items: Vec<T>,
     pub(crate) indexes: Vec<usize>,
 }

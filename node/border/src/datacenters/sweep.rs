@@ -34,7 +34,8 @@ const POLL: Duration = Duration::from_millis(100);
 const RETRY: Backoff = Backoff::from_millis(100, 5_000);
 /// Consecutive failures before an error shows in the peer's status. A cutover causes fewer.
 const FAILURES_BEFORE_REPORT: u32 = 3;
-/// A connected peer counts as unreachable after this long without progress, for example if only one direction works.
+/// A connected peer counts as unreachable after this long without progress, for example if only one direction
+/// works.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 const ERROR_SOURCE: &str = "sweep";
 

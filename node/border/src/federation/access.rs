@@ -37,13 +37,16 @@ pub(super) struct Evidence<'a> {
 #[derive(Debug)]
 pub(super) struct Access {
     pub(super) state: ConversationState,
-    /// Whether the peer hosts the founder or a member. A peer that was only named for a copy may send events, but read nothing.
+    /// Whether the peer hosts the founder or a member. A peer that was only named for a copy may send events,
+    /// but read nothing.
     pub(super) may_read: bool,
     /// Whether the peer is admitted only because a former member revokes its message.
     pub(super) is_former_host: bool,
-    /// Whether only one local user takes part, and the room is being copied for that user or the peer hosts that user too.
+    /// Whether only one local user takes part, and the room is being copied for that user or the peer hosts
+    /// that user too.
     pub(super) serves_one_copy: bool,
-    /// The participants that need not be members: the founder, an invitee, a revoking author, and those named for a copy.
+    /// The participants that need not be members: the founder, an invitee, a revoking author, and those named
+    /// for a copy.
     guests: Vec<Address>,
     /// The newest records of the addresses concerned.
     hosts: BTreeMap<Address, Host>,
@@ -64,7 +67,8 @@ pub(super) fn refused(reason: impl Display) -> Answer {
 }
 
 impl Access {
-    /// Fails with [`Answer::Refused`] or [`Answer::Unavailable`]. Newer records of known addresses are stored in any case.
+    /// Fails with [`Answer::Refused`] or [`Answer::Unavailable`]. Newer records of known addresses are stored
+    /// in any case.
     #[crate::boxed]
     pub(super) async fn check(
         federation: &Federation,
@@ -109,8 +113,8 @@ impl Access {
                 .is_some_and(|host| host.record.hosts.contains(&peer))
         };
         let mut local = guests.iter().chain(&members).copied().find(is_local);
-        // An invitee counts only while no other local user is in the room. Otherwise a peer that shares any user with this
-        // cluster could write to all of its rooms.
+        // An invitee counts only while no other local user is in the room. Otherwise a peer that shares any
+        // user with this cluster could write to all of its rooms.
         if let Conversation::Room(name) = conversation {
             for invitee in evidence.invitees {
                 if local.is_none()
@@ -176,7 +180,8 @@ impl Access {
         self.new.keys().copied()
     }
 
-    /// Stores the records of addresses that were unknown. Call it only for a conversation that is or will be stored.
+    /// Stores the records of addresses that were unknown. Call it only for a conversation that is or will be
+    /// stored.
     pub(super) async fn store_new_records(&self, federation: &Federation) -> Result<(), Answer> {
         for record in self.new.values() {
             federation.network.learn(record).await.map_err(unavailable)?;
@@ -212,8 +217,8 @@ async fn participants(
     Ok((guests, members))
 }
 
-/// Returns a sender of `revocations` that is a member, or whose target is its own message and is not erased yet. A member
-/// counts because its departure may be committed before its revocation.
+/// Returns a sender of `revocations` that is a member, or whose target is its own message and is not erased
+/// yet. A member counts because its departure may be committed before its revocation.
 #[crate::boxed]
 async fn revoking_author(
     federation: &Federation,
@@ -250,7 +255,8 @@ pub(super) async fn has_added(
     Ok(state.map_err(unavailable)?.relations.get(side) == Relation::Added)
 }
 
-/// Updates `hosts` with the presented records of the sorted addresses `concerned`. Returns those that it has not stored.
+/// Updates `hosts` with the presented records of the sorted addresses `concerned`. Returns those that it has
+/// not stored.
 #[crate::boxed]
 async fn merge_records(
     federation: &Federation,

@@ -1,5 +1,5 @@
-//! Serves this cluster's attachments to the other hosts of their conversations, which authorise their own clients, and copies
-//! those that a hosted address has sent through its other host.
+//! Serves this cluster's attachments to the other hosts of their conversations, which authorise their own
+//! clients, and copies those that a hosted address has sent through its other host.
 
 use super::access::{Access, Evidence};
 use super::{Federation, caller};
@@ -74,7 +74,8 @@ async fn queue_copy(
     Ok(())
 }
 
-/// Returns whether a peer may read a sender's files in a conversation, and whether that is as the sender's other host.
+/// Returns whether a peer may read a sender's files in a conversation, and whether that is as the sender's
+/// other host.
 #[crate::boxed]
 async fn authorise(
     federation: &Federation,

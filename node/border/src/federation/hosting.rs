@@ -1,7 +1,7 @@
 //! Runs the queue of work for hosted addresses: standby hosts, moves, restatement and the end of hosting.
 //!
-//! One node per database runs that database's tasks. Every task is safe to repeat, and is retried by itself, so that one
-//! unreachable cluster delays no other task.
+//! One node per database runs that database's tasks. Every task is safe to repeat, and is retried by itself,
+//! so that one unreachable cluster delays no other task.
 
 mod change;
 mod copy;
@@ -38,7 +38,8 @@ const RETRY_MIN_MS: i64 = 200;
 const RETRY_MAX_MS: i64 = 300_000;
 /// How long a task waits for a cluster that the user does not control, in milliseconds: 30 days.
 const EXPIRY_MS: i64 = 30 * 24 * 3_600_000;
-/// The interval at which two hosts compare an account that has not changed, in milliseconds. It repairs a restored host.
+/// The interval at which two hosts compare an account that has not changed, in milliseconds. It repairs a
+/// restored host.
 const SYNC_INTERVAL_MS: i64 = 3_600_000;
 
 /// Why a task must be retried.
@@ -172,13 +173,14 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
     next
 }
 
-/// Returns whether a task gives up after [`EXPIRY_MS`]. The others wait for the user's other host, until the user
-/// publishes a new record.
+/// Returns whether a task gives up after [`EXPIRY_MS`]. The others wait for the user's other host, until the
+/// user publishes a new record.
 fn expires(kind: Kind) -> bool {
     matches!(kind, Kind::Announce | Kind::Copy | Kind::Withdraw)
 }
 
-/// The delay grows with the task's age, so that a retry follows the end of an outage within a fraction of its length.
+/// The delay grows with the task's age, so that a retry follows the end of an outage within a fraction of its
+/// length.
 fn retry_delay_ms(age_ms: i64) -> i64 {
     (age_ms / 8).clamp(RETRY_MIN_MS, RETRY_MAX_MS)
 }

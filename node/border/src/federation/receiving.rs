@@ -1,7 +1,8 @@
 //! Stores the events of other clusters, through the same lanes and homes as local messages.
 //!
-//! The requests of a stream are charged, prepared and submitted one batch after the other, which keeps each conversation in
-//! order. A stream is not read while its peer is over quota. The commits are awaited concurrently.
+//! The requests of a stream are charged, prepared and submitted one batch after the other, which keeps each
+//! conversation in order. A stream is not read while its peer is over quota. The commits are awaited
+//! concurrently.
 
 mod batch;
 mod compare;

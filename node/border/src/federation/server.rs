@@ -83,7 +83,8 @@ impl Federation {
     }
 }
 
-/// Makes other clusters reconnect through the load balancer. It accepts them again, in case the address has no other node.
+/// Makes other clusters reconnect through the load balancer. It accepts them again, in case the address has
+/// no other node.
 async fn shed_while_cut_off(federation: Federation, connections: Arc<Connections>) {
     Periodic::new(&federation.runtime.health, "federation shedding", SHED_INTERVAL)
         .when(|| federation.runtime.sheds_replication())

@@ -1,7 +1,8 @@
 //! Ships this cluster's owed rows to other clusters.
 //!
-//! One node per database is its *gateway*. Its [`router`] turns the rows that commits have marked into one row per
-//! cluster, and wakes a [`worker`] for each. A worker exists only while its cluster is owed something.
+//! One node per database is its *gateway*. Its [`router`] turns the rows that commits have marked into one
+//! row per cluster, and wakes a [`worker`] for each. A worker exists only while its cluster is owed
+//! something.
 
 mod link;
 mod router;
@@ -41,13 +42,14 @@ const OWNERSHIP_INTERVAL: Duration = Duration::from_millis(200);
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(500);
 /// Counting a large backlog takes at most this fraction of the time.
 const COUNTING_SHARE: u32 = 50;
-/// How often a gateway looks for rows that its router did not write. It looks more often after the partition map or the view
-/// has changed, because another node may still be routing.
+/// How often a gateway looks for rows that its router did not write. It looks more often after the partition
+/// map or the view has changed, because another node may still be routing.
 const DISCOVERY_INTERVAL: Backoff = Backoff {
     min: RETRY_PAUSE,
     max: Duration::from_mins(1),
 };
-/// How long a conversation is not sent to a cluster whose disk quota it exceeds. Resends use up the rate quota of all users.
+/// How long a conversation is not sent to a cluster whose disk quota it exceeds. Resends use up the rate
+/// quota of all users.
 const OVER_QUOTA_PAUSE: Duration = Duration::from_secs(20);
 const OVER_QUOTA_MAX: u64 = 10_000;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -317,8 +319,8 @@ impl Gateway {
     }
 }
 
-/// Drops a page of the rows that have been owed for 30 days; the sweep repairs a cluster that returns later. Returns whether other
-/// rows may remain.
+/// Drops a page of the rows that have been owed for 30 days; the sweep repairs a cluster that returns later.
+/// Returns whether other rows may remain.
 async fn expire(queue: &Queue, kind: OwedKind) -> Result<bool, Report> {
     let before_ns = clock::wall_ns() - OWED_FOR_NS;
     let oldest = queue.list(kind, OwedOrder::Oldest(None), 1).await?;

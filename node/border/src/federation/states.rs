@@ -62,7 +62,8 @@ pub(super) async fn send(gateway: &Gateway, cluster: ClusterId) -> Result<(), Re
     Ok(())
 }
 
-/// Sends an address's cursors and member state in a conversation to its other host. Returns whether it has merged them all.
+/// Sends an address's cursors and member state in a conversation to its other host. Returns whether it has
+/// merged them all.
 #[crate::boxed]
 pub(super) async fn push(
     federation: &Federation,
@@ -185,7 +186,8 @@ impl Role {
     }
 }
 
-/// Returns the role of `cluster` for each conversation and address. It may have changed since the rows were routed.
+/// Returns the role of `cluster` for each conversation and address. It may have changed since the rows were
+/// routed.
 #[crate::boxed]
 async fn roles(
     gateway: &Gateway,
@@ -213,7 +215,8 @@ async fn client(federation: &Federation, cluster: ClusterId) -> Result<StatesCli
     Ok(StatesClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }
 
-/// Makes the call for the items at the indexes `sent`, if any. Returns for all `count` items whether they are finished.
+/// Makes the call for the items at the indexes `sent`, if any. Returns for all `count` items whether they are
+/// finished.
 async fn merged(
     count: usize,
     sent: Vec<usize>,

@@ -1,5 +1,5 @@
-//! Compares heads with other holders. It repairs what owed rows do not cover: a restored backup, dropped rows, and a ring
-//! neighbour that does not relay. It also fetches the cursors from each user's other host.
+//! Compares heads with other holders. It repairs what owed rows do not cover: a restored backup, dropped
+//! rows, and a ring neighbour that does not relay. It also fetches the cursors from each user's other host.
 
 use super::Federation;
 use super::receiving::storage::charge_participants;
@@ -26,7 +26,8 @@ use tim_store::Listed;
 use tim_store::job::KeyCursor;
 use tonic::{Code, Status};
 
-/// The most conversations in one call. It stays within a message's limits even if each has the maximum number of heads.
+/// The most conversations in one call. It stays within a message's limits even if each has the maximum number
+/// of heads.
 const PAGE: usize = 100;
 /// Comparisons count against this cluster's quota at the peer, so each peer gets at most 100 a second.
 const PEER_PACE: Duration = Duration::from_millis(10);
@@ -174,7 +175,8 @@ fn most_with_one_peer(local: ClusterId, all: &[Holders]) -> u32 {
     counts.into_values().max().unwrap_or(0)
 }
 
-/// Compares a direct conversation with each other holder, and a room with a random one. Returns whether all of them answered.
+/// Compares a direct conversation with each other holder, and a room with a random one. Returns whether all
+/// of them answered.
 #[crate::boxed]
 async fn compare_with_holders(federation: &Federation, all: &[Holders]) -> bool {
     let local = federation.network.id();
@@ -200,7 +202,8 @@ async fn compare_with_holders(federation: &Federation, all: &[Holders]) -> bool 
     !answered.contains(&false)
 }
 
-/// Makes each local user's other host send the user's cursors and member states. Returns whether all of them have arrived.
+/// Makes each local user's other host send the user's cursors and member states. Returns whether all of them
+/// have arrived.
 #[crate::boxed]
 async fn fetch_states(federation: &Federation, all: &[Holders]) -> bool {
     let local = federation.network.id();

@@ -1,4 +1,5 @@
-//! The signalling of one-to-one calls. The app adds its platform's WebRTC stack, as `docs/clients/calls.md` describes.
+//! The signalling of one-to-one calls. The app adds its platform's WebRTC stack, as `docs/clients/calls.md`
+//! describes.
 
 mod cipher;
 mod driver;
@@ -222,7 +223,8 @@ impl Calls {
         self.driver.progress.lock().shown.clone()
     }
 
-    /// Rings an account's devices. It needs a connection. If the server refuses, the call ends with a `failure`.
+    /// Rings an account's devices. It needs a connection. If the server refuses, the call ends with a
+    /// `failure`.
     pub fn start(&self, account: String, is_video: bool) -> Result<()> {
         if self.driver.core.link()?.client().node() == account {
             return Err(Error::invalid("an account cannot call itself"));
@@ -246,7 +248,8 @@ impl Calls {
             .begin(Some(CallPhase::Ringing), |key| Input::Answer { key })
     }
 
-    /// Cancels, declines or ends the call. The signal is sent in the background, so stay connected for a moment.
+    /// Cancels, declines or ends the call. The signal is sent in the background, so stay connected for a
+    /// moment.
     pub fn hang_up(&self) {
         self.driver.apply(Input::HangUp);
     }
@@ -265,7 +268,8 @@ impl Calls {
         });
     }
 
-    /// Queues signals for the other device. Each batch is one stored message, so collect candidates for a moment.
+    /// Queues signals for the other device. Each batch is one stored message, so collect candidates for a
+    /// moment.
     pub fn send_signals(&self, signals: Vec<CallSignal>) -> Result<()> {
         self.driver.send_signals(&signals)
     }

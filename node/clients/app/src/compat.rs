@@ -1,4 +1,5 @@
-//! The records of version 0.4.0 that have grown since, and the methods that use them. All else uses [`complete`].
+//! The records of version 0.4.0 that have grown since, and the methods that use them. All else uses
+//! [`complete`].
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,9 @@
-//! The records of the interface with all their fields, and open to new ones. Methods that end in `_complete` use them.
+//! The records of the interface with all their fields, and open to new ones. Methods that end in `_complete`
+//! use them.
 //!
-//! The crate's root has them as version 0.4.0 released them. Python, Kotlin and Swift have only these, and no such suffix.
-//! A new field needs a default for the bindings and the store. A new variant would break `when` and `switch` there.
+//! The crate's root has them as version 0.4.0 released them. Python, Kotlin and Swift have only these, and no
+//! such suffix. A new field needs a default for the bindings and the store. A new variant would break `when`
+//! and `switch` there.
 
 use std::collections::HashMap;
 
@@ -203,7 +205,8 @@ pub struct Item {
     #[serde(skip)]
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub thumbnail: Option<Thumbnail>,
-    /// In a failed item: a `TIM-P` code, the code of an encryption error, `targetLost`, `fileLost` or `other`.
+    /// In a failed item: a `TIM-P` code, the code of an encryption error, `targetLost`, `fileLost` or
+    /// `other`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub failure_code: Option<String>,

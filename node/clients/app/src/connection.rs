@@ -1,7 +1,7 @@
 //! Keeps one connection to the server.
 //!
-//! The client does not reconnect by itself. It would resend its messages before the store has seen a rewind, and an
-//! edit could then change another message. Every connection starts from the store instead.
+//! The client does not reconnect by itself. It would resend its messages before the store has seen a rewind,
+//! and an edit could then change another message. Every connection starts from the store instead.
 
 mod deliveries;
 mod history;
@@ -235,7 +235,8 @@ impl Link {
         self.encryption.client()
     }
 
-    /// Returns whether anything arrives in time after a request. A socket can stay open long after its network has gone.
+    /// Returns whether anything arrives in time after a request. A socket can stay open long after its
+    /// network has gone.
     pub(crate) async fn responds(&self, limit: Duration) -> bool {
         let received = self.received.subscribe();
         match timeout(limit, self.client().limits()).await {

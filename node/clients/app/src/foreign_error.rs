@@ -1,4 +1,5 @@
-//! The error as Python, Kotlin and Swift see it. UniFFI passes only fields, so each variant has the whole message as one.
+//! The error as Python, Kotlin and Swift see it. UniFFI passes only fields, so each variant has the whole
+//! message as one.
 
 use uniffi::deps::anyhow::anyhow;
 

@@ -1,7 +1,8 @@
 //! The offline-first layer of a chat app, described in `docs/clients/apps.md`.
 //!
-//! A [`Messenger`] keeps one account in an encrypted SQLite file, and synchronises it whenever there is a connection.
-//! [`ConversationList`] and [`Timeline`] show the file's content as a snapshot and then as changes.
+//! A [`Messenger`] keeps one account in an encrypted SQLite file, and synchronises it whenever there is a
+//! connection. [`ConversationList`] and [`Timeline`] show the file's content as a snapshot and then as
+//! changes.
 //!
 //! ```no_run
 //! use tim_app::{Config, Event, Messenger, Outgoing};
@@ -20,8 +21,8 @@
 //!
 //! A program that has its own login and no store uses [`transcript`] instead.
 //!
-//! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that the feature
-//! `uniffi` can export it to other languages. Its futures need a Tokio runtime.
+//! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that the
+//! feature `uniffi` can export it to other languages. Its futures need a Tokio runtime.
 
 #![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
 

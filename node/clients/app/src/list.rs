@@ -29,7 +29,8 @@ impl ConversationList {
         Ok(list)
     }
 
-    /// Waits for the changes since the last result of this handle, which starts as an empty list. It is cancel safe.
+    /// Waits for the changes since the last result of this handle, which starts as an empty list. It is
+    /// cancel safe.
     #[cfg_attr(feature = "uniffi", uniffi::method(name = "next"))]
     pub async fn next_complete(&self) -> Result<Vec<ListChange>> {
         let mut changed = self.shared.list_changed.subscribe();

@@ -43,8 +43,8 @@ pub fn generate_store_key() -> Vec<u8> {
 
 /// Rebuilds a closed store after [`Error::StoreDamaged`].
 ///
-/// It keeps the readable unsent messages, drafts, keys and login. Everything else is fetched again. If some of the former
-/// are unreadable, the damaged file stays beside the new one, with the extension `damaged`.
+/// It keeps the readable unsent messages, drafts, keys and login. Everything else is fetched again. If some
+/// of the former are unreadable, the damaged file stays beside the new one, with the extension `damaged`.
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 pub async fn repair_store(config: Config) -> Result<Repair> {
     spawn_blocking(move || store::repair(Path::new(&config.store_path), &config.store_key)).await?
@@ -68,7 +68,8 @@ pub struct Messenger {
 
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
-    /// Opens or creates the store without waiting for the network. If it holds a login, it connects in the background.
+    /// Opens or creates the store without waiting for the network. If it holds a login, it connects in the
+    /// background.
     #[cfg_attr(feature = "uniffi", uniffi::constructor)]
     pub async fn open(config: Config) -> Result<Arc<Self>> {
         Self::open_with(config, Options::default()).await
@@ -114,7 +115,8 @@ impl Messenger {
 
     /// Logs in with a JWT, a login token or a bot's credential. It is not stored, so call this in each run.
     ///
-    /// If the server is unreachable, the messenger is `Offline` and keeps trying. The call then fails only for a new store.
+    /// If the server is unreachable, the messenger is `Offline` and keeps trying. The call then fails only
+    /// for a new store.
     pub async fn login_with_token(&self, token: String) -> Result<()> {
         let token = Token::Text(token);
         let name = None;
@@ -138,7 +140,8 @@ impl Messenger {
         self.core.status.borrow().clone()
     }
 
-    /// Waits until the server has accepted or refused the login, which `open` does not. It fails with `Unavailable` at the limit.
+    /// Waits until the server has accepted or refused the login, which `open` does not. It fails with
+    /// `Unavailable` at the limit.
     pub async fn is_logged_in(&self, timeout_millis: u32) -> Result<bool> {
         let mut status = self.core.status.subscribe();
         let is_known = |status: &Status| *status == Status::LoginRequired || self.core.link.lock().is_some();
@@ -171,8 +174,8 @@ impl Messenger {
             .map(Arc::new)
     }
 
-    /// Sets whether only [`Timeline::load_receipts`] fetches the receipts of a room with over 100 members. By default, a new
-    /// timeline does too.
+    /// Sets whether only [`Timeline::load_receipts`] fetches the receipts of a room with over 100 members. By
+    /// default, a new timeline does too.
     pub async fn set_receipts_on_demand(&self, on_demand: bool) -> Result<()> {
         let set = move |state: &mut State| {
             state.receipts_on_demand = on_demand;
@@ -183,8 +186,8 @@ impl Messenger {
 
     /// Disconnects, so that the server sends push notifications. Call it when the app enters the background.
     ///
-    /// It also releases the store's lock, so that iOS does not end the app, and another process can open the store. While that
-    /// has it, this messenger's writes fail with `StoreInUse`, and `resume` waits.
+    /// It also releases the store's lock, so that iOS does not end the app, and another process can open the
+    /// store. While that has it, this messenger's writes fail with `StoreInUse`, and `resume` waits.
     pub async fn suspend(&self) {
         let mut task = self.task.lock().await;
         if let Ok(link) = self.core.link() {
@@ -193,7 +196,8 @@ impl Messenger {
         suspend(&self.core, &mut task).await;
     }
 
-    /// Connects at once, unless a connection responds within 3 s. Call it in the foreground, and when the network returns.
+    /// Connects at once, unless a connection responds within 3 s. Call it in the foreground, and when the
+    /// network returns.
     pub async fn resume(&self) {
         let mut task = self.task.lock().await;
         revive(&self.core, &mut task, PROBE_MAX).await;
@@ -223,8 +227,8 @@ impl Messenger {
         fetch.await?
     }
 
-    /// Registers this device for push notifications, now and after each login. `provider` is `apns`, `fcm` or `web`.
-    /// Without a connection it only stores the registration.
+    /// Registers this device for push notifications, now and after each login. `provider` is `apns`, `fcm` or
+    /// `web`. Without a connection it only stores the registration.
     pub async fn register_push(&self, provider: String, address: String) -> Result<()> {
         if let Ok(link) = self.core.link() {
             link.client().register_push(&provider, &address).await?;

@@ -29,13 +29,15 @@ pub struct Options {
     /// The size limit of the cached attachments. 0 turns the cache off.
     #[cfg_attr(feature = "uniffi", uniffi(default = 67_108_864))]
     pub media_cache_bytes: u64,
-    /// Logs in as this address in a network of clusters. It has no device credential, so pass its owner's login in each run.
+    /// Logs in as this address in a network of clusters. It has no device credential, so pass its owner's
+    /// login in each run.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub address: Option<String>,
     /// The address's other host.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub standby: Option<Standby>,
-    /// Receives only the end of a long backlog, and loads the rest when it is shown. The skipped messages cause no events.
+    /// Receives only the end of a long backlog, and loads the rest when it is shown. The skipped messages
+    /// cause no events.
     #[cfg_attr(feature = "uniffi", uniffi(default = false))]
     pub gaps: bool,
 }
@@ -84,7 +86,8 @@ pub struct Standby {
 #[cfg_attr(feature = "uniffi", uniffi::export(with_foreign))]
 #[async_trait::async_trait]
 pub trait TokenProvider: Send + Sync {
-    /// Returns a valid JWT, login token or bot's credential. It is called again when that has expired or is refused.
+    /// Returns a valid JWT, login token or bot's credential. It is called again when that has expired or is
+    /// refused.
     async fn token(&self) -> Result<String, TokenError>;
 }
 

@@ -14,10 +14,12 @@ use crate::{Config, ConversationId, Error, Options, Result, convert};
 /// The number of recent conversations that are checked, beside the pinned ones.
 const CONVERSATIONS_MAX: u32 = 10;
 
-/// Returns the recent conversations whose newest message is unread and not stored yet, with decrypted previews.
+/// Returns the recent conversations whose newest message is unread and not stored yet, with decrypted
+/// previews.
 ///
-/// It is meant for a notification extension: it changes nothing, and works while a [`Messenger`](crate::Messenger) has the
-/// store open. After any error, show a generic notification. Without a stored credential, it uses the token provider.
+/// It is meant for a notification extension: it changes nothing, and works while a
+/// [`Messenger`](crate::Messenger) has the store open. After any error, show a generic notification. Without
+/// a stored credential, it uses the token provider.
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 pub async fn peek_with(config: Config, options: Options, timeout_millis: u32) -> Result<Vec<Conversation>> {
     let limit = std::time::Duration::from_millis(timeout_millis.into());

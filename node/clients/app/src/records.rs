@@ -1,6 +1,7 @@
 //! The plain data of the interface. Times are Unix nanoseconds.
 //!
-//! The store keeps the serialisable records as JSON, so a new field needs a default and a renamed one an alias.
+//! The store keeps the serialisable records as JSON, so a new field needs a default and a renamed one an
+//! alias.
 
 use std::fmt;
 

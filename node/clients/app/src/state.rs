@@ -1,4 +1,5 @@
-//! The state that all handles and tasks share. It changes only in transactions, which reach the store or leave no trace.
+//! The state that all handles and tasks share. It changes only in transactions, which reach the store or
+//! leave no trace.
 
 pub(crate) mod events;
 mod shared;
@@ -447,7 +448,8 @@ impl State {
         ids.iter().try_for_each(|id| self.apply(id, Input::Stale(0)))
     }
 
-    /// Like [`Self::verify_again`] after a disconnect, which also ends the streamed messages. It needs no store.
+    /// Like [`Self::verify_again`] after a disconnect, which also ends the streamed messages. It needs no
+    /// store.
     pub(crate) fn distrust_all(&mut self) {
         for local in self.local.values_mut() {
             local.timeline.disconnected();
@@ -547,7 +549,8 @@ fn find<'a>(queue: &'a [Unsent], unsent: &Unsent) -> Option<&'a Unsent> {
     )
 }
 
-/// Announces the entries that have just failed. A failed reaction or revocation has no text to keep, and is removed.
+/// Announces the entries that have just failed. A failed reaction or revocation has no text to keep, and is
+/// removed.
 fn report_failures(id: &ConversationId, before: &[Unsent], after: &mut Vec<Unsent>, events: &mut Vec<Event>) {
     after.retain(|unsent| {
         let ItemState::Failed { reason } = &unsent.item.state else {

@@ -1,4 +1,5 @@
-//! One account's SQLite file. Each value is encrypted with AES-256-GCM, and conversations are named by keyed hashes.
+//! One account's SQLite file. Each value is encrypted with AES-256-GCM, and conversations are named by keyed
+//! hashes.
 
 pub(crate) mod files;
 mod index;
@@ -389,7 +390,8 @@ pub(crate) fn repair(path: &Path, key: &[u8]) -> Result<Repair> {
     fs::remove_file(&new_path)?;
     let new = Store::open(&new_path, key)?;
     new.execute("BEGIN")?;
-    // This lets SQLite read a truncated file. A scan stops at a damaged page, so the second starts at the other end.
+    // This lets SQLite read a truncated file. A scan stops at a damaged page, so the second starts at the
+    // other end.
     let _ = old.execute_batch("PRAGMA writable_schema = ON");
     let mut is_complete = true;
     for order in ["rowid", "rowid DESC", "kind, scope, number"] {

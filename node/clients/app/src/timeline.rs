@@ -34,7 +34,8 @@ pub(crate) fn now() -> i64 {
     elapsed.as_nanos().try_into().unwrap_or(i64::MAX)
 }
 
-/// The newest messages of a conversation, followed by its streamed and unsent ones. Each handle serves one view.
+/// The newest messages of a conversation, followed by its streamed and unsent ones. Each handle serves one
+/// view.
 ///
 /// While a handle exists, its messages are compared with the server's history after each login.
 #[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
@@ -89,7 +90,8 @@ impl Timeline {
         link.load_receipts(&self.id, true).await
     }
 
-    /// Stores a message in the outbox, and returns its ID. It is sent once there is a connection, also after a restart.
+    /// Stores a message in the outbox, and returns its ID. It is sent once there is a connection, also after
+    /// a restart.
     #[cfg_attr(feature = "uniffi", uniffi::method(name = "send"))]
     pub async fn send_complete(&self, message: Outgoing) -> Result<i64> {
         let mut unsent = entry(Action::Message, Some(message.text));
@@ -113,7 +115,8 @@ impl Timeline {
         self.queue(entry(Action::Edit(mid), Some(text)), None).await
     }
 
-    /// Like [`Self::edit`], but replaces the message's data and keys too, and with them its thumbnail or duration.
+    /// Like [`Self::edit`], but replaces the message's data and keys too, and with them its thumbnail or
+    /// duration.
     pub async fn edit_content(
         &self,
         mid: i64,

@@ -1,4 +1,5 @@
-//! One conversation's state machine, without I/O or a clock. It merges history, live changes, streamed text and the outbox.
+//! One conversation's state machine, without I/O or a clock. It merges history, live changes, streamed text
+//! and the outbox.
 //!
 //! `node/clients/vectors/timeline.json` holds it and the TypeScript SDK to the same behaviour.
 
@@ -17,7 +18,8 @@ use crate::{Error, ItemState, Protection, Reaction, Result};
 
 /// The open end of a range of `mid` values.
 pub(crate) const END: i64 = i64::MAX;
-/// From here on, a `mid` is a clock. A rewind does not repeat it, but another cluster can choose the same one.
+/// From here on, a `mid` is a clock. A rewind does not repeat it, but another cluster can choose the same
+/// one.
 const REPLICATED_MID_MIN: i64 = 1 << 32;
 /// With more changes during one request, its page is ignored and requested again.
 const LOG_MAX: usize = 1000;
@@ -244,7 +246,8 @@ impl TimelineState {
         Ok(())
     }
 
-    /// Returns the items to show for these stored messages. Queued changes are shown as if the server had accepted them.
+    /// Returns the items to show for these stored messages. Queued changes are shown as if the server had
+    /// accepted them.
     pub(crate) fn items(&self, mut items: Vec<Item>) -> Vec<Item> {
         let mut last = self.growing.clone();
         for unsent in &self.unsent {
@@ -321,7 +324,8 @@ impl TimelineState {
         Ok(())
     }
 
-    /// A page is authoritative for its range, except for the changes that have arrived since it was requested.
+    /// A page is authoritative for its range, except for the changes that have arrived since it was
+    /// requested.
     fn merge(&mut self, stored: &mut impl Messages, mut page: Page) -> Result<()> {
         let log = self.log.take();
         let mut mids = HashSet::new();

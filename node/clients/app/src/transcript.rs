@@ -1,7 +1,8 @@
 //! The timelines and the outbox for a program that prints its conversations line by line, such as `tim chat`.
 //!
-//! Unlike with a [`Messenger`](crate::Messenger), the program logs in and reads the events itself. Nothing is stored, and the
-//! server needs no extensions. A [`Transcript`] has no I/O, and a [`Connection`] makes its requests. The bindings omit this module.
+//! Unlike with a [`Messenger`](crate::Messenger), the program logs in and reads the events itself. Nothing is
+//! stored, and the server needs no extensions. A [`Transcript`] has no I/O, and a [`Connection`] makes its
+//! requests. The bindings omit this module.
 
 mod connection;
 #[cfg(test)]
@@ -130,7 +131,8 @@ impl Log {
     }
 }
 
-/// The conversations of one login. One line is in flight at a time, so that all are stored in the order typed.
+/// The conversations of one login. One line is in flight at a time, so that all are stored in the order
+/// typed.
 #[derive(Debug)]
 pub struct Transcript {
     account: String,
@@ -156,7 +158,8 @@ impl Transcript {
         self.logs.entry(chat.clone()).or_default()
     }
 
-    /// Takes a delivery or another device's echo, other than a notice. Returns nothing for a duplicate or an outdated change.
+    /// Takes a delivery or another device's echo, other than a notice. Returns nothing for a duplicate or an
+    /// outdated change.
     pub fn receive(&mut self, delivery: &TimMessage) -> Option<Entry> {
         let item = convert::item(delivery);
         let input = convert::input(delivery, &self.account);
@@ -221,7 +224,8 @@ impl Transcript {
         logs.flat_map(|(chat, log)| log.unsent.iter().map(move |item| (chat, item)))
     }
 
-    /// Returns the oldest line that is not held, unless one is in flight. It is in flight until [`Self::finish`].
+    /// Returns the oldest line that is not held, unless one is in flight. It is in flight until
+    /// [`Self::finish`].
     pub fn start_next(&mut self) -> Option<Line> {
         if self.in_flight.is_some() {
             return None;
@@ -282,8 +286,8 @@ impl Transcript {
         }
     }
 
-    /// Holds a conversation's lines after a refusal that can end, such as for lack of friendship. It has no effect if the
-    /// refused line was sent before the last [`Self::release`].
+    /// Holds a conversation's lines after a refusal that can end, such as for lack of friendship. It has no
+    /// effect if the refused line was sent before the last [`Self::release`].
     pub fn hold(&mut self, chat: &Chat) {
         let is_held = !self.is_released;
         self.log(chat).is_held = is_held;

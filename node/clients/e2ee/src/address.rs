@@ -15,8 +15,8 @@ pub fn is_address(account: &str) -> bool {
     master_of(account).is_some()
 }
 
-/// Returns the account ID in an invitation (`tim:ID?via=…`), or `text` itself if it is an address's account ID.
-/// For user input, which may be checksummed, use [`read_address`].
+/// Returns the account ID in an invitation (`tim:ID?via=…`), or `text` itself if it is an address's account
+/// ID. For user input, which may be checksummed, use [`read_address`].
 #[must_use]
 pub fn parse_address(text: &str) -> Option<&str> {
     let address = match text.strip_prefix("tim:") {
@@ -34,13 +34,15 @@ pub fn read_address(text: &str) -> Result<String, Error> {
     Ok(tim_address::to_id(&parse(text)?.key))
 }
 
-/// Returns an address or invitation in the checksummed form, for users to read and copy. Other text is unchanged.
+/// Returns an address or invitation in the checksummed form, for users to read and copy. Other text is
+/// unchanged.
 #[must_use]
 pub fn display_address(text: &str) -> String {
     parse(text).map_or_else(|_| text.to_owned(), |parsed| parsed.with_checksum())
 }
 
-/// Returns the account ID of a checksummed address, and other text unchanged. The server reports a mistyped one.
+/// Returns the account ID of a checksummed address, and other text unchanged. The server reports a mistyped
+/// one.
 #[must_use]
 pub fn to_account(text: &str) -> Cow<'_, str> {
     tim_address::to_account(text).unwrap_or(Cow::Borrowed(text))

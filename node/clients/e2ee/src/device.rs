@@ -43,7 +43,8 @@ const SAVE_INTERVAL_MS: u64 = 1_000;
 pub enum Status {
     /// The account has no identity. Call [`Device::create`].
     NotSetUp,
-    /// The account's identity does not include this device, or [a removal was lost](Error::RemovalLost). Call [`Device::add_device`].
+    /// The account's identity does not include this device, or [a removal was lost](Error::RemovalLost). Call
+    /// [`Device::add_device`].
     NeedsRecoveryKey,
     /// The device can send and receive.
     Ready,
@@ -77,7 +78,8 @@ pub struct Device<H> {
     inbound: BTreeMap<InboundId, Inbound>,
     /// Verified member lists, by room.
     lists: BTreeMap<String, MemberList>,
-    /// The conversations that the next sync compares with the server, which may have lost their encryption or member list.
+    /// The conversations that the next sync compares with the server, which may have lost their encryption or
+    /// member list.
     unchecked: BTreeSet<Chat>,
     /// The next check starts after this conversation.
     last_failed_check: Option<Chat>,
@@ -132,8 +134,8 @@ impl<H: Host> Device<H> {
         &self.host
     }
 
-    /// Exchanges pins with the account's other devices, finishes an interrupted removal, restores the keys and member lists that
-    /// the server has lost, retries pending grants, and saves the state.
+    /// Exchanges pins with the account's other devices, finishes an interrupted removal, restores the keys
+    /// and member lists that the server has lost, retries pending grants, and saves the state.
     ///
     /// Call it after logging in, and before exiting.
     pub async fn sync(&mut self) -> Result<Status, Error> {
@@ -206,7 +208,8 @@ impl<H: Host> Device<H> {
         own
     }
 
-    /// Reads the account's keys, after restoring them if this device has newer ones. The record has the own master.
+    /// Reads the account's keys, after restoring them if this device has newer ones. The record has the own
+    /// master.
     async fn read_record(&mut self) -> Result<(Stored, Record), Error> {
         self.expire_held_key();
         for _ in 0..ATTEMPTS_MAX {

@@ -335,7 +335,8 @@ pub enum Unreadable {
     /// Not returned any more: such a message is readable, and marked `retired`.
     #[error("This message comes from a device that its sender has removed.")]
     RemovedDevice,
-    /// The sender has a new identity. The message can be decrypted again after [`Device::accept`](crate::Device::accept).
+    /// The sender has a new identity. The message can be decrypted again after
+    /// [`Device::accept`](crate::Device::accept).
     #[error("The sender's identity has changed. Accept the new one to read this message.")]
     IdentityChanged,
     /// The message is from neither a pinned identity nor the sender's current one.

@@ -11,7 +11,8 @@ pub type HostError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The I/O of a [`Device`](crate::Device). The device's futures are `Send` if the host's are.
 pub trait Host {
-    /// Sends a command 98 request and returns its response, both in the wire's JSON encoding. The host adds the `id`.
+    /// Sends a command 98 request and returns its response, both in the wire's JSON encoding. The host adds
+    /// the `id`.
     ///
     /// A refusal is a response: `{"error": {"code": …, "info": …}}`. The host must bound the wait.
     fn call(&self, request: String) -> impl Future<Output = Result<String, HostError>>;

@@ -1,7 +1,7 @@
 //! End-to-end encryption for clients, as specified in `docs/clients/encryption.md`.
 //!
-//! A [`Device`] holds the protocol logic, including which requests to make. It does no I/O itself: a [`Host`] sends
-//! its requests and stores its [`State`]. The Rust client and the WebAssembly module each provide one.
+//! A [`Device`] holds the protocol logic, including which requests to make. It does no I/O itself: a [`Host`]
+//! sends its requests and stores its [`State`]. The Rust client and the WebAssembly module each provide one.
 //!
 //! ```no_run
 //! use tim_e2ee::{Chat, Content, Device, Error, Host, RecoveryKey, State, Status};

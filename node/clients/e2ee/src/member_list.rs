@@ -20,7 +20,8 @@ pub(crate) struct MemberList {
     pub members: Vec<Entry>,
     #[serde(default)]
     pub former: Vec<Entry>,
-    /// The last signed list of an earlier identity, or one that the founder could not trust. Each member verifies it.
+    /// The last signed list of an earlier identity, or one that the founder could not trust. Each member
+    /// verifies it.
     ///
     /// Empty if that list is missing. Older clients keep this mark, but would drop a field of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -143,8 +144,8 @@ impl MemberList {
         }
     }
 
-    /// Adds `admitted`, and moves their earlier masters and the other accounts that are not `present` to `former`.
-    /// Returns whether that changed the list.
+    /// Adds `admitted`, and moves their earlier masters and the other accounts that are not `present` to
+    /// `former`. Returns whether that changed the list.
     pub(crate) fn update(&mut self, present: &[String], admitted: &[Entry]) -> bool {
         let mut changed = false;
         for entry in take(&mut self.members) {

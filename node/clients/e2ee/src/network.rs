@@ -1,11 +1,12 @@
 //! Joining and leaving a network of clusters, as specified in `docs/clients/network.md`.
 //!
-//! A user's *address* is their master key, and an account of its own. Its *hosts* are the one or two clusters that its
-//! *host record* names. To join:
+//! A user's *address* is their master key, and an account of its own. Its *hosts* are the one or two clusters
+//! that its *host record* names. To join:
 //!
 //! 1. Call [`join`] in the local account's session.
 //! 2. Poll [`status`] until the state is [`Hosting::Active`].
-//! 3. Log in with a [`token`], and call [`Device::set_up_address`](crate::Device::set_up_address) in that session.
+//! 3. Log in with a [`token`], and call [`Device::set_up_address`](crate::Device::set_up_address) in that
+//!    session.
 //!
 //! Use one [`State`] per address, on both of its hosts.
 
@@ -104,9 +105,11 @@ pub enum JoinMode {
 pub struct Join<'a> {
     /// What happens to other hosts.
     pub mode: JoinMode,
-    /// The address or its invitation, if it is known to have a host. [`JoinMode::Add`] then fails unless it finds one.
+    /// The address or its invitation, if it is known to have a host. [`JoinMode::Add`] then fails unless it
+    /// finds one.
     pub known: Option<&'a str>,
-    /// The state of one of the address's devices. If no other host remains, the hosts of its contacts restore the conversations.
+    /// The state of one of the address's devices. If no other host remains, the hosts of its contacts restore
+    /// the conversations.
     pub source: Option<&'a State>,
 }
 
@@ -150,7 +153,8 @@ pub async fn status<H: Host>(host: &H) -> Result<Network, Error> {
     Network::verified(host::call(host, &Request::Network).await?)
 }
 
-/// Returns the hosts of an address or invitation, or `None` if the network has no such address. Works in both sessions.
+/// Returns the hosts of an address or invitation, or `None` if the network has no such address. Works in both
+/// sessions.
 pub async fn find<H: Host>(host: &H, text: &str) -> Result<Option<Network>, Error> {
     // Servers before 0.3.0 do not read the checksummed form.
     let address = read_address(text)?;
@@ -174,7 +178,8 @@ pub async fn token<H: Host>(host: &H) -> Result<String, Error> {
     response.token.ok_or(Error::InvalidResponse)
 }
 
-/// Makes the cluster a host of the address of `key`, owned by the local `account` that is logged in. Repeating it is safe.
+/// Makes the cluster a host of the address of `key`, owned by the local `account` that is logged in.
+/// Repeating it is safe.
 pub async fn join<H: Host>(
     host: &H,
     account: &str,
@@ -222,7 +227,8 @@ pub async fn join<H: Host>(
     }
 }
 
-/// Hands the caller's address over to its other host. Poll [`status`] until the state is `None`. Repeating it until then is safe.
+/// Hands the caller's address over to its other host. Poll [`status`] until the state is `None`. Repeating it
+/// until then is safe.
 pub async fn leave<H: Host>(host: &H, key: &RecoveryKey) -> Result<Network, Error> {
     let here = status(host).await?;
     here.require_owner(key)?;

@@ -1,11 +1,12 @@
 //! Contacts that servers do not store, as specified in `docs/clients/private-contacts.md`.
 //!
-//! Each side of a private contact reads one mailbox, which belongs to keys instead of an account. A [`Device`](crate::Device)
-//! whose host is a [`MailboxHost`] has the `private_*` methods. The application:
+//! Each side of a private contact reads one mailbox, which belongs to keys instead of an account. A
+//! [`Device`](crate::Device) whose host is a [`MailboxHost`] has the `private_*` methods. The application:
 //!
 //! 1. calls [`private_sync`](crate::Device::private_sync) after logging in;
-//! 2. calls [`private_poll`](crate::Device::private_poll) for the contacts that [are due](crate::Device::private_due), and
-//!    passes mailbox events to [`private_receive`](crate::Device::private_receive);
+//! 2. calls [`private_poll`](crate::Device::private_poll) for the contacts that [are
+//!    due](crate::Device::private_due), and passes mailbox events to
+//!    [`private_receive`](crate::Device::private_receive);
 //! 3. takes the [events](crate::Device::private_events) after every call.
 
 pub(crate) mod conversation;
@@ -88,7 +89,8 @@ pub enum ContactState {
     Accepting,
     /// Messages can be sent.
     Active,
-    /// The contact has blocked this account, or its mailbox has expired. Messages are queued until it announces a new one.
+    /// The contact has blocked this account, or its mailbox has expired. Messages are queued until it
+    /// announces a new one.
     Unreachable,
     /// This account's identity was reset, or two guests used the invitation. The history stays readable.
     Ended,

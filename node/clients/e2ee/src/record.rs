@@ -58,7 +58,8 @@ impl Record {
         (self.generation, self.version)
     }
 
-    /// Whether a reset has replaced the master of `other` with this one. If each has replaced the other, the later reset counts.
+    /// Whether a reset has replaced the master of `other` with this one. If each has replaced the other, the
+    /// later reset counts.
     pub(crate) fn has_replaced(&self, other: &Self) -> bool {
         self.previous.contains(&other.master)
             && (!other.previous.contains(&self.master) || other.generation < self.generation)
@@ -98,7 +99,8 @@ impl Record {
         append_missing(&mut self.removed, &[device], REMOVED_MAX);
     }
 
-    /// Removes devices that any device can have invented. They fill only free slots, and are the first to be evicted.
+    /// Removes devices that any device can have invented. They fill only free slots, and are the first to be
+    /// evicted.
     pub(crate) fn remove_unlisted(&mut self, devices: &[Key]) {
         let free = REMOVED_MAX.saturating_sub(self.removed.len());
         self.removed.splice(..0, devices.iter().copied().take(free));

@@ -104,7 +104,8 @@ pub(crate) struct Outbound {
     megolm: GroupSession,
     started_ms: u64,
     pub lifetime_ms: u64,
-    /// The last message may yet be sent again. Stored after a later one of this session, it would look like a replay.
+    /// The last message may yet be sent again. Stored after a later one of this session, it would look like a
+    /// replay.
     pub awaits_echo: bool,
     pub header: Header,
     pub versions: Versions,
@@ -230,7 +231,8 @@ impl Inbound {
         })
     }
 
-    /// Decrypts the Megolm part of `incoming`, and checks the result against the frame. Also returns the Megolm index.
+    /// Decrypts the Megolm part of `incoming`, and checks the result against the frame. Also returns the
+    /// Megolm index.
     pub(crate) fn decrypt(
         &mut self,
         incoming: &Incoming,

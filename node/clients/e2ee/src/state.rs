@@ -18,8 +18,8 @@ const PENDING_GRANTS_MAX: usize = 2_048;
 /// The state is saved as a whole, so this bounds what the lists add to a save.
 const MEMBER_LIST_BYTES_MAX: usize = 1 << 20;
 
-/// A device's keys, its copy of the vault, and the messages of its private contacts. Anyone who reads the bytes can read the
-/// account's encrypted history.
+/// A device's keys, its copy of the vault, and the messages of its private contacts. Anyone who reads the
+/// bytes can read the account's encrypted history.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct State {
@@ -33,7 +33,8 @@ pub struct State {
     pub(crate) pending_master: Option<Key>,
     /// Whether member lists may still bear the signature of a removed device.
     pub(crate) must_sign_lists: bool,
-    /// The highest live index and `mid` of the most recently used sessions, to detect replays after a restart.
+    /// The highest live index and `mid` of the most recently used sessions, to detect replays after a
+    /// restart.
     positions: Vec<Position>,
     #[serde(default)]
     pub(crate) pending_grants: Vec<PendingGrant>,
@@ -48,7 +49,8 @@ pub struct State {
     pub(crate) member_lists: BTreeMap<String, Bytes>,
 }
 
-/// The newest record that lists this device, and the key of its vault. They restore the account's keys after a rewind.
+/// The newest record that lists this device, and the key of its vault. They restore the account's keys after
+/// a rewind.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Published {

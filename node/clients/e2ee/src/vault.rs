@@ -92,7 +92,8 @@ impl Vault {
         }
     }
 
-    /// Adds the reader and the device names of `record` from its vault, which a removed device can have filled.
+    /// Adds the reader and the device names of `record` from its vault, which a removed device can have
+    /// filled.
     ///
     /// Also adds a limited number of other readers, because a fork can have several generations.
     pub(crate) fn merge_superseded(&mut self, record: &Record, other: &Self) {
@@ -127,8 +128,8 @@ impl Vault {
         self.pin(&record.account, record.master).observe(record)
     }
 
-    /// Whether a removed device can know a record's reader: a later generation is known, or another record has removed one of
-    /// its devices.
+    /// Whether a removed device can know a record's reader: a later generation is known, or another record
+    /// has removed one of its devices.
     pub(crate) fn is_superseded(&self, record: &Record) -> bool {
         let pin = self.contacts.get(&record.account);
         pin.is_some_and(|pin| {

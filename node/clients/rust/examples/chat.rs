@@ -1,5 +1,6 @@
-//! A terminal chat. Run `cargo run -p tim-client --example chat -- ws://localhost:5080 alice secret`, and then type
-//! lines of the form `ACCOUNT-ID text`. The first line of output is the user's own account ID.
+//! A terminal chat. Run `cargo run -p tim-client --example chat -- ws://localhost:5080 alice
+//! secret`, and then type lines of the form `ACCOUNT-ID text`. The first line of output is the user's own
+//! account ID.
 #![allow(clippy::print_stdout, reason = "the terminal is its user interface")]
 
 use anyhow::Context as _;

@@ -77,7 +77,8 @@ pub async fn token(
     })
 }
 
-/// Registers an account unless the name is taken. It does not check an existing account's password; the login does.
+/// Registers an account unless the name is taken. It does not check an existing account's password; the login
+/// does.
 ///
 /// # Errors
 /// As [`register`], except that an existing account is not an error.

@@ -1,5 +1,5 @@
-//! Exponential backoff, and the reconnect schedule: when to retry, and at which address. The caller sleeps and
-//! supplies the randomness.
+//! Exponential backoff, and the reconnect schedule: when to retry, and at which address. The caller sleeps
+//! and supplies the randomness.
 
 use std::time::Duration;
 
@@ -17,20 +17,23 @@ pub(crate) const NO_JITTER: f64 = 1.0;
 
 /// Returns `min`, doubled for each earlier failure, up to `max`.
 ///
-/// `chance`, in 0..=1, is the jitter. It removes at most half, so that a long outage causes no flood of attempts.
+/// `chance`, in 0..=1, is the jitter. It removes at most half, so that a long outage causes no flood of
+/// attempts.
 #[must_use]
 pub fn delay(min: Duration, max: Duration, earlier_failures: u32, chance: f64) -> Duration {
     let doubled = min.saturating_mul(1 << earlier_failures.min(DOUBLINGS_MAX));
     doubled.min(max).mul_f64(0.5 + 0.5 * chance.clamp(0.0, 1.0))
 }
 
-/// Like [`delay`], with full jitter and at most 30 s, for clients that an overloaded server has failed together.
+/// Like [`delay`], with full jitter and at most 30 s, for clients that an overloaded server has failed
+/// together.
 #[must_use]
 pub fn spread(min: Duration, earlier_failures: u32, chance: f64) -> Duration {
     delay(min, SPREAD_MAX, earlier_failures, NO_JITTER).mul_f64(chance.clamp(0.0, 1.0))
 }
 
-/// If the text of a failed login names a retry time, counts it in `refusals` and returns that time plus jitter.
+/// If the text of a failed login names a retry time, counts it in `refusals` and returns that time plus
+/// jitter.
 pub fn after_refusal(reason: &str, refusals: &mut u32, chance: f64) -> Option<Duration> {
     let (milliseconds, _) = reason.split_once("try again in ")?.1.split_once(" ms")?;
     let retry_time = Duration::from_millis(milliseconds.parse().ok()?).min(RETRY_TIME_MAX);
@@ -58,8 +61,8 @@ pub(crate) struct Backoff {
     last_address: usize,
     /// The server is draining, so the first attempts need no delay.
     draining: bool,
-    /// Short-lived connections just before this one. A client that is disconnected repeatedly backs off further each
-    /// time.
+    /// Short-lived connections just before this one. A client that is disconnected repeatedly backs off
+    /// further each time.
     quick_breaks: u32,
     made: u32,
 }
@@ -86,8 +89,8 @@ impl Backoff {
         Self { quick_breaks, ..self }
     }
 
-    /// Returns the next attempt, or `None` if all are used up. `chance`, in 0..1, is the jitter that shortens the
-    /// delay.
+    /// Returns the next attempt, or `None` if all are used up. `chance`, in 0..1, is the jitter that shortens
+    /// the delay.
     pub(crate) fn next(&mut self, chance: f64) -> Option<Attempt> {
         if self.policy.attempts_max.is_some_and(|max| self.made >= max.get()) {
             return None;

@@ -87,10 +87,11 @@ impl Client {
         Ok((client, Events { queue: events }))
     }
 
-    /// Like [`Self::connect`], but fails over to the server's other data centres, in the order of [`route`](crate::route()).
+    /// Like [`Self::connect`], but fails over to the server's other data centres, in the order of
+    /// [`route`](crate::route()).
     ///
-    /// The list is fetched once, and a server that has none is used as by [`Self::connect`]. Login tokens are valid in one
-    /// data centre only, so use a password or a JWT.
+    /// The list is fetched once, and a server that has none is used as by [`Self::connect`]. Login tokens are
+    /// valid in one data centre only, so use a password or a JWT.
     ///
     /// # Errors
     /// As [`Self::connect`].
@@ -116,7 +117,8 @@ impl Client {
         ))
     }
 
-    /// The data centre of the current connection, if [`Self::connect_with_failover`] has found its address in the route.
+    /// The data centre of the current connection, if [`Self::connect_with_failover`] has found its address in
+    /// the route.
     #[must_use]
     pub fn data_center(&self) -> Option<&str> {
         self.data_centers
@@ -149,10 +151,11 @@ impl Client {
         &self.node
     }
 
-    /// Returns the server's rewind epoch, which changes when the server may have lost data. Compare it only for equality.
+    /// Returns the server's rewind epoch, which changes when the server may have lost data. Compare it only
+    /// for equality.
     ///
-    /// Save it with anything that holds a `mid`, to notice a [rewind](crate::messenger::Update::Rewind) between two runs. It is 0
-    /// without [`Self::connect_messenger`].
+    /// Save it with anything that holds a `mid`, to notice a [rewind](crate::messenger::Update::Rewind)
+    /// between two runs. It is 0 without [`Self::connect_messenger`].
     #[must_use]
     pub fn rewind_epoch(&self) -> i64 {
         *self.rewind_epochs.borrow()
@@ -172,7 +175,8 @@ impl Client {
         self.submit(message).await?.await
     }
 
-    /// Like [`Self::send_message`], and also returns the echo. It has the stored content, which a send hook may have replaced.
+    /// Like [`Self::send_message`], and also returns the echo. It has the stored content, which a send hook
+    /// may have replaced.
     ///
     /// # Errors
     /// As [`Self::send_message`].
@@ -197,8 +201,8 @@ impl Client {
         .await
     }
 
-    /// Queues a message, and returns a receipt that resolves to its outcome, so that several can be in flight. Messages
-    /// are sent in the order of these calls. A message without an ID gets one.
+    /// Queues a message, and returns a receipt that resolves to its outcome, so that several can be in
+    /// flight. Messages are sent in the order of these calls. A message without an ID gets one.
     ///
     /// # Errors
     /// The message is too large or the client is closed. Nothing was sent.
@@ -262,8 +266,8 @@ impl Client {
         self.send_frame(self.frame(Command::Message, &message)?).await
     }
 
-    /// Sends or accepts a friend request. The other account gets a notice, and so does this one once both have
-    /// requested.
+    /// Sends or accepts a friend request. The other account gets a notice, and so does this one once both
+    /// have requested.
     ///
     /// # Errors
     /// There is no connection. A rejection arrives as an [`crate::Event::Ack`].
@@ -329,8 +333,9 @@ impl Client {
             .await
     }
 
-    /// Returns the messages with an account up to number `mid`, or the latest without it, newest first. A page of large
-    /// messages may be shorter than requested. The history has ended when a page holds nothing but `mid` itself.
+    /// Returns the messages with an account up to number `mid`, or the latest without it, newest first. A
+    /// page of large messages may be shorter than requested. The history has ended when a page holds nothing
+    /// but `mid` itself.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -431,8 +436,8 @@ impl Client {
 ///
 /// It is positive, because some servers treat other numbers as absent.
 ///
-/// IDs count up from the time of the first one, with random bits below the milliseconds, so that the server's index on
-/// them is written at one place.
+/// IDs count up from the time of the first one, with random bits below the milliseconds, so that the server's
+/// index on them is written at one place.
 #[must_use]
 pub fn new_message_id() -> i64 {
     const CHANCE_BITS: u32 = 21;

@@ -8,7 +8,8 @@ use crate::private::MailboxConnection;
 use crate::{AccountError, Client, RequestError};
 
 impl Client {
-    /// Sends any request of command 98 under a new `id`, and returns its response. It is not resent after a disconnect.
+    /// Sends any request of command 98 under a new `id`, and returns its response. It is not resent after a
+    /// disconnect.
     ///
     /// # Errors
     /// A response with an `error` is [`RequestError::Rejected`].

@@ -106,7 +106,8 @@ pub enum ConnectError {
         /// The timeout.
         limit: std::time::Duration,
     },
-    /// The server rejected the login. Retry as [`Rejection::advice`] recommends, and also at the session limit (4111).
+    /// The server rejected the login. Retry as [`Rejection::advice`] recommends, and also at the session
+    /// limit (4111).
     #[error("login refused: {0}")]
     LoginRefused(Rejection),
 }

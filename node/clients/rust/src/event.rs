@@ -97,8 +97,8 @@ impl Event {
         }
     }
 
-    /// Returns whether the event shows that two accounts are friends: either a new friendship, or the response to a
-    /// repeated request.
+    /// Returns whether the event shows that two accounts are friends: either a new friendship, or the
+    /// response to a repeated request.
     #[must_use]
     pub fn is_friendship(&self) -> bool {
         let repeated = |ack: &TimAck| {
@@ -116,8 +116,8 @@ impl Event {
     }
 }
 
-/// The events of one client, in order. While this queue is full, the client reads nothing from the server. If it is
-/// dropped, the client discards events and continues.
+/// The events of one client, in order. While this queue is full, the client reads nothing from the server. If
+/// it is dropped, the client discards events and continues.
 #[derive(Debug)]
 pub struct Events {
     pub(crate) queue: mpsc::Receiver<Event>,

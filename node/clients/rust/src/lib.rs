@@ -1,5 +1,5 @@
-//! A client for any server that speaks the tim protocol. The command line, the benchmark and the tests are built on it,
-//! and it also suits bots and bridges.
+//! A client for any server that speaks the tim protocol. The command line, the benchmark and the tests are
+//! built on it, and it also suits bots and bridges.
 //!
 //! ```text
 //! Client  --commands-->  driver (one task: socket, clock)  --events-->  Events
@@ -7,14 +7,16 @@
 //!                        session (pure: decodes frames, tracks unacknowledged messages)
 //! ```
 //!
-//! A client logs in, keeps its connection alive, reconnects to another address after a failure, resends unacknowledged
-//! messages in order, confirms deliveries and filters out duplicates. The application receives [`Event`]s and calls
-//! methods of [`Client`]. [`SendError::advice`] indicates whether to retry after a failure.
+//! A client logs in, keeps its connection alive, reconnects to another address after a failure, resends
+//! unacknowledged messages in order, confirms deliveries and filters out duplicates. The application receives
+//! [`Event`]s and calls methods of [`Client`]. [`SendError::advice`] indicates whether to retry after a
+//! failure.
 //!
-//! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions, attachments,
-//! streamed messages, search, invitations, moderation, device credentials, push registration and account deletion.
-//! [`encryption`] adds end-to-end encryption, [`network`] conversations across clusters, and [`private`] contacts that
-//! servers do not store. [`sign_on`] logs in through an OpenID Connect provider.
+//! [`messenger`] adds TimCluster's extensions: the conversation list, read positions, edits, reactions,
+//! attachments, streamed messages, search, invitations, moderation, device credentials, push registration and
+//! account deletion. [`encryption`] adds end-to-end encryption, [`network`] conversations across clusters,
+//! and [`private`] contacts that servers do not store. [`sign_on`] logs in through an OpenID Connect
+//! provider.
 
 #![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
 

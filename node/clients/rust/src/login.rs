@@ -1,4 +1,5 @@
-//! How a client logs in at each of its server addresses: with its credentials, or as an address on one of two hosts.
+//! How a client logs in at each of its server addresses: with its credentials, or as an address on one of two
+//! hosts.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -30,7 +31,8 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// An address's hosts. Their server addresses alternate, so that the first reconnect already tries the other host.
+/// An address's hosts. Their server addresses alternate, so that the first reconnect already tries the other
+/// host.
 struct Hosts {
     address: String,
     hosts: Vec<Host>,
@@ -80,7 +82,8 @@ impl Login {
         index % self.host_count()
     }
 
-    /// Returns the TLS settings and timeouts for the server address at `index`, if they are not those of the options.
+    /// Returns the TLS settings and timeouts for the server address at `index`, if they are not those of the
+    /// options.
     pub(crate) fn server(&self, index: usize) -> Option<&Server> {
         Some(&self.hosts.as_ref()?.hosts[self.host_of(index)].server)
     }

@@ -1,7 +1,7 @@
 //! Addresses in a network of clusters, specified in `docs/clients/network.md`.
 //!
-//! An address is a second account, whose ID is the user's master key. The local account that owns it joins the network
-//! and requests its login tokens. Addresses talk only to addresses, always encrypted.
+//! An address is a second account, whose ID is the user's master key. The local account that owns it joins
+//! the network and requests its login tokens. Addresses talk only to addresses, always encrypted.
 //!
 //! Show users [`display_address`], which has a checksum, and pass their input through [`read_address`].
 //!
@@ -48,9 +48,11 @@ pub use tim_e2ee::network::{
 /// How long a request is retried after transient failures, such as a failed lookup.
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
-/// How to log in as an address. The server and credentials in [`Options`](crate::Options) are those of its owner on one host.
+/// How to log in as an address. The server and credentials in [`Options`](crate::Options) are those of its
+/// owner on one host.
 ///
-/// To get a token, the client briefly logs in as the owner, which counts towards that account's session limit.
+/// To get a token, the client briefly logs in as the owner, which counts towards that account's session
+/// limit.
 #[derive(Clone)]
 pub struct AddressLogin {
     pub(crate) address: String,
@@ -78,7 +80,8 @@ impl AddressLogin {
         }
     }
 
-    /// Fails over to the address's other host, where `credentials` are its owner's. Each host gets only its own credentials.
+    /// Fails over to the address's other host, where `credentials` are its owner's. Each host gets only its
+    /// own credentials.
     #[must_use]
     pub fn standby(self, server: Server, credentials: Credentials) -> Self {
         Self {
@@ -104,7 +107,8 @@ impl Client {
         network::status(&self.network_host()).await
     }
 
-    /// Returns the hosts of an address or invitation, or `None` if there is no such address. Call it before a friend request.
+    /// Returns the hosts of an address or invitation, or `None` if there is no such address. Call it before a
+    /// friend request.
     ///
     /// # Errors
     /// The text is malformed, or the lookup fails.
@@ -112,7 +116,8 @@ impl Client {
         network::find(&self.network_host(), text).await
     }
 
-    /// Makes this cluster a host of the address of `key`, owned by this local account. Copying continues in the background.
+    /// Makes this cluster a host of the address of `key`, owned by this local account. Copying continues in
+    /// the background.
     ///
     /// # Errors
     /// The account owns another address, or the address has two other hosts.
@@ -120,7 +125,8 @@ impl Client {
         network::join(&self.network_host(), self.node(), key, options).await
     }
 
-    /// Starts to hand this local account's address over to its other host. Poll [`Self::network`] until its state is `None`.
+    /// Starts to hand this local account's address over to its other host. Poll [`Self::network`] until its
+    /// state is `None`.
     ///
     /// # Errors
     /// There is no other host.

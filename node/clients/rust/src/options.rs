@@ -30,8 +30,8 @@ pub struct Server {
 impl Server {
     /// The default of [`Self::connect_timeout`].
     pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-    /// The default of [`Self::answer_timeout`]. It is long because password hashing is deliberately slow and limited in
-    /// concurrency, so in a burst of registrations the last one waits for all the others.
+    /// The default of [`Self::answer_timeout`]. It is long because password hashing is deliberately slow and
+    /// limited in concurrency, so in a burst of registrations the last one waits for all the others.
     pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
     /// Trusts the certificate authorities in `authorities`, given in PEM, for the server's `wss` addresses.
@@ -79,7 +79,8 @@ pub enum Credentials {
         /// Namespace of the name; may be empty.
         domain: String,
     },
-    /// With a login token. After a disconnect the client repeats it, which works within `sessions.token_resume_seconds`.
+    /// With a login token. After a disconnect the client repeats it, which works within
+    /// `sessions.token_resume_seconds`.
     Token {
         /// The token.
         token: Token,
@@ -154,13 +155,13 @@ impl fmt::Debug for Credentials {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct ReconnectPolicy {
-    /// The delay before the first attempt, doubled for each further one. It is jittered, so that the clients of a
-    /// failed node do not all reconnect at once. There is no delay after a server drains.
+    /// The delay before the first attempt, doubled for each further one. It is jittered, so that the clients
+    /// of a failed node do not all reconnect at once. There is no delay after a server drains.
     pub wait_min: Duration,
     /// The maximum delay.
     pub wait_max: Duration,
-    /// Maximum attempts per disconnect; `None` for no limit. To disable reconnecting, set [`Options::reconnect`] to
-    /// `None`.
+    /// Maximum attempts per disconnect; `None` for no limit. To disable reconnecting, set
+    /// [`Options::reconnect`] to `None`.
     pub attempts_max: Option<NonZeroU32>,
 }
 
@@ -201,8 +202,8 @@ pub struct Limits {
     pub remembered_max: usize,
     /// Largest frame accepted, in bytes.
     pub frame_bytes_max: usize,
-    /// Largest frame sent, in bytes. Keep it within the server's `limits.frame_bytes_max`: the server closes the
-    /// connection over a larger frame, and the message is then rejected.
+    /// Largest frame sent, in bytes. Keep it within the server's `limits.frame_bytes_max`: the server closes
+    /// the connection over a larger frame, and the message is then rejected.
     pub sent_frame_bytes_max: usize,
     /// Read buffer size per connection, in bytes.
     pub read_buffer_bytes: usize,
@@ -254,7 +255,8 @@ pub struct Options {
     pub ping_interval: Duration,
     /// The connection counts as dead after this many pings without any frame from the server.
     pub silent_pings_max: u32,
-    /// Delay between the upgrade and the login. Upstream tim drops some sessions that log in within a millisecond.
+    /// Delay between the upgrade and the login. Upstream tim drops some sessions that log in within a
+    /// millisecond.
     pub login_wait: Duration,
     /// When deliveries are confirmed.
     pub confirm: Confirm,

@@ -1,7 +1,7 @@
 //! Requests other than sending: revokes, friends, profiles, presence and password changes.
 //!
-//! These calls do not wait for a response. It arrives as an [`crate::Event::Ack`] (`tim_type` is the command and `t`
-//! the operation), or as the resulting notice, list or profiles.
+//! These calls do not wait for a response. It arrives as an [`crate::Event::Ack`] (`tim_type` is the command
+//! and `t` the operation), or as the resulting notice, list or profiles.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use tim_wire::{Tid, TimMessage, TimNodes, TimPresence, TimReq, TimUserBean};
 use crate::{Client, SendError, Sent};
 
 impl Client {
-    /// Revokes a message that this account has sent to another, by its number (`mid`). Its text is erased, and both
-    /// sides get a notice.
+    /// Revokes a message that this account has sent to another, by its number (`mid`). Its text is erased,
+    /// and both sides get a notice.
     ///
     /// # Errors
     /// As [`Self::send_message`].

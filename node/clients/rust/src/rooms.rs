@@ -1,7 +1,7 @@
 //! Room membership and messages.
 //!
-//! The response to an operation arrives as an [`crate::Event::Ack`] (`t` is the operation, `n` the room and `n2` the
-//! account), or as the resulting notice, list or room details.
+//! The response to an operation arrives as an [`crate::Event::Ack`] (`t` is the operation, `n` the room and
+//! `n2` the account), or as the resulting notice, list or room details.
 
 use std::collections::BTreeMap;
 
@@ -41,8 +41,8 @@ impl Client {
         .await
     }
 
-    /// Returns a room's messages up to number `mid`, or the latest without it, newest first. Only members may read
-    /// them.
+    /// Returns a room's messages up to number `mid`, or the latest without it, newest first. Only members may
+    /// read them.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -55,8 +55,8 @@ impl Client {
         self.pull(HISTORY, room, mid, limit).await
     }
 
-    /// Creates a room, whose ID arrives in the acknowledgement. Joining a private room needs the approval of its
-    /// founder or a manager.
+    /// Creates a room, whose ID arrives in the acknowledgement. Joining a private room needs the approval of
+    /// its founder or a manager.
     ///
     /// # Errors
     /// There is no connection.
@@ -82,7 +82,8 @@ impl Client {
         .await
     }
 
-    /// Adds an account to a room. A server that requires consent only [invites](Self::accept_invitation) a non-friend.
+    /// Adds an account to a room. A server that requires consent only [invites](Self::accept_invitation) a
+    /// non-friend.
     ///
     /// # Errors
     /// There is no connection.
@@ -145,7 +146,8 @@ impl Client {
             .await
     }
 
-    /// Requests this account's rooms, which arrive as an [`crate::Event::Nodes`]. An empty list gets no response.
+    /// Requests this account's rooms, which arrive as an [`crate::Event::Nodes`]. An empty list gets no
+    /// response.
     ///
     /// # Errors
     /// There is no connection.
@@ -166,7 +168,8 @@ impl Client {
             .await
     }
 
-    /// Requests the details of rooms, which arrive as an [`crate::Event::Nodes`]. Rooms that do not exist are omitted.
+    /// Requests the details of rooms, which arrive as an [`crate::Event::Nodes`]. Rooms that do not exist are
+    /// omitted.
     ///
     /// # Errors
     /// There is no connection.
@@ -179,8 +182,8 @@ impl Client {
         .await
     }
 
-    /// Updates the given fields of a room's details, and leaves the others unchanged. The founder may also set the
-    /// managers and transfer ownership.
+    /// Updates the given fields of a room's details, and leaves the others unchanged. The founder may also
+    /// set the managers and transfer ownership.
     ///
     /// # Errors
     /// There is no connection, or the data exceeds the frame size limit.

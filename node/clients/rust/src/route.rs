@@ -21,7 +21,8 @@ pub struct DataCenter {
     pub reachable: bool,
 }
 
-/// Lists the data centres in the order in which a client of `account` should try them. The list is empty for a single cluster.
+/// Lists the data centres in the order in which a client of `account` should try them. The list is empty for
+/// a single cluster.
 ///
 /// # Errors
 /// No address responds, or the server is older than this route.
@@ -48,7 +49,8 @@ fn parse(body: &[u8]) -> Option<Vec<DataCenter>> {
     Some(listed.take(DATA_CENTERS_MAX).collect())
 }
 
-/// Appends the data centres' addresses to the server's. Returns the data centre's name for each address, where known.
+/// Appends the data centres' addresses to the server's. Returns the data centre's name for each address,
+/// where known.
 ///
 /// A server with TLS gains no plaintext address, because the client would send its password there.
 pub(crate) fn extend(server: &mut Server, data_centers: Vec<DataCenter>) -> Vec<Option<String>> {

@@ -1,6 +1,7 @@
 //! Single sign-on. The node speaks OpenID Connect, and issues a device credential.
 //!
-//! Call [`begin`], open its URL in the system's browser, and pass the URL that the provider redirects to to [`finish`].
+//! Call [`begin`], open its URL in the system's browser, and pass the URL that the provider redirects to to
+//! [`finish`].
 
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
@@ -171,7 +172,8 @@ pub async fn finish(server: &Server, flow: &str, response: &str, device: &str) -
     call(server, "finish", Some(fields), read).await
 }
 
-/// Removes the credential's device. Returns the provider's logout page, if it has one, which leads to `redirect_url`.
+/// Removes the credential's device. Returns the provider's logout page, if it has one, which leads to
+/// `redirect_url`.
 ///
 /// # Errors
 /// If the server or its database is unavailable. An invalid credential is not an error.

@@ -20,7 +20,8 @@ pub enum StreamForm {
 }
 
 impl Client {
-    /// Creates a virtual room that this account owns, and returns its ID. It expires a few minutes after the last push.
+    /// Creates a virtual room that this account owns, and returns its ID. It expires a few minutes after the
+    /// last push.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -59,8 +60,8 @@ impl Client {
         Ok(())
     }
 
-    /// Subscribes on the current connection only, so repeat it after each [`crate::Event::Connected`]. Subscribing
-    /// again with another form changes the form.
+    /// Subscribes on the current connection only, so repeat it after each [`crate::Event::Connected`].
+    /// Subscribing again with another form changes the form.
     ///
     /// # Errors
     /// See [`RequestError`].

@@ -1,7 +1,7 @@
 //! The library's spans, named by the OpenTelemetry conventions for messaging clients.
 //!
-//! tim frames have no field for a trace context, so the server starts a new trace for each message. No span holds an
-//! account or content.
+//! tim frames have no field for a trace context, so the server starts a new trace for each message. No span
+//! holds an account or content.
 
 use tim_wire::TimMessage;
 use tim_wire::structs::{message_kind, operation};

@@ -1,8 +1,8 @@
 //! The cluster's key ring. A node that holds one of these secrets is trusted as a member.
 //!
-//! Labelled HKDF-SHA-256 derives three values from each secret, none of which reveals the secret or the others: the
-//! gossip key, the handshake key, and a tag that identifies the key on the wire. During a rotation the ring holds
-//! several keys. Nodes encrypt with the primary key and decrypt with any.
+//! Labelled HKDF-SHA-256 derives three values from each secret, none of which reveals the secret or the
+//! others: the gossip key, the handshake key, and a tag that identifies the key on the wire. During a
+//! rotation the ring holds several keys. Nodes encrypt with the primary key and decrypt with any.
 
 use aws_lc_rs::{hkdf, hmac};
 use base64::Engine;
@@ -15,7 +15,8 @@ use zeroize::{Zeroize, Zeroizing};
 pub const SECRET_BYTES: usize = 32;
 /// The length of the tag that identifies a key on the wire.
 pub const KEY_TAG_BYTES: usize = 8;
-/// The maximum number of keys in a ring: the current one, the next one, and some spare for keys that were not removed.
+/// The maximum number of keys in a ring: the current one, the next one, and some spare for keys that were not
+/// removed.
 pub const KEYS_MAX: usize = 8;
 
 const LABEL_GOSSIP: &[u8] = b"tim gossip v1";
@@ -194,8 +195,8 @@ impl KeyRing {
         &self.keys[self.primary]
     }
 
-    /// Returns the ring to use before `wanted`, if nodes with this ring and with `wanted` could not communicate. The first
-    /// step accepts the new primary key, and the second uses it.
+    /// Returns the ring to use before `wanted`, if nodes with this ring and with `wanted` could not
+    /// communicate. The first step accepts the new primary key, and the second uses it.
     pub fn step_towards(&self, wanted: &Self) -> Option<Self> {
         let old = wanted.keys.iter().position(|key| key.tag == self.primary().tag);
         let primary = match (self.find(&wanted.primary().tag), old) {

@@ -4,7 +4,8 @@
 //! - [`seal`]: authenticated encryption of datagrams, with replay protection.
 //! - [`membership`]: the protocol as a state machine.
 //!
-//! `tim-cluster` runs it over UDP. It is a separate crate so that its decoders can be fuzzed without building the rest.
+//! `tim-cluster` runs it over UDP. It is a separate crate so that its decoders can be fuzzed without building
+//! the rest.
 
 #![allow(missing_docs, reason = "internal crate")]
 

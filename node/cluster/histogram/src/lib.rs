@@ -1,11 +1,12 @@
-//! A minimal histogram for openraft's batch sizes and durations: 65 buckets, one per bit length, and no precomputed
-//! tables.
+//! A minimal histogram for openraft's batch sizes and durations: 65 buckets, one per bit length, and no
+//! precomputed tables.
 //!
-//! openraft keeps sixteen histograms from the crate `base2histogram`, for statistics that only its `runtime-stats`
-//! feature exposes. On first use, that crate computes the bounds of all its sixteen precisions, which costs 27 MB in
-//! each node for unused numbers. This crate replaces it (`[patch.crates-io]` in the workspace's `Cargo.toml`) and
-//! provides only the names and signatures that our build of openraft calls. It is not derived from the original.
-//! `docs/design/build-and-test.md` has the reasons, and the condition for removing it.
+//! openraft keeps sixteen histograms from the crate `base2histogram`, for statistics that only its
+//! `runtime-stats` feature exposes. On first use, that crate computes the bounds of all its sixteen
+//! precisions, which costs 27 MB in each node for unused numbers. This crate replaces it (`[patch.crates-io]`
+//! in the workspace's `Cargo.toml`) and provides only the names and signatures that our build of openraft
+//! calls. It is not derived from the original. `docs/design/build-and-test.md` has the reasons, and the
+//! condition for removing it.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -21,7 +22,8 @@ pub use chart::AsciiChart;
 /// In the original, `Slot` is the data attached to a time slice. Here it exists only for type compatibility.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Histogram<Slot = ()> {
-    /// Counts by bit length. It grows only as far as the largest value needs, so an unused histogram allocates nothing.
+    /// Counts by bit length. It grows only as far as the largest value needs, so an unused histogram
+    /// allocates nothing.
     counts: Vec<u64>,
     slot: PhantomData<Slot>,
 }
@@ -66,8 +68,8 @@ impl<Slot> Histogram<Slot> {
             .fold(0, |sum, count| sum.saturating_add(*count))
     }
 
-    /// Returns an upper bound on the quantile `rank` (0.0 to 1.0), less than twice its true value, or 0 if the
-    /// histogram is empty.
+    /// Returns an upper bound on the quantile `rank` (0.0 to 1.0), less than twice its true value, or 0 if
+    /// the histogram is empty.
     pub fn percentile(&self, rank: f64) -> u64 {
         let wanted = (self.total() as f64 * rank).ceil().max(1.0);
         let mut seen = 0_u64;
@@ -118,7 +120,8 @@ fn largest_in(bucket: usize) -> u64 {
         .unwrap_or(0)
 }
 
-/// The result of [`Histogram::percentile_stats`]. Each percentile is an upper bound, in the unit of the values.
+/// The result of [`Histogram::percentile_stats`]. Each percentile is an upper bound, in the unit of the
+/// values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PercentileStats {
     /// The number of values counted.

@@ -78,7 +78,8 @@ fn addressee(push: &peer::Push) -> Option<Addressee> {
     })
 }
 
-/// Splits batches into calls with at most `bytes_max` bytes of entry bodies. A larger entry gets a call of its own.
+/// Splits batches into calls with at most `bytes_max` bytes of entry bodies. A larger entry gets a call of
+/// its own.
 pub fn in_calls(batches: Vec<(Vec<Push>, Traces)>, bytes_max: usize) -> Vec<Vec<(Vec<Push>, Traces)>> {
     let pushes = batches.iter().flat_map(|(pushes, _)| pushes);
     let entries = pushes.flat_map(|push| &push.entries);

@@ -1,9 +1,11 @@
 //! The stored form of a message: the addresses of both sides as the sender's session knew them, and the body.
 //!
-//! `[version 1] [length of the addresses, 2 bytes BE] [addresses: MessageStamp as thrift] [MessageBody]`. The `mid`,
-//! timestamp and ID come from the entry. A delivery splices the two without decoding the body.
+//! `[version 1] [length of the addresses, 2 bytes BE] [addresses: MessageStamp as thrift]
+//! [MessageBody]`. The `mid`, timestamp and ID come from the entry. A delivery splices the two without
+//! decoding the body.
 //!
-//! The addresses of an imported message may end with `[time of its edit, 8 bytes BE]`, which their length includes.
+//! The addresses of an imported message may end with `[time of its edit, 8 bytes BE]`, which their length
+//! includes.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tim_core::conversation::{Entry, EntryKind};
@@ -15,7 +17,8 @@ use tim_wire::{DecodeError, Encoding, MessageBody, MessageStamp, Tid, TimMessage
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 3;
 
-/// Why a stored body cannot be delivered: it was damaged or written by a newer version. It is skipped, not retried.
+/// Why a stored body cannot be delivered: it was damaged or written by a newer version. It is skipped, not
+/// retried.
 #[derive(Debug, thiserror::Error)]
 pub enum EnvelopeError {
     /// The version is unknown or the header is truncated.
@@ -34,9 +37,10 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// Encodes a client's message. The sender is `from`, whatever the message claims. The returned hash covers only the
-    /// client's content and the target, so that a retry is recognised whatever the state of its device. `target` is the
-    /// message that is erased, edited or reacted to; clients receive its `mid` instead of the entry's own.
+    /// Encodes a client's message. The sender is `from`, whatever the message claims. The returned hash
+    /// covers only the client's content and the target, so that a retry is recognised whatever the state of
+    /// its device. `target` is the message that is erased, edited or reacted to; clients receive its `mid`
+    /// instead of the entry's own.
     pub fn seal(
         message: TimMessage,
         from: &Tid,
@@ -90,7 +94,8 @@ impl Envelope {
         Ok(join(&addresses, envelope.body.as_bytes()))
     }
 
-    /// Returns the time from [`Self::with_edit_time`]. Trust it only in imported entries, as another cluster can encode others.
+    /// Returns the time from [`Self::with_edit_time`]. Trust it only in imported entries, as another cluster
+    /// can encode others.
     #[must_use]
     pub fn edit_time(bytes: &Bytes) -> Option<i64> {
         let (addresses, _) = split(bytes).ok()?;
@@ -171,10 +176,11 @@ impl Envelope {
         })
     }
 
-    /// Returns the message as it appears in an offline batch or in history, with only the account as its sender.
+    /// Returns the message as it appears in an offline batch or in history, with only the account as its
+    /// sender.
     ///
-    /// In an offline batch, an entry without a sender names its recipient instead. One client shows nothing until it
-    /// has the profile of every entry's sender, and it already has its own.
+    /// In an offline batch, an entry without a sender names its recipient instead. One client shows nothing
+    /// until it has the profile of every entry's sender, and it already has its own.
     ///
     /// # Errors
     /// If the body is damaged.
@@ -225,7 +231,8 @@ impl Envelope {
 fn join(addresses: &[u8], body: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(HEADER_BYTES + addresses.len() + body.len());
     bytes.put_u8(VERSION);
-    // The addresses fit: they consist of validated IDs of at most 64 bytes, and a login's bounded description.
+    // The addresses fit: they consist of validated IDs of at most 64 bytes, and a login's bounded
+    // description.
     bytes.put_u16(u16::try_from(addresses.len()).unwrap_or(u16::MAX));
     bytes.put_slice(addresses);
     bytes.put_slice(body);
@@ -242,8 +249,8 @@ fn split(bytes: &Bytes) -> Result<(Bytes, Bytes), EnvelopeError> {
     Ok((bytes.slice(HEADER_BYTES..end), bytes.slice(end..)))
 }
 
-/// Returns the sender and recipient that `to` sees. The notice of joining an open room has neither, and a join request
-/// names each leader as its recipient.
+/// Returns the sender and recipient that `to` sees. The notice of joining an open room has neither, and a
+/// join request names each leader as its recipient.
 fn addresses(
     entry: &Entry,
     to: &AccountId,

@@ -1,7 +1,7 @@
 //! The envelopes of conversations between addresses.
 //!
-//! Content crosses clusters in a canonical envelope that names only the signed sender, conversation and target. A notice has no
-//! signed body, so each cluster builds its envelope from the header.
+//! Content crosses clusters in a canonical envelope that names only the signed sender, conversation and
+//! target. A notice has no signed body, so each cluster builds its envelope from the header.
 
 #[cfg(test)]
 mod tests;
@@ -23,7 +23,8 @@ pub const REACTION_DATA_BYTES_MAX: usize = 1 << 10;
 /// The maximum size of a value in `extend`.
 const EXTEND_VALUE_BYTES_MAX: usize = 1 << 10;
 
-/// Prepares a submission of a local address for signing. `record` is the sender's newest, and `room` is set for a room operation.
+/// Prepares a submission of a local address for signing. `record` is the sender's newest, and `room` is set
+/// for a room operation.
 ///
 /// # Errors
 /// If the peer is not an address, or content is not end-to-end encrypted.
@@ -63,7 +64,8 @@ pub fn is_ciphertext(header: &Header, body: &Bytes) -> bool {
     canonical(header.sender, header.scope, header.operation, body).is_some_and(|expected| expected == *body)
 }
 
-/// Encodes content again with only the addresses of `scope`. Returns `None` unless it has the form of an encrypted message.
+/// Encodes content again with only the addresses of `scope`. Returns `None` unless it has the form of an
+/// encrypted message.
 fn canonical(sender: Address, scope: Scope, operation: Operation, body: &Bytes) -> Option<Bytes> {
     let message = Envelope::open(body).and_then(Envelope::message).ok()?;
     // Names every field, so that a new one needs a decision. The addresses and numbers come from the header.

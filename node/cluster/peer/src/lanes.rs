@@ -327,7 +327,8 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
     })
 }
 
-/// Returns placeholders for the fields that the lane fills in from its own submission, so that they are not sent back.
+/// Returns placeholders for the fields that the lane fills in from its own submission, so that they are not
+/// sent back.
 fn unfilled() -> Option<Entry> {
     Some(Entry {
         seq: Seq(0),

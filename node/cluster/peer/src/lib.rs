@@ -1,8 +1,8 @@
-//! Conversions between the state machines' types and the protobuf messages that nodes exchange. A decoder returns
-//! `None` for a malformed message.
+//! Conversions between the state machines' types and the protobuf messages that nodes exchange. A decoder
+//! returns `None` for a malformed message.
 //!
-//! This is a separate crate so that the decoders can be fuzzed without building the node. Trace contexts pass through
-//! unchanged, because only telemetry interprets them.
+//! This is a separate crate so that the decoders can be fuzzed without building the node. Trace contexts pass
+//! through unchanged, because only telemetry interprets them.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -92,7 +92,8 @@ fn to_kind(kind: EntryKind) -> peer::EntryKind {
     }
 }
 
-/// Decodes an entry kind. As in the store, a kind from a newer version becomes a silent entry that keeps its `seq`.
+/// Decodes an entry kind. As in the store, a kind from a newer version becomes a silent entry that keeps its
+/// `seq`.
 fn kind(code: i32) -> Option<EntryKind> {
     let kind = peer::EntryKind::try_from(code).unwrap_or(peer::EntryKind::Unannounced);
     Some(match kind {

@@ -6,8 +6,8 @@ use tim_core::id::AccountId;
 use tim_proto::peer::v1 as peer;
 use tim_wire::{Encoding, Tid, WireStruct};
 
-/// The maximum bytes of device addresses in one page. The last account may exceed it by less than 5 MB, because it has
-/// at most 1,000 devices.
+/// The maximum bytes of device addresses in one page. The last account may exceed it by less than 5 MB,
+/// because it has at most 1,000 devices.
 const LISTED_BYTES_AT_ONCE: usize = 8 << 20;
 
 /// An account that has sessions on a node, with the address of each of its devices.

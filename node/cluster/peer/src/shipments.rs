@@ -1,4 +1,5 @@
-//! Decodes shipments, comparisons and signals from other clusters, and enforces their limits. Signatures are checked later.
+//! Decodes shipments, comparisons and signals from other clusters, and enforces their limits. Signatures are
+//! checked later.
 
 use bytes::Bytes;
 use tim_core::conversation::EventRef;

@@ -1,7 +1,7 @@
 //! The group's state file. One writer thread commits queued changes in batches.
 //!
-//! The file is read only at startup. After that everything is also in memory ([`super::log`]), because the log is
-//! short.
+//! The file is read only at startup. After that everything is also in memory ([`super::log`]), because the
+//! log is short.
 
 use super::codec::{decode, encode};
 use super::error::ControlError;

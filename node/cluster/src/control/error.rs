@@ -5,8 +5,8 @@ use super::quorum::Quorum;
 use tim_catalogue::{Cause, node};
 use tim_core::control::Refused;
 
-/// The group cannot be opened, or has stopped on this node. Nothing was changed. Fix the file or the disk, and then
-/// restart the node.
+/// The group cannot be opened, or has stopped on this node. Nothing was changed. Fix the file or the disk,
+/// and then restart the node.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
     /// The file on the node's volume cannot be used.
@@ -30,7 +30,8 @@ pub enum ProposeError {
     /// The state machine refused it; nothing changed, and it will be refused again.
     #[error(transparent)]
     Refused(#[from] Refused),
-    /// No leader responded in time. The command may or may not have been applied; it is idempotent, so retry it.
+    /// No leader responded in time. The command may or may not have been applied; it is idempotent, so retry
+    /// it.
     #[error("no response from a control group leader: {reason}")]
     NoLeader {
         /// The last error observed.

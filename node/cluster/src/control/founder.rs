@@ -10,8 +10,8 @@ use tim_core::map::PartitionMap;
 #[error("{0}")]
 pub struct FounderError(pub String);
 
-/// Access to the bootstrap row, of which every database holds a copy, and to the fences. The node implements this.
-/// Calls are retried until they succeed.
+/// Access to the bootstrap row, of which every database holds a copy, and to the fences. The node implements
+/// this. Calls are retried until they succeed.
 #[async_trait]
 pub trait Founder: Send + Sync + 'static {
     /// Returns the group that the row names, or `None` while there is no row.
@@ -20,8 +20,8 @@ pub trait Founder: Send + Sync + 'static {
     /// The database is unavailable.
     async fn group(&self) -> Result<Option<u64>, FounderError>;
 
-    /// Atomically sets the row to `group` if it is still `expected` (`None` means that there is no row). Returns the
-    /// row's value afterwards, whichever node wrote it.
+    /// Atomically sets the row to `group` if it is still `expected` (`None` means that there is no row).
+    /// Returns the row's value afterwards, whichever node wrote it.
     ///
     /// # Errors
     /// The outcome is unknown. Retry the call.
@@ -39,7 +39,8 @@ pub trait Founder: Send + Sync + 'static {
     /// A database that holds a range is unavailable.
     async fn term(&self) -> Result<Term, FounderError>;
 
-    /// Raises the fences to `term`, then returns `state` with its map and running repartition updated from them.
+    /// Raises the fences to `term`, then returns `state` with its map and running repartition updated from
+    /// them.
     ///
     /// # Errors
     /// A database that holds a range is unavailable. Some fences may have been raised.

@@ -110,8 +110,9 @@ struct Running {
 }
 
 impl ControlGroup {
-    /// Opens the node's state in its data directory and starts the engine. It neither founds nor joins a group until
-    /// [`run`](Self::run), and other members cannot reach it until its [`service`](Self::service) is served.
+    /// Opens the node's state in its data directory and starts the engine. It neither founds nor joins a
+    /// group until [`run`](Self::run), and other members cannot reach it until its [`service`](Self::service)
+    /// is served.
     ///
     /// # Errors
     /// The file cannot be used (`TIM-N116`).
@@ -161,8 +162,8 @@ impl ControlGroup {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Starts the background tasks, which found or join the group and, while this node leads, maintain the map and the
-    /// voters.
+    /// Starts the background tasks, which found or join the group and, while this node leads, maintain the
+    /// map and the voters.
     pub fn run(&self, founder: Arc<dyn Founder>) {
         let cancelled = self.shared.cancelled.clone();
         let founder = self.shared.founder.get_or_init(|| founder);
@@ -236,7 +237,8 @@ impl ControlGroup {
         }
     }
 
-    /// Hands over the leadership and removes this node from the group. It does not rejoin until [`stay`](Self::stay).
+    /// Hands over the leadership and removes this node from the group. It does not rejoin until
+    /// [`stay`](Self::stay).
     ///
     /// # Errors
     /// As for [`remove`](Self::remove).
@@ -250,8 +252,8 @@ impl ControlGroup {
         self.shared.leaving.store(false, Ordering::Relaxed);
     }
 
-    /// Transfers the leadership to another serving voter, if this node leads and there is one. Call it before a node
-    /// stops or drains.
+    /// Transfers the leadership to another serving voter, if this node leads and there is one. Call it before
+    /// a node stops or drains.
     pub async fn hand_over(&self) {
         leader::hand_over(&self.shared, TRANSFER_TIMEOUT, Successors::Serving).await;
     }
@@ -331,7 +333,8 @@ impl Shared {
         });
     }
 
-    /// Discards this node's Raft state and restarts the engine under a new Raft ID. The last known view is kept.
+    /// Discards this node's Raft state and restarts the engine under a new Raft ID. The last known view is
+    /// kept.
     pub(super) async fn reset_raft_state(&self) -> Result<(), ControlError> {
         let stored = Stored {
             raft_id: new_raft_id(),
@@ -387,7 +390,8 @@ impl Shared {
         let measured = ControlMetrics::default();
         tokio::spawn(async move {
             loop {
-                // Keep one receiver per engine: a fresh one would report the current state as a change every time.
+                // Keep one receiver per engine: a fresh one would report the current state as a change every
+                // time.
                 let mut metrics = self.raft().metrics();
                 loop {
                     self.refresh_status();
@@ -427,7 +431,8 @@ impl Shared {
     /// Runs a request at the leader, retrying until it responds or the timeout passes.
     async fn at_leader<'a, T>(
         &self,
-        // Boxed, because both kinds of call are made from tasks, and rustc cannot prove that async closures are `Send`.
+        // Boxed, because both kinds of call are made from tasks, and rustc cannot prove that async closures
+        // are `Send`.
         here: impl Fn() -> BoxFuture<'a, Answer<T>>,
         there: impl Fn(crate::links::Link) -> BoxFuture<'a, Answer<T>>,
     ) -> Result<T, String> {
@@ -507,8 +512,8 @@ async fn start(
         max_in_snapshot_log_to_keep: settings.snapshot_every / 2,
         install_snapshot_timeout: milliseconds(SNAPSHOT_TIMEOUT),
         enable_pre_vote: Some(true),
-        // A restarted leader needs a new term: it may have replicated entries that it had not flushed, and the term
-        // fences off the repartition steps of its previous process.
+        // A restarted leader needs a new term: it may have replicated entries that it had not flushed, and
+        // the term fences off the repartition steps of its previous process.
         enable_leader_restore: Some(false),
         ..openraft::Config::default()
     };

@@ -79,8 +79,8 @@ pub(super) async fn add_learner(shared: &Shared, raft_id: u64, name: &NodeName) 
         .filter(|(_, node, _)| node.name == name.as_str())
         .collect();
     for (id, _, is_voter) in former {
-        // The last voter cannot be removed. But it would be the leader that handles this request, so it has not lost
-        // its volume.
+        // The last voter cannot be removed. But it would be the leader that handles this request, so it has
+        // not lost its volume.
         if let Answer::NotLeader(leader) = drop_member(&raft, id, is_voter).await {
             return Answer::NotLeader(leader);
         }
@@ -94,8 +94,8 @@ pub(super) async fn add_learner(shared: &Shared, raft_id: u64, name: &NodeName) 
     }
 }
 
-/// Requests that the leader at `link` adds this node as a learner. `group` is the group whose state the node has, or 0.
-/// Returns the leader's group ID.
+/// Requests that the leader at `link` adds this node as a learner. `group` is the group whose state the node
+/// has, or 0. Returns the leader's group ID.
 pub(super) async fn add_learner_at(link: &Link, raft_id: u64, name: &NodeName, group: u64) -> Answer<u64> {
     let request = proto::AddLearnerRequest {
         node: Some(proto::RaftNode {
@@ -239,8 +239,8 @@ pub(super) enum Successors<'a> {
     Among(&'a [NodeName]),
 }
 
-/// Transfers the leadership to one of `nodes`. If none of them votes, one is promoted first, and the new leader then
-/// restores the number of voters.
+/// Transfers the leadership to one of `nodes`. If none of them votes, one is promoted first, and the new
+/// leader then restores the number of voters.
 pub(super) async fn hand_over_to(shared: &Shared, nodes: &[NodeName]) {
     let Ok(_one_at_a_time) = shared.changes.try_lock() else {
         return;
@@ -261,9 +261,9 @@ pub(super) async fn hand_over_to(shared: &Shared, nodes: &[NodeName]) {
     hand_over(shared, TRANSFER_TIMEOUT, heirs).await;
 }
 
-/// Transfers the leadership to the eligible voter with the longest log, if this node leads and there is one. Returns
-/// when another node leads, the successor becomes ineligible, or the timeout passes. In the last two cases, an election
-/// follows once this node is gone.
+/// Transfers the leadership to the eligible voter with the longest log, if this node leads and there is one.
+/// Returns when another node leads, the successor becomes ineligible, or the timeout passes. In the last two
+/// cases, an election follows once this node is gone.
 pub(super) async fn hand_over(shared: &Shared, timeout: Duration, heirs: Successors<'_>) {
     let raft = shared.raft();
     let own = *raft.node_id();

@@ -71,7 +71,8 @@ impl Machine {
         Ok(machine)
     }
 
-    /// Publishes the state as the view. A view adopted from a peer stays until this machine has a map of its own.
+    /// Publishes the state as the view. A view adopted from a peer stays until this machine has a map of its
+    /// own.
     fn publish(&self) {
         let view = {
             let inner = self.inner.lock();

@@ -1,4 +1,5 @@
-//! A node's background work on the group: it founds or joins it and, as the leader, maintains the map and the voters.
+//! A node's background work on the group: it founds or joins it and, as the leader, maintains the map and the
+//! voters.
 
 use super::codec::{VERSION, decode};
 use super::founder::{Founder, FounderError};
@@ -16,8 +17,8 @@ use tim_core::control::Command;
 use tim_proto::peer::v1::ReadMapRequest;
 use tokio::time::Instant;
 
-/// The interval at which a follower confirms that it is still a member. A node that was removed while it was down is
-/// never notified: a learner requests no votes, and its file still names the former leader.
+/// The interval at which a follower confirms that it is still a member. A node that was removed while it was
+/// down is never notified: a learner requests no votes, and its file still names the former leader.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(15);
 /// The delay after a failed confirmation.
 const CONFIRM_RETRY: Duration = Duration::from_secs(2);
@@ -120,8 +121,9 @@ impl GroupMaintainer {
         let (raft_id, _) = self.shared.identity();
         let named = match self.founder.group().await? {
             Some(named) => named,
-            // A group is named after its founder's Raft id, which is already on disk. A node that wins the row and crashes
-            // therefore knows that it won, and a node that has merely joined never takes itself for the founder.
+            // A group is named after its founder's Raft id, which is already on disk. A node that wins the
+            // row and crashes therefore knows that it won, and a node that has merely joined never takes
+            // itself for the founder.
             None => self.founder.claim(None, raft_id).await?,
         };
         if named == raft_id {
@@ -155,7 +157,8 @@ impl GroupMaintainer {
         Ok(())
     }
 
-    /// Requests that the leader, if any peer knows one, adds this node as a learner. Returns whether it is a member.
+    /// Requests that the leader, if any peer knows one, adds this node as a learner. Returns whether it is a
+    /// member.
     async fn join(&mut self) -> bool {
         let raft_id = *self.shared.raft().node_id();
         let status = self.shared.status();
@@ -190,7 +193,8 @@ impl GroupMaintainer {
         false
     }
 
-    /// Adopts the newest view among the peers. Returns whether any of them belongs to a group or did not respond.
+    /// Adopts the newest view among the peers. Returns whether any of them belongs to a group or did not
+    /// respond.
     async fn look_at_peers(&self) -> bool {
         let others = self.shared.members.borrow().nodes().len().saturating_sub(1);
         let links = self.shared.peers().await;

@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 /// Steps between checks while there is no leader.
 const STEPS_WITHOUT_LEADER: u32 = 4;
-/// Steps between checks while there is a leader. A group that was replaced while it was cut off has a leader too.
+/// Steps between checks while there is a leader. A group that was replaced while it was cut off has a leader
+/// too.
 const STEPS_WITH_LEADER: u32 = 20;
 /// Longest wait for the bootstrap row.
 const ROW_TIMEOUT: Duration = Duration::from_secs(5);
@@ -36,7 +37,8 @@ pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
     }
 }
 
-/// Discards this node's Raft state if the bootstrap row names another group. Returns the row's group, if it can be read.
+/// Discards this node's Raft state if the bootstrap row names another group. Returns the row's group, if it
+/// can be read.
 async fn check_group(shared: &Shared, founder: &dyn Founder) -> Option<u64> {
     let before = shared.identity();
     let row = tokio::time::timeout(ROW_TIMEOUT, founder.group()).await;

@@ -1,7 +1,9 @@
-//! Decides when a missing leader is reported (`TIM-N111`), and whether the report advises `tim recover`. Pure.
+//! Decides when a missing leader is reported (`TIM-N111`), and whether the report advises `tim recover`.
+//! Pure.
 //!
-//! Recovery is advised only if a group that existed has lost its quorum, never while one is being founded, joined or
-//! started, or is holding an election. `tim status` repeats this decision and makes none of its own.
+//! Recovery is advised only if a group that existed has lost its quorum, never while one is being founded,
+//! joined or started, or is holding an election. `tim status` repeats this decision and makes none of its
+//! own.
 
 use super::quorum::Quorum;
 use super::status::ControlStatus;
@@ -11,9 +13,11 @@ use tokio::time::Instant;
 
 /// Time without a leader after which a lost quorum is reported.
 const LOSS_GRACE: Duration = Duration::from_secs(5);
-/// The same when a start or an election may still be in progress. Only time distinguishes a late voter from a lost one.
+/// The same when a start or an election may still be in progress. Only time distinguishes a late voter from a
+/// lost one.
 const START_GRACE: Duration = Duration::from_secs(120);
-/// The report when the quorum is not lost. `tim status` recognises it by this text, which older nodes also send.
+/// The report when the quorum is not lost. `tim status` recognises it by this text, which older nodes also
+/// send.
 const NO_ELECTION: &str = "no leader is known to this node";
 
 /// One node's history of the control group's leadership.

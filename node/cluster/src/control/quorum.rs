@@ -17,7 +17,8 @@ pub(super) struct MemberReport {
     pub(super) has_leader: bool,
     /// Its engine has stopped, so it cannot vote until it is restarted.
     pub(super) failed: bool,
-    /// Node names by Raft id. There are two sets during a membership change, and a quorum needs a majority of each.
+    /// Node names by Raft id. There are two sets during a membership change, and a quorum needs a majority of
+    /// each.
     pub(super) voter_sets: Vec<BTreeMap<u64, String>>,
 }
 

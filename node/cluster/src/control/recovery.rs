@@ -1,10 +1,12 @@
 //! Replaces a group that has lost its quorum with a new one, founded by this node.
 //!
-//! 1. Compare-and-set the bootstrap row to the new group. Members of the old group read it and discard their state.
+//! 1. Compare-and-set the bootstrap row to the new group. Members of the old group read it and discard their
+//!    state.
 //! 2. Raise the term in the fences, so that a coordinator of the old group can no longer move data.
 //! 3. Start as the only voter, from a snapshot of the newest surviving state reconciled with the fences.
 //!
-//! After a crash between these steps the row names a group without members, which is recovered in the same way.
+//! After a crash between these steps the row names a group without members, which is recovered in the same
+//! way.
 
 use super::codec::{VERSION, decode, encode};
 use super::disk::{Stored, new_raft_id};
@@ -24,7 +26,8 @@ use tim_proto::peer::v1::{ReadMapReply, ReadMapRequest};
 
 /// A node that has not responded after this long counts as unreachable.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Added to the highest known term. An old group that is only cut off cannot hold this many elections before it stops.
+/// Added to the highest known term. An old group that is only cut off cannot hold this many elections before
+/// it stops.
 const TERM_GAP: u64 = 1_000_000;
 
 /// The responses of all reachable nodes, including this one.
@@ -116,7 +119,8 @@ pub(super) async fn recover(shared: &Shared, founder: &dyn Founder, force: bool)
         .max(known.unwrap_or(0))
         .saturating_add(TERM_GAP);
     let mut state = founder.restore(survey.newest.state, Term(term)).await?;
-    // A node without a leader forwards proposals to any leader, so an old coordinator's report could still arrive.
+    // A node without a leader forwards proposals to any leader, so an old coordinator's report could still
+    // arrive.
     for repartition in state.repartitions.values_mut() {
         repartition.term = Term(term);
     }

@@ -1,5 +1,5 @@
-//! Several nodes in one process, with real files, sockets and certificates. Each has its own runtime, so dropping that
-//! simulates a crash.
+//! Several nodes in one process, with real files, sockets and certificates. Each has its own runtime, so
+//! dropping that simulates a crash.
 
 mod recovery;
 

@@ -1,7 +1,7 @@
 //! Chooses the voters: an odd number up to five, which follows the nodes with a delay. Pure.
 //!
-//! The set grows from one odd number to the next in a single change, because with two voters the loss of either volume
-//! would lose the group. It shrinks by one at a time.
+//! The set grows from one odd number to the next in a single change, because with two voters the loss of
+//! either volume would lose the group. It shrinks by one at a time.
 
 use std::time::Duration;
 

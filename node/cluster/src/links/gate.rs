@@ -62,7 +62,8 @@ where
             Some(connection) if allows(&connection, request.uri().path()) => {
                 futures::future::Either::Left(self.inner.call(request))
             }
-            // A request without a connection identity is refused too, so that incorrect wiring fails every call.
+            // A request without a connection identity is refused too, so that incorrect wiring fails every
+            // call.
             _ => futures::future::Either::Right(ready(Ok(refused().into_http()))),
         }
     }

@@ -1,8 +1,8 @@
 //! The handshake in which both ends prove that they hold the cluster secret, bound to one connection.
 //!
-//! Each side computes an HMAC, with a key of the ring, over its identity, its versions, the nonces and a value exported
-//! from this connection's TLS session. A relayed or replayed proof is therefore invalid. The caller proves itself
-//! first, and a failure gets only the response "refused".
+//! Each side computes an HMAC, with a key of the ring, over its identity, its versions, the nonces and a
+//! value exported from this connection's TLS session. A relayed or replayed proof is therefore invalid. The
+//! caller proves itself first, and a failure gets only the response "refused".
 
 use super::stream::{EXPORTER_BYTES, PeerConnection};
 use crate::keyring::KeyRing;

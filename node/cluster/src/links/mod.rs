@@ -1,12 +1,12 @@
 //! Connections between nodes, and from the operator to a node: gRPC over mutual TLS.
 //!
-//! [`PeerServer`] accepts connections, checks certificates and authorises each call by the caller's role (`gate`). The
-//! operator may call only `NodeControl`. A node may call the peer services, once it has proved on the same connection
-//! that it holds the cluster secret ([`Handshaker`]).
+//! [`PeerServer`] accepts connections, checks certificates and authorises each call by the caller's role
+//! (`gate`). The operator may call only `NodeControl`. A node may call the peer services, once it has proved
+//! on the same connection that it holds the cluster secret ([`Handshaker`]).
 //!
-//! [`Links`] keeps one outgoing connection per peer, by node name, and gets the address from membership. A connection
-//! is never replaced transparently: [`Link::closed`] reports its end, and the next [`Links::link`] opens a new one with
-//! a new handshake.
+//! [`Links`] keeps one outgoing connection per peer, by node name, and gets the address from membership. A
+//! connection is never replaced transparently: [`Link::closed`] reports its end, and the next [`Links::link`]
+//! opens a new one with a new handshake.
 
 mod client;
 mod gate;

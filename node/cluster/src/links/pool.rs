@@ -138,8 +138,8 @@ impl Links {
         }
     }
 
-    /// Updates the node's address from membership. A node that membership has lost is tried at its last address, so
-    /// that the control group keeps working while gossip is disrupted.
+    /// Updates the node's address from membership. A node that membership has lost is tried at its last
+    /// address, so that the control group keeps working while gossip is disrupted.
     fn target(&self, node: &NodeName, attempts: &mut Attempts) -> Result<(), LinkError> {
         let members = self.shared.members.borrow();
         let present = members
@@ -197,7 +197,8 @@ impl Attempts {
     }
 }
 
-/// Returns an exponential, bounded backoff with jitter over its upper half, so that nodes do not retry in step.
+/// Returns an exponential, bounded backoff with jitter over its upper half, so that nodes do not retry in
+/// step.
 fn backoff(n_failed: u32, random: u8) -> Duration {
     let whole = BACKOFF.delay(n_failed);
     whole / 2 + whole.mul_f64(f64::from(random) / 512.0)

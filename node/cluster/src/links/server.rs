@@ -43,8 +43,8 @@ pub struct PeerServer {
 }
 
 impl PeerServer {
-    /// Serves these services and the handshake until `shutdown`, and then waits up to the grace period for calls in
-    /// flight.
+    /// Serves these services and the handshake until `shutdown`, and then waits up to the grace period for
+    /// calls in flight.
     ///
     /// # Errors
     /// The HTTP/2 server failed as a whole. The failure of a single connection is not an error.

@@ -21,8 +21,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 /// The interval of the tick that detects stalls.
 const TICK_INTERVAL: Duration = Duration::from_millis(250);
-/// The interval at which seeds are contacted even if other nodes are known, so that two halves of a cluster that
-/// started apart find each other.
+/// The interval at which seeds are contacted even if other nodes are known, so that two halves of a cluster
+/// that started apart find each other.
 const SEEDS_INTERVAL: Duration = Duration::from_secs(15);
 /// Timeout of the TCP connection to a suspected member.
 const PORT_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,12 +57,14 @@ pub struct Gossip {
 /// An event that the node must react to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MembershipEvent {
-    /// The others have marked this node as failed. Give up homes and shards, and then call [`Membership::rejoin`].
+    /// The others have marked this node as failed. Give up homes and shards, and then call
+    /// [`Membership::rejoin`].
     DeclaredDead,
-    /// A datagram was encrypted with a key that is not in the ring, so one side has a different cluster secret. The
-    /// event repeats periodically while this lasts.
+    /// A datagram was encrypted with a key that is not in the ring, so one side has a different cluster
+    /// secret. The event repeats periodically while this lasts.
     UnknownKey,
-    /// The node stalled for this long beyond a tick. Give up homes and shards, and then call [`Membership::rejoin`].
+    /// The node stalled for this long beyond a tick. Give up homes and shards, and then call
+    /// [`Membership::rejoin`].
     LateTick(Duration),
 }
 
@@ -101,8 +103,8 @@ impl Membership {
             .map_err(|_| MembershipError)
     }
 
-    /// Rejoins with a new generation in the joining state. It has no effect unless a [`MembershipEvent`] has put the
-    /// node out.
+    /// Rejoins with a new generation in the joining state. It has no effect unless a [`MembershipEvent`] has
+    /// put the node out.
     ///
     /// # Errors
     /// Membership has stopped.
@@ -142,7 +144,8 @@ pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
     let agent = Agent {
         core,
         began: Instant::now(),
-        // Use a random boot number, not the generation: a clock that goes back must not cause nonces to be reused.
+        // Use a random boot number, not the generation: a clock that goes back must not cause nonces to be
+        // reused.
         sealer: Sealer::new(&gossip.cluster_id, rand::random()),
         opener: Opener::new(&gossip.cluster_id).with_features(gossip.features.clone()),
         gossip,
@@ -236,8 +239,8 @@ impl Agent {
     fn look_for_seeds(&self, found: mpsc::Sender<Vec<SocketAddr>>) {
         let resolver = self.gossip.resolver.clone();
         let seeds = self.gossip.seeds.clone();
-        // Resolve in a separate task, so that a slow name server does not block the protocol. One result can be queued,
-        // and further ones are dropped.
+        // Resolve in a separate task, so that a slow name server does not block the protocol. One result can
+        // be queued, and further ones are dropped.
         tokio::spawn(async move {
             let _ = found.try_send(addresses(resolver.as_ref(), &seeds).await);
         });
@@ -352,8 +355,8 @@ impl Agent {
     }
 }
 
-/// Checks whether a member's TCP port refuses connections. Gossip (UDP) and peer connections (TCP) share one port
-/// number.
+/// Checks whether a member's TCP port refuses connections. Gossip (UDP) and peer connections (TCP) share one
+/// port number.
 async fn check_port(member: MemberIdentity) -> Option<Event> {
     let connecting = tokio::time::timeout(PORT_CHECK_TIMEOUT, transport::connect(member.address()));
     let error = connecting.await.ok()?.err()?;

@@ -1,12 +1,12 @@
 //! Cluster membership: SWIM over encrypted datagrams.
 //!
-//! [`Core`] is the protocol without I/O (in `tim-gossip`, built on `foca`), and [`start`] runs it over UDP. The output
-//! is a stream of [`Members`]: all live nodes, and the [`View`](tim_core::view::View) of the serving ones, on which all
-//! placement is based.
+//! [`Core`] is the protocol without I/O (in `tim-gossip`, built on `foca`), and [`start`] runs it over UDP.
+//! The output is a stream of [`Members`]: all live nodes, and the [`View`](tim_core::view::View) of the
+//! serving ones, on which all placement is based.
 //!
-//! A node that learns that it was declared dead, or that stalled for so long that it must have been, leaves its own
-//! view at once and emits a [`MembershipEvent`]. It rejoins with a new generation only through [`Membership::rejoin`],
-//! after giving up its homes and shards.
+//! A node that learns that it was declared dead, or that stalled for so long that it must have been, leaves
+//! its own view at once and emits a [`MembershipEvent`]. It rejoins with a new generation only through
+//! [`Membership::rejoin`], after giving up its homes and shards.
 
 mod agent;
 mod seeds;

@@ -5,8 +5,8 @@ use tim_core::time::Moment;
 
 /// Monitors a tick that should come at fixed intervals.
 ///
-/// A stopped process or suspended machine can detect that only from the gap between two of its own ticks. The clock
-/// must keep running during a suspension, where the system has such a clock.
+/// A stopped process or suspended machine can detect that only from the gap between two of its own ticks. The
+/// clock must keep running during a suspension, where the system has such a clock.
 #[derive(Debug)]
 pub struct TickWatch {
     interval_ms: u64,

@@ -1,4 +1,5 @@
-//! Mutual TLS and outgoing gRPC channels. Separate from `tim-cluster`, so that the operator and the CLI need no Raft.
+//! Mutual TLS and outgoing gRPC channels. Separate from `tim-cluster`, so that the operator and the CLI need
+//! no Raft.
 
 #![allow(missing_docs, reason = "internal crate")]
 

@@ -1,8 +1,9 @@
 //! The replicated form of an account.
 //!
-//! An account travels whole. [`AccountRecord::merge`] is commutative, associative and idempotent, so data centres that have
-//! seen the same changes hold the same record, in whatever order and however often the records arrived. Only the
-//! stamp of a combined [`profile`] depends on the order, until the data centres have exchanged their results.
+//! An account travels whole. [`AccountRecord::merge`] is commutative, associative and idempotent, so data
+//! centres that have seen the same changes hold the same record, in whatever order and however often the
+//! records arrived. Only the stamp of a combined [`profile`] depends on the order, until the data centres
+//! have exchanged their results.
 
 mod name;
 pub mod profile;
@@ -24,21 +25,24 @@ use crate::placement;
 
 pub use name::{NameBinding, NameDigest, record_domain};
 
-/// The end of the block on a name that was created twice: the last millisecond of the year 9999. Administrators' blocks end at
-/// whole seconds, so the value is unambiguous.
+/// The end of the block on a name that was created twice: the last millisecond of the year 9999.
+/// Administrators' blocks end at whole seconds, so the value is unambiguous.
 pub const DUPLICATE_BLOCKED_UNTIL_MS: i64 = 253_402_300_799_999;
 
-/// The end of the block on an ID that was created for two names without passwords. An administrator can lift this one.
+/// The end of the block on an ID that was created for two names without passwords. An administrator can lift
+/// this one.
 pub const COLLISION_BLOCKED_UNTIL_MS: i64 = DUPLICATE_BLOCKED_UNTIL_MS - 2;
 
 /// The most creations of one name that a record lists.
 const MAX_CREATIONS: usize = 64;
 const FORMAT: u8 = 1;
-/// The bits of a credential's stamp that hold the time. Those above hold its rank, so that 0.2.0 orders credentials alike.
+/// The bits of a credential's stamp that hold the time. Those above hold its rank, so that 0.2.0 orders
+/// credentials alike.
 const TIME_BITS: u32 = 42;
 const RANK_MAX: u64 = u64::MAX >> 8 >> TIME_BITS;
 
-/// The time of a write in Unix milliseconds, with its data centre in the lowest byte. 0 is the value at creation.
+/// The time of a write in Unix milliseconds, with its data centre in the lowest byte. 0 is the value at
+/// creation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Stamp(u64);
 
@@ -166,8 +170,8 @@ impl Stamps {
         self.creations.first().copied().unwrap_or_default()
     }
 
-    /// Returns whether the name was created twice and no password has been set since that became known. Accounts without a
-    /// password belong to an external user system, which gives a name to one user only.
+    /// Returns whether the name was created twice and no password has been set since that became known.
+    /// Accounts without a password belong to an external user system, which gives a name to one user only.
     #[must_use]
     pub fn is_duplicate(&self, password_hash: &str) -> bool {
         self.creations.len() > self.credential.creations && !password_hash.is_empty()
@@ -211,8 +215,8 @@ impl Stamps {
         [credential, self.profile.0, self.block.0]
     }
 
-    /// Returns bytes that differ if two data centres have seen different changes. They leave out the end of the block,
-    /// which its stamp stands for, so that a block from before replication can expire.
+    /// Returns bytes that differ if two data centres have seen different changes. They leave out the end of
+    /// the block, which its stamp stands for, so that a block from before replication can expire.
     #[must_use]
     pub fn fingerprint(&self) -> Vec<u8> {
         let stamps = (self.credential, self.revoked, self.profile, self.block);
@@ -274,8 +278,8 @@ impl LiveAccount {
         version(self).revokes(&version(before)) || (self.is_duplicate() && !before.is_duplicate())
     }
 
-    /// Returns the part that an address's two hosts share: profile, devices and keys. Merged into an account that was created at
-    /// `created_ns`, it leaves the password, blocks and revocations as they are.
+    /// Returns the part that an address's two hosts share: profile, devices and keys. Merged into an account
+    /// that was created at `created_ns`, it leaves the password, blocks and revocations as they are.
     #[must_use]
     pub fn shared_between_hosts(mut self, created_ns: i64) -> Self {
         self.devices.sign_ons = SignOns::default();
@@ -289,7 +293,8 @@ impl LiveAccount {
         }
     }
 
-    /// Merges two versions. Ties are broken by value, so the result does not depend on the order of the arguments.
+    /// Merges two versions. Ties are broken by value, so the result does not depend on the order of the
+    /// arguments.
     fn merge(&self, other: &Self) -> Self {
         let ours = &self.stamps;
         let theirs = &other.stamps;
@@ -409,8 +414,8 @@ impl AccountRecord {
         }
     }
 
-    /// Like [`Self::merge`], but blocks the account if the records were created separately for different names. Otherwise the name
-    /// that wins would inherit the other one's conversations.
+    /// Like [`Self::merge`], but blocks the account if the records were created separately for different
+    /// names. Otherwise the name that wins would inherit the other one's conversations.
     #[must_use]
     pub fn merge_as(&self, other: &Self, writer: Writer) -> Self {
         let mut merged = self.merge(other);
@@ -444,8 +449,8 @@ impl AccountRecord {
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
     }
 
-    /// Encodes the fields that 0.2.0 lacks: the name binding, the devices' credentials and the domain, which 0.3.0 ignores.
-    /// Sign-ons come last. The result is empty if there are none.
+    /// Encodes the fields that 0.2.0 lacks: the name binding, the devices' credentials and the domain, which
+    /// 0.3.0 ignores. Sign-ons come last. The result is empty if there are none.
     #[must_use]
     pub fn encode_additions(&self) -> Vec<u8> {
         let Some(account) = self.live() else {

@@ -1,8 +1,9 @@
 //! The time that dates new events.
 //!
-//! An event's `mid` is above those of all its ancestors. One event that is dated tomorrow therefore dates the rest of its conversation
-//! tomorrow, and other clusters defer it until then. So events follow the system clock only while that is credible, and otherwise
-//! count on from the last credible time on the monotonic clock.
+//! An event's `mid` is above those of all its ancestors. One event that is dated tomorrow therefore dates the
+//! rest of its conversation tomorrow, and other clusters defer it until then. So events follow the system
+//! clock only while that is credible, and otherwise count on from the last credible time on the monotonic
+//! clock.
 
 use crate::id::Mid;
 
@@ -27,8 +28,8 @@ pub struct EventClock {
     offset_ns: i64,
     /// Whether a peer's clock has agreed with both this clock and the system clock.
     is_confirmed: bool,
-    /// Set while this clock differs from the system clock: the monotonic time at which that began, or at which a peer
-    /// last agreed with this clock.
+    /// Set while this clock differs from the system clock: the monotonic time at which that began, or at
+    /// which a peer last agreed with this clock.
     disputed_ns: Option<i64>,
 }
 
@@ -52,8 +53,8 @@ impl EventClock {
         }
     }
 
-    /// Returns whether to switch to `other_ns`. Without a confirmation the earlier time is safer, because an event with
-    /// an old timestamp delays no other event.
+    /// Returns whether to switch to `other_ns`. Without a confirmation the earlier time is safer, because an
+    /// event with an old timestamp delays no other event.
     fn prefers(&self, own_ns: i64, other_ns: i64) -> bool {
         is_possible(other_ns) && (!is_possible(own_ns) || (other_ns < own_ns && !self.is_confirmed))
     }

@@ -1,8 +1,9 @@
 //! Session coordinates: which accounts have sessions on which nodes of the other data centres.
 //!
-//! Every node runs a [`Coordinates`] machine and publishes a versioned list of its own sessions. One node per data centre, the
-//! gateway, holds copies of all lists. It pushes changes of local lists to every peer at once. It also sends digests to random
-//! peers, which respond with the changes that it lacks, third parties' included. A list expires when its heartbeat stops.
+//! Every node runs a [`Coordinates`] machine and publishes a versioned list of its own sessions. One node per
+//! data centre, the gateway, holds copies of all lists. It pushes changes of local lists to every peer at
+//! once. It also sends digests to random peers, which respond with the changes that it lacks, third parties'
+//! included. A list expires when its heartbeat stops.
 //!
 //! Any message may be lost, duplicated or reordered.
 
@@ -28,8 +29,8 @@ pub struct ListId {
 }
 
 impl ListId {
-    /// The ID under which a gateway registers one of this list's sessions. Each gateway has its own, so that removing a former
-    /// gateway's entries leaves those of its successor.
+    /// The ID under which a gateway registers one of this list's sessions. Each gateway has its own, so that
+    /// removing a former gateway's entries leaves those of its successor.
     #[must_use]
     pub fn alias(&self, session: SessionId, gateway: &NodeName) -> SessionId {
         let key = [session.0, self.generation.0].map(u64::to_be_bytes);
@@ -99,7 +100,8 @@ pub struct Summary {
     pub complete: bool,
 }
 
-/// The changes with versions above `after`, up to `through`. Logins of sessions that have closed since are omitted.
+/// The changes with versions above `after`, up to `through`. Logins of sessions that have closed since are
+/// omitted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delta {
     /// Exclusive lower bound.
@@ -148,7 +150,8 @@ pub enum Message {
 pub enum Event {
     /// Sessions of this node opened or closed, in this order.
     Changed(Vec<Change>),
-    /// This data centre's gateway, which may be this node. With `None`, the initial state, the node sends nothing.
+    /// This data centre's gateway, which may be this node. With `None`, the initial state, the node sends
+    /// nothing.
     Gateway(Option<NodeName>),
     /// The other data centres that are not retired have changed. Lists of former peers expire.
     Peers(Vec<DataCenterNumber>),
@@ -165,7 +168,8 @@ pub enum Event {
 pub enum Effect {
     /// Send a message.
     Send { to: Peer, message: Message },
-    /// Update the presence shards with a list of another data centre: first remove `closed`, then add `opened`.
+    /// Update the presence shards with a list of another data centre: first remove `closed`, then add
+    /// `opened`.
     Import {
         list: ListId,
         /// New sessions.
@@ -186,8 +190,8 @@ pub struct Config {
     pub expiry_ms: u64,
     /// Milliseconds after which a request is repeated.
     pub request_timeout_ms: u64,
-    /// Most changes of a list in the response to a digest. A peer that lacks more must request them, because it has several
-    /// digests in flight and each gets a response.
+    /// Most changes of a list in the response to a digest. A peer that lacks more must request them, because
+    /// it has several digests in flight and each gets a response.
     pub repair_max: u64,
     /// Most changes or sessions in a message.
     pub page_max: usize,

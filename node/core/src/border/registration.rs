@@ -1,8 +1,8 @@
 //! Gives each account ID to one owner, as long as a majority of the data centres is connected.
 //!
-//! Each ID is decided by one instance of Paxos: a [`Proposal`] collects [`Vote`]s until it has a [`Quorum`]. The [`Handover`]
-//! replaces the registrar with an [`Electorate`], and one electorate with the next. `docs/design/registration.md` explains why
-//! that is safe.
+//! Each ID is decided by one instance of Paxos: a [`Proposal`] collects [`Vote`]s until it has a [`Quorum`].
+//! The [`Handover`] replaces the registrar with an [`Electorate`], and one electorate with the next.
+//! `docs/design/registration.md` explains why that is safe.
 
 mod electorate;
 mod handover;

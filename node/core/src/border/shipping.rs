@@ -1,16 +1,16 @@
 //! Replicates the conversations of one database to one peer: a data centre, or another cluster in a network.
 //!
-//! An *owed row* records the log entries of a conversation that the peer has not acknowledged. The [`Shipper`] polls
-//! these rows, reads their events and sends them in [`Shipment`]s. A shipment ends with the heads of the log at that
-//! position, and the peer responds with [`Answer::Present`] only if it has them. One such response therefore
-//! acknowledges the whole log up to there, so lost, repeated or reordered shipments are harmless, as is a second
-//! shipper.
+//! An *owed row* records the log entries of a conversation that the peer has not acknowledged. The
+//! [`Shipper`] polls these rows, reads their events and sends them in [`Shipment`]s. A shipment ends with the
+//! heads of the log at that position, and the peer responds with [`Answer::Present`] only if it has them. One
+//! such response therefore acknowledges the whole log up to there, so lost, repeated or reordered shipments
+//! are harmless, as is a second shipper.
 //!
 //! - **Local events** are sent at once, without waiting for earlier responses.
 //! - **Foreign events** normally reach the peer from their origin. They are omitted, and after
 //!   [`Config::relay_delay_ms`] their heads are *offered* in a shipment without events.
-//! - After [`Answer::Missing`] the shipper sends the omitted events. If it omitted none, it rewinds the log, twice as
-//!   far each time, and finally sends a baseline.
+//! - After [`Answer::Missing`] the shipper sends the omitted events. If it omitted none, it rewinds the log,
+//!   twice as far each time, and finally sends a baseline.
 //! - A conversation that the peer rejects stays owed and is retried with backoff, while the others continue.
 //!
 //! Memory is bounded by the [`Config`], whatever the size of the backlog.
@@ -57,14 +57,15 @@ pub struct Owed {
 pub enum Scan {
     /// The most recently created rows.
     Newest,
-    /// The next page of a scan over all rows, oldest first. The shell keeps the position, and starts again after a short page.
+    /// The next page of a scan over all rows, oldest first. The shell keeps the position, and starts again
+    /// after a short page.
     Next,
 }
 
 /// Entries that the peer has acknowledged.
 ///
-/// The owed row is left alone if its `first` is lower than `from`. Otherwise it is deleted if its `last` is at most `through`, or
-/// else its `first` rises above `through`.
+/// The owed row is left alone if its `first` is lower than `from`. Otherwise it is deleted if its `last` is
+/// at most `through`, or else its `first` rises above `through`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Settled {
     pub conversation: ConversationId,
@@ -72,7 +73,8 @@ pub struct Settled {
     pub from: Seq,
     /// The peer has the log up to here.
     pub through: Seq,
-    /// The timestamp of the newest acknowledged event, in Unix nanoseconds. It bounds the age of the remaining entries.
+    /// The timestamp of the newest acknowledged event, in Unix nanoseconds. It bounds the age of the
+    /// remaining entries.
     pub timestamp_ns: i64,
 }
 
@@ -98,9 +100,11 @@ pub struct LogEvent {
 /// The result of reading a [`LogRange`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Page {
-    /// The first events at or after the range's start, in order. There is at least one; a byte limit may cut the range short.
+    /// The first events at or after the range's start, in order. There is at least one; a byte limit may cut
+    /// the range short.
     Events(Vec<LogEvent>),
-    /// The log has no event at or after the range's start. Holds the conversation's current heads, if it exists.
+    /// The log has no event at or after the range's start. Holds the conversation's current heads, if it
+    /// exists.
     End(Vec<EventRef>),
     /// The read reached its byte limit before this range.
     Skipped,
@@ -173,11 +177,13 @@ pub enum Event {
 pub enum Effect {
     /// List the peer's owed rows, up to the given limit.
     List(RequestId, Scan, usize),
-    /// Read events, up to roughly the given total of body bytes. The first range returns one event whatever its size.
+    /// Read events, up to roughly the given total of body bytes. The first range returns one event whatever
+    /// its size.
     Read(RequestId, Vec<LogRange>, usize),
     /// Send shipments, connecting first if necessary.
     Send(RequestId, Stream, Vec<Shipment>),
-    /// Send all parts of a conversation's baseline, in order. A conversation without a floor has none and counts as present.
+    /// Send all parts of a conversation's baseline, in order. A conversation without a floor has none and
+    /// counts as present.
     SendBaseline(RequestId, ConversationId),
     /// Update the owed rows.
     Settle(RequestId, Vec<Settled>),
@@ -213,7 +219,8 @@ pub struct Config {
     pub read_bytes: usize,
     /// The most rows in one list.
     pub list_rows: usize,
-    /// If `false`, the shell reports new rows with [`Event::Owed`], and the shipper lists rows only when it expects some.
+    /// If `false`, the shell reports new rows with [`Event::Owed`], and the shipper lists rows only when it
+    /// expects some.
     pub polls: bool,
     /// The interval between lists of the newest rows. It grows by 1 ms per 20 rows found.
     pub poll_ms: u64,
@@ -227,8 +234,8 @@ pub struct Config {
     pub relay_delay_ms: u64,
     /// Sends the foreign events of rooms at once, because their origin does not reach every peer.
     pub relays_rooms: bool,
-    /// Rows older than this are backlog. A busy conversation also releases its place after this long if others are
-    /// waiting.
+    /// Rows older than this are backlog. A busy conversation also releases its place after this long if
+    /// others are waiting.
     pub live_age_ms: u64,
     /// The timeout of a request.
     pub timeout_ms: u64,

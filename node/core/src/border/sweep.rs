@@ -6,8 +6,9 @@
 //! 2. They exchange the digests of the differing [`Buckets`].
 //! 3. Each side marks its [`unmatched`] items as owed to the other, and its gateway sends them.
 //!
-//! A [`Sweep`] orders the comparisons of one pass. Under load some digests always differ, so a pass is *clean* when everything
-//! that the peer had at the time of each comparison has arrived, not when the digests are equal.
+//! A [`Sweep`] orders the comparisons of one pass. Under load some digests always differ, so a pass is
+//! *clean* when everything that the peer had at the time of each comparison has arrived, not when the digests
+//! are equal.
 
 mod digest;
 #[cfg(test)]
@@ -24,10 +25,11 @@ pub use digest::{BucketHashes, Buckets, Digest, unmatched};
 const AWAITED_MAX: usize = 16_384;
 /// The most digests in one [`Step::Await`].
 const AWAIT_BATCH: usize = 256;
-/// The number of polls without an arrival after which the awaited digests are compared again. The peer may have deleted the
-/// item, or lost the mark or the awaited version.
+/// The number of polls without an arrival after which the awaited digests are compared again. The peer may
+/// have deleted the item, or lost the mark or the awaited version.
 const POLLS_BEFORE_RECHECK: u32 = 50;
-/// A recheck awaits the peer's newer versions instead. The wait doubles each time, so that a slow link still catches up.
+/// A recheck awaits the peer's newer versions instead. The wait doubles each time, so that a slow link still
+/// catches up.
 const RECHECK_DOUBLINGS_MAX: u32 = 6;
 
 /// What is compared, in the order of a pass.
@@ -35,18 +37,19 @@ const RECHECK_DOUBLINGS_MAX: u32 = 6;
 pub enum Kind {
     /// Account records.
     Accounts,
-    /// The entries of accounts' conversation lists. They are never owed: the side that runs the pass copies the peer's.
+    /// The entries of accounts' conversation lists. They are never owed: the side that runs the pass copies
+    /// the peer's.
     Lists,
     /// The heads of conversations.
     Conversations,
     /// Read positions and preferences. A pass marks their differences but does not wait for them to arrive.
     MemberStates,
-    /// The registers of conversations and their members, and whether a conversation is encrypted. These can differ after
-    /// lost commits although the heads are equal. They are never marked as owed: the side that runs the pass sends its own,
-    /// if the peer has its heads.
+    /// The registers of conversations and their members, and whether a conversation is encrypted. These can
+    /// differ after lost commits although the heads are equal. They are never marked as owed: the side that
+    /// runs the pass sends its own, if the peer has its heads.
     Registers,
-    /// Delivery cursors. A pass marks their differences but does not wait for them to arrive. They can differ for as long as a
-    /// device has confirmed only one of two concurrent runs of events.
+    /// Delivery cursors. A pass marks their differences but does not wait for them to arrive. They can differ
+    /// for as long as a device has confirmed only one of two concurrent runs of events.
     Cursors,
 }
 
@@ -65,7 +68,8 @@ pub struct Range {
 pub enum Step<'a> {
     /// Compare a non-empty prefix of the range and call [`Sweep::compared`].
     Compare(Range),
-    /// Count the leading digests whose versions are stored locally and call [`Sweep::arrived`]. Pause if there are none.
+    /// Count the leading digests whose versions are stored locally and call [`Sweep::arrived`]. Pause if
+    /// there are none.
     Await(Kind, &'a [Digest]),
     /// The pass has ended.
     Done,
@@ -123,7 +127,8 @@ impl Sweep {
         }
     }
 
-    /// Records a comparison that ended before `until`. `of_peer` are the peer's unmatched digests, in slot order.
+    /// Records a comparison that ended before `until`. `of_peer` are the peer's unmatched digests, in slot
+    /// order.
     pub fn compared(&mut self, until: Slot, of_peer: Vec<Digest>) {
         if self.is_scanning() {
             self.next = until;
@@ -160,7 +165,8 @@ impl Sweep {
         self.advance_kind();
     }
 
-    /// Returns the current kind, and how many of its slots and awaited digests remain. It changes whenever the pass progresses.
+    /// Returns the current kind, and how many of its slots and awaited digests remain. It changes whenever
+    /// the pass progresses.
     #[must_use]
     pub fn remaining(&self) -> (Kind, u32, usize) {
         (
@@ -204,8 +210,9 @@ pub enum PeerProgress {
 
 /// Returns whether a syncing data centre may become active.
 ///
-/// An unreachable peer may hold the only copy of a change, so it is skipped only after a clean pass with an active peer. If
-/// all data centres were restored, none is active, and each needs a clean pass with all the others.
+/// An unreachable peer may hold the only copy of a change, so it is skipped only after a clean pass with an
+/// active peer. If all data centres were restored, none is active, and each needs a clean pass with all the
+/// others.
 #[must_use]
 pub fn is_synced(peers: &[PeerProgress]) -> bool {
     !peers.contains(&PeerProgress::Comparing)

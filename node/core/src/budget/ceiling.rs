@@ -1,4 +1,5 @@
-//! One node's view of a limit for the whole cluster. Between two measurements, the nodes share the free space.
+//! One node's view of a limit for the whole cluster. Between two measurements, the nodes share the free
+//! space.
 
 /// Why space is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +33,8 @@ impl Ceiling {
         self.stored > 0
     }
 
-    /// Reserves space until [`Self::settle`]. A node's first write may exceed its share, or a large file would never fit.
+    /// Reserves space until [`Self::settle`]. A node's first write may exceed its share, or a large file
+    /// would never fit.
     ///
     /// # Errors
     /// Why it does not fit.

@@ -17,8 +17,8 @@ pub struct Usage {
     leased: u64,
     /// `leased` at the beginning of the last count.
     covered: u64,
-    /// The lowest count since the account has been over the limit, or 0. Its reserve begins there, so that it has one after the
-    /// limit is lowered.
+    /// The lowest count since the account has been over the limit, or 0. Its reserve begins there, so that it
+    /// has one after the limit is lowered.
     excess: u64,
 }
 

@@ -1,7 +1,7 @@
 //! The edits of a message and the reactions to it.
 //!
-//! Both are entries in the log. This is their index by message, so that history need not scan for them. The result does not
-//! depend on the order in which entries are recorded.
+//! Both are entries in the log. This is their index by message, so that history need not scan for them. The
+//! result does not depend on the order in which entries are recorded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,7 +40,8 @@ impl Reaction {
 /// The annotations of one message. They are stored with postcard, so fields are only added at the end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Annotations {
-    /// The edit entries in the order of history. The last holds the current content, and the others are erased.
+    /// The edit entries in the order of history. The last holds the current content, and the others are
+    /// erased.
     pub edits: BTreeMap<EventRef, Seq>,
     /// The reactions by account.
     pub reactions: BTreeMap<AccountId, Reaction>,
@@ -59,7 +60,8 @@ impl Annotations {
             .find(|seq| Some(*seq) != self.latest_edit())
     }
 
-    /// Records a reaction entry, unless its sender has a later one. Returns the `seq` of the earlier of the two.
+    /// Records a reaction entry, unless its sender has a later one. Returns the `seq` of the earlier of the
+    /// two.
     pub fn react(&mut self, entry: &Entry) -> Option<Seq> {
         let known = self.reactions.get(&entry.sender);
         let other = known.and_then(Reaction::place);
@@ -83,8 +85,8 @@ impl Annotations {
         self.edits.values().next_back().copied()
     }
 
-    /// Returns the `seq`s of all edits and current reactions, in order. One that was sent to two data centres has two
-    /// `mid`s but one `seq`.
+    /// Returns the `seq`s of all edits and current reactions, in order. One that was sent to two data centres
+    /// has two `mid`s but one `seq`.
     #[must_use]
     pub fn places(&self) -> Vec<Seq> {
         let reactions = self.reactions.values().filter_map(Reaction::place);

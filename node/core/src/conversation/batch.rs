@@ -27,7 +27,8 @@ pub struct ConversationBatch {
 const CLAIM_VERSION: Version = Version(1 << 63);
 
 impl ConversationBatch {
-    /// Returns a batch that only raises the stored version, whatever it is, and so ends the tenure of every home.
+    /// Returns a batch that only raises the stored version, whatever it is, and so ends the tenure of every
+    /// home.
     #[must_use]
     pub fn claim(conversation: ConversationId, epoch: Epoch) -> Self {
         Self {
@@ -60,8 +61,8 @@ pub enum Verdict {
         becomes_friends: bool,
         /// The `seq` of the message that this entry turns into a tombstone.
         erases: Option<Seq>,
-        /// The `seq`s of the edits and reactions that become tombstones: those of the erased message, or the one that
-        /// this entry replaces.
+        /// The `seq`s of the edits and reactions that become tombstones: those of the erased message, or the
+        /// one that this entry replaces.
         erases_edits: Vec<Seq>,
         /// The account that joined or left the room with this entry.
         moves: Option<RoomMove>,
@@ -116,7 +117,7 @@ pub enum BatchResult {
     Committed(Vec<ConversationOutcome>),
     /// It certainly changed nothing (deadlock, no connection, rejected by the server) and can be retried.
     Failed,
-    /// It may or may not have committed. No result may be reported until that is resolved, by running the same batch
-    /// again with the same expected versions.
+    /// It may or may not have committed. No result may be reported until that is resolved, by running the
+    /// same batch again with the same expected versions.
     Unknown,
 }

@@ -13,8 +13,8 @@ pub enum EntryKind {
     Message,
     /// Notice of a friend request (tim bnType 4).
     FriendRequest,
-    /// Notice of a new friendship (tim bnType 5). Both accounts receive it, because one generation of clients has no
-    /// other way to learn of a new friend.
+    /// Notice of a new friendship (tim bnType 5). Both accounts receive it, because one generation of clients
+    /// has no other way to learn of a new friend.
     FriendAccepted,
     /// A revoked or burnt entry, without a body. It keeps its `seq`, so that a gap always means loss.
     Tombstone,
@@ -44,7 +44,8 @@ pub enum EntryKind {
     RoomPulled,
     /// Notice of removal from a room (tim bnType 13).
     RoomKicked,
-    /// A repeated friendship notice (tim bnType 5), sent only to the peer when a friend sends another friend request.
+    /// A repeated friendship notice (tim bnType 5), sent only to the peer when a friend sends another friend
+    /// request.
     FriendRepeated,
     /// A system message to one account; not in history.
     System,
@@ -94,8 +95,8 @@ impl EntryKind {
         Self::CODES.into_iter().map(|(kind, _)| kind)
     }
 
-    /// Returns whether sending it needs permission, or it refers to a message that did. Outsiders can cause the other
-    /// kinds.
+    /// Returns whether sending it needs permission, or it refers to a message that did. Outsiders can cause
+    /// the other kinds.
     #[must_use]
     pub fn is_by_participant(self) -> bool {
         self.has_content() && self.notice_type().is_none()
@@ -166,8 +167,8 @@ impl EntryKind {
         )
     }
 
-    /// Returns whether a room shows it at most to the account that it concerns, or to the leaders in the case of a join
-    /// request; see [`QuietRuns`](super::QuietRuns).
+    /// Returns whether a room shows it at most to the account that it concerns, or to the leaders in the case
+    /// of a join request; see [`QuietRuns`](super::QuietRuns).
     #[must_use]
     pub fn is_quiet_in_room(self) -> bool {
         matches!(
@@ -181,7 +182,8 @@ impl EntryKind {
         )
     }
 
-    /// Returns whether it belongs to a room, where the sender receives and acknowledges an entry like any other member.
+    /// Returns whether it belongs to a room, where the sender receives and acknowledges an entry like any
+    /// other member.
     #[must_use]
     pub fn is_of_room(self) -> bool {
         match self {
@@ -258,7 +260,8 @@ impl Entry {
     /// The key of a gap notice. Stored entries have hashes as their keys.
     pub const GAP_KEY: MessageKey = MessageKey(*b"tim.delivery.gap");
 
-    /// Returns whether it notifies a client that entries are left out from here on. Such a notice is never stored.
+    /// Returns whether it notifies a client that entries are left out from here on. Such a notice is never
+    /// stored.
     #[must_use]
     pub fn is_gap(&self) -> bool {
         self.key == Self::GAP_KEY
@@ -333,8 +336,8 @@ pub struct KnownEntry {
     pub timestamp_ns: i64,
     /// See [`Entry::audience`].
     pub audience: Vec<AccountId>,
-    /// The stored content, which an edit may have replaced. The store leaves out one that is much larger than the retry, and
-    /// a home's response one that equals the retry's.
+    /// The stored content, which an edit may have replaced. The store leaves out one that is much larger than
+    /// the retry, and a home's response one that equals the retry's.
     pub body: Option<Bytes>,
 }
 

@@ -24,8 +24,8 @@ pub enum SentMessages {
 }
 
 impl Entry {
-    /// Returns the entry without a deleted account, or `None` if nothing changes. In a direct conversation (`is_room`
-    /// is false), a notice is addressed to the account that did not cause it.
+    /// Returns the entry without a deleted account, or `None` if nothing changes. In a direct conversation
+    /// (`is_room` is false), a notice is addressed to the account that did not cause it.
     #[must_use]
     pub fn without_account(&self, account: &AccountId, sent: SentMessages, is_room: bool) -> Option<Self> {
         if self.sender == *account {
@@ -71,7 +71,8 @@ impl EntryKind {
         (self.notice_type().is_some() || self == Self::Unannounced) && self != Self::Tombstone
     }
 
-    /// Whether the entry becomes unreadable when its room is cancelled. Notices and revokes are still delivered.
+    /// Whether the entry becomes unreadable when its room is cancelled. Notices and revokes are still
+    /// delivered.
     #[must_use]
     pub fn ends_with_room(self) -> bool {
         matches!(
@@ -112,8 +113,8 @@ impl EntryKind {
 }
 
 impl Room {
-    /// Returns the room without a deleted account. `head` is the room's newest entry. If the account was the founder,
-    /// the room passes to `successor`, or is cancelled if there is none.
+    /// Returns the room without a deleted account. `head` is the room's newest entry. If the account was the
+    /// founder, the room passes to `successor`, or is cancelled if there is none.
     #[must_use]
     pub fn without_account(
         &self,
@@ -147,7 +148,8 @@ impl Room {
 }
 
 impl RoomMember {
-    /// Returns the row of a member who inherits a room, or `None` if nothing changes. A leader's mute ends, because no leader outranks it.
+    /// Returns the row of a member who inherits a room, or `None` if nothing changes. A leader's mute ends,
+    /// because no leader outranks it.
     #[must_use]
     pub fn as_successor(&self) -> Option<Self> {
         let mut row = self.clone();

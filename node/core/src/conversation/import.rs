@@ -1,6 +1,8 @@
-//! Bulk import: the changes that records make to a conversation, and the marks that keep imported history from being delivered.
+//! Bulk import: the changes that records make to a conversation, and the marks that keep imported history
+//! from being delivered.
 //!
-//! An import adds only messages and friend requests. It remembers what it wrote in existing fields of member rows:
+//! An import adds only messages and friend requests. It remembers what it wrote in existing fields of member
+//! rows:
 //!
 //! | Row | Field | Holds |
 //! |---|---|---|
@@ -61,7 +63,8 @@ pub enum Change {
         /// The body of each account's reaction.
         reactions: BTreeMap<AccountId, Bytes>,
     },
-    /// Stands for a refused message. Later ones wait, so that it can still take its place once it is corrected.
+    /// Stands for a refused message. Later ones wait, so that it can still take its place once it is
+    /// corrected.
     Hold { sent_ns: i64 },
     /// Requests the position of a message.
     Locate(MessageKey),
@@ -78,7 +81,8 @@ pub struct Restrictions {
     /// Unix milliseconds; 0 for no mute.
     pub muted_until_ms: i64,
     pub is_mute_locked: bool,
-    /// The first and the last message of each period in which it was no member. `None` is the start of the room.
+    /// The first and the last message of each period in which it was no member. `None` is the start of the
+    /// room.
     pub hidden: Vec<(Option<MessageKey>, MessageKey)>,
 }
 

@@ -39,8 +39,8 @@ pub enum Decision {
         /// Whether there is anything to write. The version was raised if and only if this is set.
         changed: bool,
     },
-    /// The version is not the expected one, so nothing is written. Entries that are already stored are reported, so
-    /// that an unknown outcome can be resolved.
+    /// The version is not the expected one, so nothing is written. Entries that are already stored are
+    /// reported, so that an unknown outcome can be resolved.
     Conflict {
         /// For each submission, the stored entry if there is one.
         known: Vec<Option<KnownEntry>>,
@@ -64,11 +64,12 @@ pub struct Found<'a> {
     pub reports_unchanged: bool,
 }
 
-/// Decides a batch against the locked state of its conversation. `now_ns` is the wall clock in Unix nanoseconds.
+/// Decides a batch against the locked state of its conversation. `now_ns` is the wall clock in Unix
+/// nanoseconds.
 ///
-/// Each submission is first checked for a duplicate (by key, then by client ID and content), then authorised, and only
-/// then numbered. Refusing a retry (`attempt` > 1) raises the version: the earlier attempt may still be in flight, and
-/// must not commit after the refusal has been reported.
+/// Each submission is first checked for a duplicate (by key, then by client ID and content), then authorised,
+/// and only then numbered. Refusing a retry (`attempt` > 1) raises the version: the earlier attempt may still
+/// be in flight, and must not commit after the refusal has been reported.
 #[must_use]
 pub fn decide(
     state: &ConversationState,
@@ -143,7 +144,8 @@ pub fn decide_with(
     }
 }
 
-/// A revocation can share a batch with an edit of its message or, from another data centre, with the message itself.
+/// A revocation can share a batch with an edit of its message or, from another data centre, with the message
+/// itself.
 fn erase_within_batch(verdicts: &mut [Verdict], erased: &[Seq]) {
     for verdict in verdicts {
         if let Verdict::Store { entry, .. } = verdict
@@ -173,7 +175,8 @@ pub fn may_send(relations: Relations, sender: &AccountId, peer: &AccountId) -> R
     }
 }
 
-/// Applies [`may_send`] to a conversation's state, for messages that are relayed without being stored (tim odType 5).
+/// Applies [`may_send`] to a conversation's state, for messages that are relayed without being stored (tim
+/// odType 5).
 ///
 /// # Errors
 /// [`Refusal::NotFriends`].
@@ -185,8 +188,8 @@ pub fn may_send_between(
     may_send(state.relations, sender, peer)
 }
 
-/// Checks a message that is pre-authorised by a shared room or a messaging policy. It needs no friendship, but a block
-/// still applies.
+/// Checks a message that is pre-authorised by a shared room or a messaging policy. It needs no friendship,
+/// but a block still applies.
 ///
 /// # Errors
 /// [`Refusal::Blocked`].
@@ -274,7 +277,8 @@ impl Decider<'_> {
             Err(refusal) => return self.refuse(submission, refusal),
         };
         if self.changes_nothing(submission.operation, &allowed) {
-            // An event must still be written, because it may override a concurrent change in another data centre.
+            // An event must still be written, because it may override a concurrent change in another data
+            // centre.
             if self.replication.is_none() && self.reports_unchanged {
                 return self.refuse(submission, Refusal::Unchanged);
             }
@@ -288,8 +292,8 @@ impl Decider<'_> {
         self.store(submission, allowed, entry)
     }
 
-    /// Returns the message that was sent by REST with a submission's client ID. The echo holds its content, so one by an earlier
-    /// account with the sender's ID does not count.
+    /// Returns the message that was sent by REST with a submission's client ID. The echo holds its content,
+    /// so one by an earlier account with the sender's ID does not count.
     fn find_by_id(&self, submission: &Submission) -> Option<&KnownEntry> {
         self.known.iter().chain(&self.fresh).find(|entry| {
             entry.content_hash == ContentHash::ANY
@@ -499,8 +503,8 @@ fn add_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Res
 }
 
 /// Decides a friend removal (rtype 6). It ends the friendship on both sides and lifts the sender's block;
-/// the peer's block stays. The peer gets no notice if it has blocked the sender, or if `is_silent` is set and the peer
-/// had not added the sender.
+/// the peer's block stays. The peer gets no notice if it has blocked the sender, or if `is_silent` is set and
+/// the peer had not added the sender.
 fn remove_friend(
     relations: Relations,
     (sender, peer): (&AccountId, &AccountId),

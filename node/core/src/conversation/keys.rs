@@ -1,7 +1,7 @@
 //! End-to-end encryption as nodes see it: a key epoch, and key material that they store without reading it.
 //!
-//! A client names the epoch under which it distributed its session key. The epoch changes whenever the set of readers may
-//! have changed, so a message is never stored under a key that a removed member or device holds.
+//! A client names the epoch under which it distributed its session key. The epoch changes whenever the set of
+//! readers may have changed, so a message is never stored under a key that a removed member or device holds.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -36,7 +36,8 @@ pub(super) fn previous_key_epoch(epoch: u64, cause: &[u8]) -> u64 {
     (epoch % MAX_KEY_EPOCH + MAX_KEY_EPOCH - 2 - step(cause)) % MAX_KEY_EPOCH + 1
 }
 
-/// Returns the key epoch that clients see. Each rewind changes that of every conversation at once, because any grant may be lost.
+/// Returns the key epoch that clients see. Each rewind changes that of every conversation at once, because
+/// any grant may be lost.
 #[must_use]
 pub fn shown_key_epoch(stored: u64, rewind_epoch: u64) -> u64 {
     match rewind_epoch {

@@ -1,6 +1,8 @@
-//! One account's private state in a conversation: its read position, its preferences, and what it has cleared or hidden.
+//! One account's private state in a conversation: its read position, its preferences, and what it has cleared
+//! or hidden.
 //!
-//! It changes too often to be in the log. Data centres exchange the whole value and [`MemberState::merge`] it.
+//! It changes too often to be in the log. Data centres exchange the whole value and [`MemberState::merge`]
+//! it.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +26,8 @@ impl Flag {
     }
 }
 
-/// The messages up to a `mid` that had arrived in the data centre where that `mid` was chosen. Late arrivals are
-/// excluded, although they sort before it.
+/// The messages up to a `mid` that had arrived in the data centre where that `mid` was chosen. Late arrivals
+/// are excluded, although they sort before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prefix {
     end: Mid,
@@ -85,7 +87,8 @@ pub struct MemberState {
     pub pinned: Flag,
     /// Whether its notifications are off.
     pub muted: Flag,
-    /// The events up to `read` that had arrived where the account read it. The others stay unread, although they sort before it.
+    /// The events up to `read` that had arrived where the account read it. The others stay unread, although
+    /// they sort before it.
     pub seen: VersionVector,
     /// The messages that the account can no longer read.
     pub cleared: Prefix,
@@ -119,8 +122,8 @@ impl MemberState {
         mid <= self.read && (mid.as_seq().is_some() || self.seen.contains(mid))
     }
 
-    /// Returns the state after a local change. `arrived` are the conversation's events here, and `newest_ns` is its newest
-    /// timestamp.
+    /// Returns the state after a local change. `arrived` are the conversation's events here, and `newest_ns`
+    /// is its newest timestamp.
     #[must_use]
     pub fn changed_by(
         self,
@@ -146,7 +149,8 @@ impl MemberState {
         }
     }
 
-    /// Returns whether two states differ in more than the read position, so that the account's devices should sync.
+    /// Returns whether two states differ in more than the read position, so that the account's devices should
+    /// sync.
     #[must_use]
     pub fn differs_in_view(&self, other: &Self) -> bool {
         let flags = |state: &Self| (state.pinned.is_set, state.muted.is_set);
@@ -157,8 +161,8 @@ impl MemberState {
         (self.cleared, self.hidden, self.hidden_ns)
     }
 
-    /// Encodes the state without the trailing parts that have their default. Version 0.2.0 has only the first part, which stands
-    /// for everything up to `read`.
+    /// Encodes the state without the trailing parts that have their default. Version 0.2.0 has only the first
+    /// part, which stands for everything up to `read`.
     #[must_use]
     pub fn encode(self) -> Vec<u8> {
         let first = (self.read, self.pinned, self.muted);

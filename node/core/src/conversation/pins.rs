@@ -1,7 +1,8 @@
 //! The pinned messages of a conversation.
 //!
-//! They are one value, stored in the [`RoomMember`](super::RoomMember) row of the system account, which direct conversations can
-//! have too. Every event and baseline carries the whole value, and data centres [`Pins::merge`] it.
+//! They are one value, stored in the [`RoomMember`](super::RoomMember) row of the system account, which
+//! direct conversations can have too. Every event and baseline carries the whole value, and data centres
+//! [`Pins::merge`] it.
 
 use std::collections::BTreeMap;
 

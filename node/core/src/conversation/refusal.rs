@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Why an operation is not allowed. Nothing is stored, except for [`Refusal::AlreadyFriends`], which repeats the notice
-/// to the peer.
+/// Why an operation is not allowed. Nothing is stored, except for [`Refusal::AlreadyFriends`], which repeats
+/// the notice to the peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// Sender and receiver are not mutual friends.
@@ -24,7 +24,8 @@ pub enum Refusal {
     /// The target message does not exist or has been erased.
     #[error("there is no such message")]
     NoSuchMessage,
-    /// Only its sender may edit a message, only its sender or a room manager may revoke it, and only its receiver may burn it.
+    /// Only its sender may edit a message, only its sender or a room manager may revoke it, and only its
+    /// receiver may burn it.
     #[error("the account is not allowed to erase or edit this message")]
     NotTheirs,
     /// The account is not a member of the room.
@@ -51,8 +52,8 @@ pub enum Refusal {
     /// The room has reached its member limit.
     #[error("the room is full")]
     RoomFull,
-    /// A private room has banned the account. It is separate from [`Refusal::Blocked`] because clients get a different
-    /// number of responses.
+    /// A private room has banned the account. It is separate from [`Refusal::Blocked`] because clients get a
+    /// different number of responses.
     #[error("the private room has banned the account")]
     BannedFromPrivate,
     /// The account sent an identical join request within the last minute, and it is still pending.
@@ -73,7 +74,8 @@ pub enum Refusal {
     /// The room accepts no messages and no new members until it is reopened.
     #[error("the room is closed")]
     RoomClosed,
-    /// The message has [`MAX_EDITS`](super::MAX_EDITS) edits, or reactions from [`MAX_REACTIONS`](super::MAX_REACTIONS) accounts.
+    /// The message has [`MAX_EDITS`](super::MAX_EDITS) edits, or reactions from
+    /// [`MAX_REACTIONS`](super::MAX_REACTIONS) accounts.
     #[error("the message has reached its limit of edits or reactions")]
     TooManyAnnotations,
     /// An encrypted conversation accepts no content without a key epoch.
@@ -91,19 +93,22 @@ pub enum Refusal {
     /// The room is open, has other members or has messages.
     #[error("only a new private room can be encrypted")]
     NotEncryptable,
-    /// Only a room's founder encrypts it, and then alone admits members and signs their list. It cannot be handed over.
+    /// Only a room's founder encrypts it, and then alone admits members and signs their list. It cannot be
+    /// handed over.
     #[error("an encrypted room is controlled by its founder")]
     FounderOnly,
     /// Key material is missing, too large, or addressed to an account outside the conversation.
     #[error("invalid grants or member list")]
     InvalidKeys,
-    /// A conversation between addresses takes only the operations that cross clusters, and only from addresses.
+    /// A conversation between addresses takes only the operations that cross clusters, and only from
+    /// addresses.
     #[error("the operation is not supported between addresses")]
     NotFederated,
     /// A cluster hosts no participant, or the origin does not host the sender.
     #[error("the cluster does not host a participant of the conversation")]
     NotHost,
-    /// An event from another cluster is too far ahead of the clock, or the log has too many heads or unsolicited events.
+    /// An event from another cluster is too far ahead of the clock, or the log has too many heads or
+    /// unsolicited events.
     #[error("the event cannot be stored yet")]
     Deferred,
     /// An address has too many unanswered friend requests.
@@ -115,7 +120,8 @@ pub enum Refusal {
     /// The request is allowed, but its result already holds. Clients see a success.
     #[error("the request changes nothing")]
     Unchanged,
-    /// The database has no space left. Unlike the other refusals it is transient: the operation may succeed later.
+    /// The database has no space left. Unlike the other refusals it is transient: the operation may succeed
+    /// later.
     #[error("the database's disk is full")]
     DiskFull,
     /// The account has no open invitation, or the link's creator no longer leads the room.

@@ -1,18 +1,21 @@
 //! A conversation that several data centres hold: events, registers and cursor positions.
 //!
-//! Each data centre numbers entries by its own dense [`Seq`]. Between data centres an entry travels as an *event*: a
-//! [`Submission`](super::Submission) with an [`EventHeader`]. The header names the events that it depends on and the
-//! *registers* that it writes. A register holds the write with the highest [`EventRef`], so data centres that hold the same
-//! events have the same friendships and members, in whatever order the events arrived.
+//! Each data centre numbers entries by its own dense [`Seq`]. Between data centres an entry travels as an
+//! *event*: a [`Submission`](super::Submission) with an [`EventHeader`]. The header names the events that it
+//! depends on and the *registers* that it writes. A register holds the write with the highest [`EventRef`],
+//! so data centres that hold the same events have the same friendships and members, in whatever order the
+//! events arrived.
 //!
 //! # For the store
 //!
-//! With replication active, a transaction does the following in addition to the steps in [`crate::conversation`]:
+//! With replication active, a transaction does the following in addition to the steps
+//! in [`crate::conversation`]:
 //!
 //! 1. Load the conversation's [`Replica`] into the state, and the events that have one of the
 //!    [`Submission::event_lookups`](super::Submission::event_lookups) as [`KnownEvent`]s.
 //! 2. Load the targets: by [`Mid::as_seq`](crate::id::Mid::as_seq), or else at [`KnownEvent::content`].
-//! 3. Write each entry from its verdict, not from its submission, and then the replica and the [`EventRecord`]s.
+//! 3. Write each entry from its verdict, not from its submission, and then the replica and the
+//!    [`EventRecord`]s.
 
 mod baseline;
 mod clock;
@@ -45,7 +48,8 @@ pub use registers::{
 pub use version_vector::VersionVector;
 pub(super) use writes::RoomRequest;
 
-/// The replication state of one conversation. It is stored with postcard, so fields are only added at the end.
+/// The replication state of one conversation. It is stored with postcard, so fields are only added at the
+/// end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replica {
     /// The entries up to here are older than replication. They have the same `seq` in every data centre.
@@ -56,9 +60,11 @@ pub struct Replica {
     pub floor: Floor,
     /// The registers, except those of room members, which are in their rows.
     pub registers: Registers,
-    /// The two accounts of a direct conversation, once an event has changed their friendship. A baseline names them.
+    /// The two accounts of a direct conversation, once an event has changed their friendship. A baseline
+    /// names them.
     pub parties: Option<(AccountId, AccountId)>,
-    /// Whether the conversation is between addresses, and so has only signed events. Older rows lack it, so the store appends it.
+    /// Whether the conversation is between addresses, and so has only signed events. Older rows lack it, so
+    /// the store appends it.
     #[serde(skip)]
     pub is_signed: bool,
     /// Older rows lack it, so the store appends it.
@@ -69,8 +75,8 @@ pub struct Replica {
     pub arrived: VersionVector,
 }
 
-/// The events that other clusters have added to a direct conversation of non-friends since its local user last acted in
-/// it.
+/// The events that other clusters have added to a direct conversation of non-friends since its local user
+/// last acted in it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unsolicited {
     /// The number of events.

@@ -1,7 +1,8 @@
 //! Rooms: the room's row, and one row per account that has a relation to it.
 //!
-//! A room is a conversation. Membership is checked under its lock, so a change takes effect at once. An account sees
-//! the entries in its [`Windows`]: those stored while it was a member, and notices addressed to it.
+//! A room is a conversation. Membership is checked under its lock, so a change takes effect at once. An
+//! account sees the entries in its [`Windows`]: those stored while it was a member, and notices addressed to
+//! it.
 
 mod judge;
 mod mandates;
@@ -37,10 +38,11 @@ pub const MAX_PROFILE_BYTES: usize = 64 << 10;
 pub enum RoomOperation {
     /// Sends a message to all members (tim msType 3, odType 1).
     Message,
-    /// The sender revokes the message with this `mid` (odType 2): its own, or as a manager one of a lower rank.
+    /// The sender revokes the message with this `mid` (odType 2): its own, or as a manager one of a lower
+    /// rank.
     Revoke(Mid),
-    /// Creates a room (tim rtype 8); the body is a [`RoomCreation`]. From the system, it creates an empty mirror or
-    /// turns an existing room into a mirror.
+    /// Creates a room (tim rtype 8); the body is a [`RoomCreation`]. From the system, it creates an empty
+    /// mirror or turns an existing room into a mirror.
     Create,
     /// Joins an open room, or requests to join a private one (rtype 9).
     Join,
@@ -64,7 +66,8 @@ pub enum RoomOperation {
     Admit,
     /// The system removes a member from a mirror. Clients cannot request it.
     Dismiss,
-    /// The system replicates the room's leaders and whether it has ended, after an account deletion changed them.
+    /// The system replicates the room's leaders and whether it has ended, after an account deletion changed
+    /// them.
     Restate,
     /// The sender replaces the content of its message with this `mid`.
     Edit(Mid),
@@ -84,7 +87,8 @@ pub enum RoomOperation {
     Rekey,
     /// See [`Operation::Grants`]. Needs permission to send.
     Grants,
-    /// The founder of an encrypted room stores its signed list; the body is a [`MemberList`](super::MemberList).
+    /// The founder of an encrypted room stores its signed list; the body is a
+    /// [`MemberList`](super::MemberList).
     MemberList,
     /// A [`Self::Pull`] that needs the account's consent. This and the following operations need
     /// [`Feature::Invitations`](crate::feature::Feature::Invitations).
@@ -97,7 +101,8 @@ pub enum RoomOperation {
     JoinByLink,
     /// A manager or the system pins or unpins a message; the body is a [`PinChange`](super::PinChange).
     Pin,
-    /// Removes the sender's reaction to the message with this `mid`. The peer is the manager who asks for it, or the system.
+    /// Removes the sender's reaction to the message with this `mid`. The peer is the manager who asks for it,
+    /// or the system.
     Unreact(Mid),
 }
 
@@ -138,8 +143,8 @@ pub struct Room {
     pub id: RoomId,
     /// Whether joining needs a leader's approval.
     pub private: bool,
-    /// The account with the highest rank. It is the system account in a mirror, and in a room that was cancelled
-    /// because its founder was deleted.
+    /// The account with the highest rank. It is the system account in a mirror, and in a room that was
+    /// cancelled because its founder was deleted.
     pub founder: AccountId,
     /// The other accounts that may admit, reject, remove and ban members; sorted.
     pub managers: Vec<AccountId>,
@@ -180,8 +185,8 @@ impl Room {
         size_of::<Self>() + postcard::experimental::serialized_size(self).unwrap_or(MAX_PROFILE_BYTES)
     }
 
-    /// Returns whether the room mirrors an external member list. Only the system changes a mirror's members, and it has
-    /// no leaders.
+    /// Returns whether the room mirrors an external member list. Only the system changes a mirror's members,
+    /// and it has no leaders.
     #[must_use]
     pub fn is_mirror(&self) -> bool {
         self.founder == AccountId::system() && !self.cancelled
@@ -205,8 +210,8 @@ impl Room {
         }
     }
 
-    /// Returns the runs of entries that an account can skip, except at the edges of its windows. Leaders receive join
-    /// requests, so they skip nothing.
+    /// Returns the runs of entries that an account can skip, except at the edges of its windows. Leaders
+    /// receive join requests, so they skip nothing.
     #[must_use]
     pub fn quiet_for(&self, account: &AccountId) -> QuietRuns {
         match self.rank(account) {
@@ -276,7 +281,8 @@ impl Standing {
         self.account == Relation::Blocked
     }
 
-    /// Encodes the room's side in the high nibble and the account's in the low one: 1 for added, 2 for blocked.
+    /// Encodes the room's side in the high nibble and the account's in the low one: 1 for added, 2 for
+    /// blocked.
     #[must_use]
     pub fn to_byte(self) -> u8 {
         self.room.to_nibble() << 4 | self.account.to_nibble()
@@ -292,8 +298,8 @@ impl Standing {
     }
 }
 
-/// A pending join request. It is stored after the rest of the member's row. Add fields only at the end, where older
-/// versions ignore them.
+/// A pending join request. It is stored after the rest of the member's row. Add fields only at the end, where
+/// older versions ignore them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
     /// The hash of the request's content.
@@ -322,7 +328,8 @@ pub struct RoomMember {
     pub invited_at: Seq,
     /// The conversation's pinned messages. Only the row of [`AccountId::system`] has any.
     pub pins: Pins,
-    /// The end of the last mute that an import has set, in Unix milliseconds; 0 for none. A repeated import does not renew it.
+    /// The end of the last mute that an import has set, in Unix milliseconds; 0 for none. A repeated import
+    /// does not renew it.
     pub imported_mute_ms: i64,
 }
 

@@ -1,8 +1,9 @@
 //! Notices that one device class has acknowledged, so that the account's other classes can skip them.
 //!
-//! Every class receives every message, whatever the others have read. Notices are different: most need no action, and a
-//! client that connects once a week would show a series of them, some outdated. Clients load their friends and rooms at
-//! login anyway. Pending requests are still delivered to every class, because clients cannot query them.
+//! Every class receives every message, whatever the others have read. Notices are different: most need no
+//! action, and a client that connects once a week would show a series of them, some outdated. Clients load
+//! their friends and rooms at login anyway. Pending requests are still delivered to every class, because
+//! clients cannot query them.
 
 use crate::conversation::{Entry, EntryKind, MemberCursor, Relations, Side};
 use crate::id::{AccountId, DeviceClass, Seq};

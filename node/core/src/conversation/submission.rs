@@ -15,8 +15,8 @@ pub enum Operation {
     Message,
     /// An application-defined message (tim odType 31 and above). Needs friendship, and is not in history.
     Application,
-    /// Sends or accepts a friend request (tim rtype 4). Before it is submitted, the conversation must be durable in the
-    /// lists of **both** accounts, because the lists must be supersets of their conversations.
+    /// Sends or accepts a friend request (tim rtype 4). Before it is submitted, the conversation must be
+    /// durable in the lists of **both** accounts, because the lists must be supersets of their conversations.
     AddFriend,
     /// Ends a friendship, a friend request or the sender's own block (tim rtype 6).
     RemoveFriend,
@@ -29,8 +29,8 @@ pub enum Operation {
     Burn(Mid),
     /// An operation on a room.
     Room(RoomOperation),
-    /// A system message (tim msType 1) in the peer's system conversation. The sender is [`AccountId::system`]. Only the
-    /// admin APIs submit it.
+    /// A system message (tim msType 1) in the peer's system conversation. The sender is
+    /// [`AccountId::system`]. Only the admin APIs submit it.
     System,
     /// The sender replaces the content of its message with this `mid`. Needs friendship.
     Edit(Mid),
@@ -94,22 +94,24 @@ pub struct Submission {
     pub key: MessageKey,
     pub conversation: ConversationId,
     pub sender: AccountId,
-    /// The other account of a direct conversation. In a room, the account that the operation concerns, or else the
-    /// sender.
+    /// The other account of a direct conversation. In a room, the account that the operation concerns, or
+    /// else the sender.
     pub peer: AccountId,
     /// The sending device's class.
     pub sender_class: DeviceClass,
     pub operation: Operation,
-    /// The ID that the client chose, unless it is 0. Together with `content_hash`, it identifies a client's retry.
+    /// The ID that the client chose, unless it is 0. Together with `content_hash`, it identifies a client's
+    /// retry.
     pub client_id: Option<i64>,
     /// A hash of all fields that define the client's message.
     pub content_hash: ContentHash,
-    /// The number of times this submission has been sent to a home, starting at 1. Refusing a later attempt raises the
-    /// version, so that an earlier attempt cannot commit afterwards.
+    /// The number of times this submission has been sent to a home, starting at 1. Refusing a later attempt
+    /// raises the version, so that an earlier attempt cannot commit afterwards.
     pub attempt: u32,
-    /// Whether the session's node has pre-authorised it: by a shared room, by a messaging policy, or because the
-    /// message to be burnt was sent within a room. This replaces friendship but does not override a block. An account's
-    /// conversation with itself always needs it. On a block or its removal, it means that the peer is not notified.
+    /// Whether the session's node has pre-authorised it: by a shared room, by a messaging policy, or because
+    /// the message to be burnt was sent within a room. This replaces friendship but does not override a
+    /// block. An account's conversation with itself always needs it. On a block or its removal, it means that
+    /// the peer is not notified.
     pub vouched: bool,
     /// The content to store. It is opaque to this crate, unless it creates or changes a room.
     pub body: Bytes,
@@ -117,8 +119,8 @@ pub struct Submission {
     pub replicated: Option<Arc<Replicated>>,
     /// The key epoch that the client encrypted for. A plain conversation ignores it.
     pub key_epoch: Option<u64>,
-    /// Set in a conversation between addresses: an encoded `tim_federation::Federated`, which the commit needs to sign or admit
-    /// the event.
+    /// Set in a conversation between addresses: an encoded `tim_federation::Federated`, which the commit
+    /// needs to sign or admit the event.
     pub federated: Option<Bytes>,
 }
 

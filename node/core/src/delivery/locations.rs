@@ -1,4 +1,5 @@
-//! The sessions that recent lookups found. They are hints: a lookup still follows every commit, so nothing invalidates them.
+//! The sessions that recent lookups found. They are hints: a lookup still follows every commit, so nothing
+//! invalidates them.
 
 use std::collections::HashMap;
 
@@ -14,7 +15,8 @@ const AGE_MAX_MS: u64 = 30_000;
 /// When a home delivers to cached sessions first, and looks the account up later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LocationConfig {
-    /// The cache is used while other nodes find at least this many distinct accounts per second for this node.
+    /// The cache is used while other nodes find at least this many distinct accounts per second for this
+    /// node.
     pub busy_accounts: usize,
     /// Most cached accounts.
     pub max_accounts: usize,

@@ -33,8 +33,8 @@ struct Item {
 }
 
 impl Item {
-    /// Returns `false` for a room's members. One large room would evict all other accounts, and its lookups are large
-    /// batches anyway.
+    /// Returns `false` for a room's members. One large room would evict all other accounts, and its lookups
+    /// are large batches anyway.
     fn is_cacheable(&self) -> bool {
         self.committed.members.is_empty()
     }
@@ -169,7 +169,8 @@ impl Delivery {
         self.ask_owners(now, questions, effects);
     }
 
-    /// Adds a copy of a room's entries for every node. Returns `false` if the recipients must be looked up instead.
+    /// Adds a copy of a room's entries for every node. Returns `false` if the recipients must be looked up
+    /// instead.
     fn send_to_nodes(&self, committed: &Committed, sends: &mut BTreeMap<NodeName, Vec<Push>>) -> bool {
         let members = &committed.members;
         let entries = &committed.entries;
@@ -200,7 +201,8 @@ impl Delivery {
         true
     }
 
-    /// Serves the account's cached sessions and defers its lookup. Returns the item if it must be looked up now.
+    /// Serves the account's cached sessions and defers its lookup. Returns the item if it must be looked up
+    /// now.
     fn send_from_cache(
         &mut self,
         now: Moment,
@@ -225,8 +227,8 @@ impl Delivery {
         None
     }
 
-    /// Replaces erased entries in pending deliveries with tombstones, so that a recipient that is found later does not
-    /// get them.
+    /// Replaces erased entries in pending deliveries with tombstones, so that a recipient that is found later
+    /// does not get them.
     fn erase(&mut self, by: &Committed) {
         let asked = self.asked.values_mut().flat_map(|asked| &mut asked.items);
         let waiting = self.waiting.iter_mut().map(|(_, item)| item);
@@ -383,7 +385,8 @@ impl Delivery {
             }
             item.served.push(entry.session);
             let class = self.config.cursor_sets.of(entry.class);
-            // A session that only a deferred lookup finds may have replaced one that has moved the cursor since.
+            // A session that only a deferred lookup finds may have replaced one that has moved the cursor
+            // since.
             let cursor = (!committed.cursors.is_empty() && !item.is_deferred)
                 .then(|| starting_cursor(&committed.cursors, &item.account, class));
             sends.entry(entry.node.clone()).or_default().push(Push {

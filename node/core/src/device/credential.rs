@@ -1,7 +1,7 @@
 //! The credentials of named devices.
 //!
-//! Each class has a register of its own beside the device's. A login rewrites only the device's register, so it cannot undo a
-//! concurrent revocation in another data centre.
+//! Each class has a register of its own beside the device's. A login rewrites only the device's register, so
+//! it cannot undo a concurrent revocation in another data centre.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,8 @@ struct Register {
     credential: Option<Credential>,
 }
 
-/// An account's credentials. They are stored and replicated beside its [`DeviceList`], whose encoding is fixed.
+/// An account's credentials. They are stored and replicated beside its [`DeviceList`], whose encoding is
+/// fixed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credentials(BTreeMap<DeviceClass, Register>);
 
@@ -144,7 +145,8 @@ impl DeviceList {
             .map(|(class, device)| (class, device.identity.clone()))
             .collect();
         let is_registered = !found.is_empty();
-        // After a merge a device may have two classes. Rewriting it also changes the account's digest for the sweep.
+        // After a merge a device may have two classes. Rewriting it also changes the account's digest for the
+        // sweep.
         for (class, identity) in found {
             let register = Register {
                 changed_ms: self.write(class, identity, false, credential.issued_ms),
@@ -169,8 +171,8 @@ impl DeviceList {
         (register.credential.as_ref()).filter(|credential| credential.device == device.identity.id)
     }
 
-    /// Returns a value that changes whenever a class's device is removed, after which its cursors may skip entries. Logins keep
-    /// the value, but a new credential changes it too.
+    /// Returns a value that changes whenever a class's device is removed, after which its cursors may skip
+    /// entries. Logins keep the value, but a new credential changes it too.
     #[must_use]
     pub fn cursor_stamp(&self, class: DeviceClass) -> i64 {
         let register = self.credentials.0.get(&class);

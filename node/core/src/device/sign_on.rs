@@ -1,6 +1,7 @@
 //! An account's identities at OpenID Connect providers, and the sign-ons of its devices.
 //!
-//! They are stored and replicated with the device list. All types are stored with postcard, so their fields are fixed.
+//! They are stored and replicated with the device list. All types are stored with postcard, so their fields
+//! are fixed.
 
 mod binding;
 mod evidence;

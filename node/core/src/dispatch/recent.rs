@@ -10,7 +10,8 @@ use crate::slots::Slots;
 
 const GRACE_MIN_TICKS: u64 = 1_000 / TICK_MS;
 const GRACE_MAX_TICKS: u64 = 8_000 / TICK_MS;
-/// The most that one push raises the lag. A single late one, as of a resent message, does not show an overload.
+/// The most that one push raises the lag. A single late one, as of a resent message, does not show an
+/// overload.
 const LAG_STEP_TICKS: u64 = 600 / TICK_MS;
 /// A record lasts one to two of these periods.
 const GENERATION_TICKS: u64 = 15_000 / TICK_MS;

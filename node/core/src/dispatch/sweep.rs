@@ -9,7 +9,8 @@ use crate::slots::Slots;
 
 /// 2,000 sessions per second.
 pub(super) const SESSIONS_PER_TICK: usize = 2 * TICK_MS as usize;
-/// The pause after a sweep, as a multiple of its duration. An import invalidates slots for hours, and each search reads a list.
+/// The pause after a sweep, as a multiple of its duration. An import invalidates slots for hours, and each
+/// search reads a list.
 pub(super) const PAUSE_FACTOR: u64 = 50;
 
 #[derive(Debug, Default)]

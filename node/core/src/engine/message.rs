@@ -9,7 +9,8 @@ use crate::placement;
 use crate::presence::{Lookup, Registration, Replication, Snapshot};
 use crate::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 
-/// A message between engines. A `u64` after a lane is its attempt; a leading `u64` pairs a request with its response.
+/// A message between engines. A `u64` after a lane is its attempt; a leading `u64` pairs a request with its
+/// response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerMessage {
     /// A lane asks a home to open its conversation.
@@ -24,8 +25,8 @@ pub enum PeerMessage {
     Answer(LaneId, u64, u32, Answer),
     /// Entries for the receiver's sessions.
     Deliver(Vec<Push>),
-    /// Requests the sessions of accounts whose primary is the receiver in this view. Any shard can respond, and the
-    /// request number selects it.
+    /// Requests the sessions of accounts whose primary is the receiver in this view. Any shard can respond,
+    /// and the request number selects it.
     Lookup(u64, ViewHash, Vec<AccountId>),
     /// One result per account.
     LookupAnswer(u64, Vec<Lookup>),
@@ -55,7 +56,8 @@ pub enum PeerMessage {
 }
 
 impl PeerMessage {
-    /// The lane that this message belongs to. Such messages need an ordered stream; others may be lost or reordered.
+    /// The lane that this message belongs to. Such messages need an ordered stream; others may be lost or
+    /// reordered.
     #[must_use]
     pub fn lane(&self) -> Option<&LaneId> {
         match self {

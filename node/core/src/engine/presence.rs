@@ -1,4 +1,5 @@
-//! The presence side of a shard. All shards serve lookups; only shard 0 has a registrar and writes to the registry.
+//! The presence side of a shard. All shards serve lookups; only shard 0 has a registrar and writes to the
+//! registry.
 
 use std::sync::{PoisonError, RwLockReadGuard};
 
@@ -19,7 +20,8 @@ impl Shard {
         self.registrar.is_some()
     }
 
-    /// Handles an event of the external presence store on shard 0. Returns the response if it completes a request.
+    /// Handles an event of the external presence store on shard 0. Returns the response if it completes a
+    /// request.
     pub fn store_event(
         &mut self,
         now: Moment,

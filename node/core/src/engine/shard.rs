@@ -15,7 +15,8 @@ use crate::submit::{self, Submitter};
 use crate::time::{Moment, earliest};
 use crate::view::View;
 
-/// With only one transaction per database server, a lock wait would stall all of a shard's conversations there.
+/// With only one transaction per database server, a lock wait would stall all of a shard's conversations
+/// there.
 const IN_FLIGHT_PER_SERVER_MIN: usize = 2;
 
 /// The state that the shards of a node share.
@@ -65,8 +66,8 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// Creates all `count` shards of a node and divides the limits of homes among them. `seed` must be random: tenures
-    /// count up from it.
+    /// Creates all `count` shards of a node and divides the limits of homes among them. `seed` must be
+    /// random: tenures count up from it.
     #[must_use]
     pub fn all(
         count: usize,
@@ -233,7 +234,8 @@ impl Shard {
         }
     }
 
-    /// Makes a machine's request number unique on the node, such that [`Input::shard`] routes the response back here.
+    /// Makes a machine's request number unique on the node, such that [`Input::shard`] routes the response
+    /// back here.
     fn node_wide(&self, request: u64) -> u64 {
         request * self.count + self.index
     }

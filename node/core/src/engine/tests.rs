@@ -93,7 +93,8 @@ impl Rig {
         self.post(at, Input::SessionOpened(Registration { account, entry }));
     }
 
-    /// A session of node 0 sends to many accounts that are logged in on both nodes. Session `n` is on node `n % 2`.
+    /// A session of node 0 sends to many accounts that are logged in on both nodes. Session `n` is on node
+    /// `n % 2`.
     fn chat(&mut self) {
         for number in 100..100 + CONVERSATIONS {
             let sender = account("a");

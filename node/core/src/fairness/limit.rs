@@ -13,17 +13,18 @@ const PERIOD_MAX_US: u64 = SECOND_US;
 const SAMPLES_MIN: u64 = 8;
 /// Smaller latencies are not told apart.
 const SAMPLE_MIN_US: u64 = 100;
-/// A lower baseline counts as this. A message then spends most of its time outside the commit, so the same factor on
-/// the commit alone would throttle a flood that others hardly notice.
+/// A lower baseline counts as this. A message then spends most of its time outside the commit, so the same
+/// factor on the commit alone would throttle a flood that others hardly notice.
 const BASELINE_MIN_US: u64 = 2_500;
 
-/// A grant expires after this many times the allowed latency, within the bounds. Its requests then wait for something other
-/// than capacity, such as a failed database.
+/// A grant expires after this many times the allowed latency, within the bounds. Its requests then wait for
+/// something other than capacity, such as a failed database.
 const LEASE_FACTOR: u64 = 4;
 const LEASE_MIN_US: u64 = 20_000;
 pub(super) const LEASE_MAX_US: u64 = 250_000;
 
-/// Under lasting load, a *probe* measures the baseline: a period with a window of 1, which ends after this many commits.
+/// Under lasting load, a *probe* measures the baseline: a period with a window of 1, which ends after this
+/// many commits.
 const PROBE_SAMPLES: u64 = 4;
 const PROBE_MAX_US: u64 = 250_000;
 /// Probes are this many times their duration apart, within the bounds.
@@ -106,7 +107,8 @@ impl Limit {
         elapsed_us >= PERIOD_MAX_US || (elapsed_us >= PERIOD_MIN_US && self.period.samples >= SAMPLES_MIN)
     }
 
-    /// Ends a period. If commits are slow for another reason than a flood, the window falls to its minimum, which raises the baseline.
+    /// Ends a period. If commits are slow for another reason than a flood, the window falls to its minimum,
+    /// which raises the baseline.
     pub(super) fn adjust(&mut self, now_us: u64, is_alone: bool) {
         let period = std::mem::take(&mut self.period);
         self.period.began_us = now_us;

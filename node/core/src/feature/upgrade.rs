@@ -1,8 +1,8 @@
 //! Decides when the feature level rises. Runs on the control group's leader.
 //!
-//! The level rises in two steps. First every database *requires* the new level, so that no older node can open it. An older node
-//! that opened one just before is already gossiping, so it shows up within [`SETTLE_MS`] and the requirement is withdrawn.
-//! Otherwise the level becomes *active*, which is final.
+//! The level rises in two steps. First every database *requires* the new level, so that no older node can
+//! open it. An older node that opened one just before is already gossiping, so it shows up within
+//! [`SETTLE_MS`] and the requirement is withdrawn. Otherwise the level becomes *active*, which is final.
 
 use super::FeatureLevel;
 use crate::time::Moment;
@@ -64,8 +64,8 @@ pub struct Upgrade {
 impl Upgrade {
     /// Returns what every database should record now.
     ///
-    /// `nodes` has an item for each gossip member and each member of the control group, `None` if it did not respond.
-    /// `databases` has an item for each database, `None` if it has not been opened.
+    /// `nodes` has an item for each gossip member and each member of the control group, `None` if it did not
+    /// respond. `databases` has an item for each database, `None` if it has not been opened.
     pub fn decide(
         &mut self,
         now: Moment,

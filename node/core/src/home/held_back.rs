@@ -1,7 +1,7 @@
 //! Joins, leaves and join requests that have not been pushed to most of a room's members.
 //!
-//! They are pushed with the next entry for all members, so that its sequence has no gap. Pushing each at once would
-//! cost n deliveries per join in a room of n members, and n² to fill the room.
+//! They are pushed with the next entry for all members, so that its sequence has no gap. Pushing each at once
+//! would cost n deliveries per join in a room of n members, and n² to fill the room.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ pub(super) type Held = (Arc<Entry>, SessionId);
 pub(super) struct HeldBack(VecDeque<Held>);
 
 impl HeldBack {
-    /// Holds an entry, unless it is an old one that is being redelivered. A join request's body is dropped: it is only
-    /// for the leaders, who already have it.
+    /// Holds an entry, unless it is an old one that is being redelivered. A join request's body is dropped:
+    /// it is only for the leaders, who already have it.
     pub(super) fn keep(&mut self, mut held: Held) {
         if held.0.kind == EntryKind::RoomApplied {
             held.0 = Arc::new(Entry {
@@ -48,8 +48,8 @@ impl HeldBack {
         self.0.iter().filter(move |_| fits).cloned()
     }
 
-    /// Returns the recipients of the join requests among the entries directly before `seq`. They get no held entries,
-    /// so that one that missed the request sees the gap and reads it from the database.
+    /// Returns the recipients of the join requests among the entries directly before `seq`. They get no held
+    /// entries, so that one that missed the request sees the gap and reads it from the database.
     pub(super) fn applied_to(&self, seq: Seq) -> impl Iterator<Item = AccountId> + '_ {
         let applications = self
             .before(seq)

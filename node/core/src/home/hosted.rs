@@ -92,8 +92,8 @@ impl Hosted {
         }
     }
 
-    /// Starts a lane's new attempt. Drops the queued submissions of older attempts, which the lane resends, and returns
-    /// their number.
+    /// Starts a lane's new attempt. Drops the queued submissions of older attempts, which the lane resends,
+    /// and returns their number.
     pub(super) fn begin_attempt(&mut self, lane: LaneId, attempt: u64) -> usize {
         self.lanes.insert(
             lane.session,

@@ -224,8 +224,8 @@ impl Home {
         }
     }
 
-    /// Ends a tenure and responds to its queued submissions, in order. Those in a transaction get their responses when
-    /// it ends.
+    /// Ends a tenure and responds to its queued submissions, in order. Those in a transaction get their
+    /// responses when it ends.
     fn end_tenure(&mut self, conversation: ConversationId, effects: &mut Vec<Effect>) {
         self.end_tenure_because(conversation, OpenRefusal::NotHome, effects);
     }

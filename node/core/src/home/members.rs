@@ -1,5 +1,5 @@
-//! The home's cache of a room's members, so that a message need not read all member rows. It is loaded when the tenure
-//! begins and updated with every commit. No other node can change the members during the tenure.
+//! The home's cache of a room's members, so that a message need not read all member rows. It is loaded when
+//! the tenure begins and updated with every commit. No other node can change the members during the tenure.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -11,7 +11,8 @@ use crate::delivery::Removals;
 use crate::home::held_back::HeldBack;
 use crate::id::{AccountId, Seq};
 
-/// The number of joins and leaves that are kept, to reconstruct the members at an entry that a retry finds later.
+/// The number of joins and leaves that are kept, to reconstruct the members at an entry that a retry finds
+/// later.
 const MAX_MOVES: usize = 256;
 
 #[derive(Debug, Clone, Default)]

@@ -1,15 +1,18 @@
 //! Spaces the transactions of a busy database, because a small one costs nearly as much as a large one.
 //!
-//! Load is counted in distinct conversations: a few clients that each await their acknowledgement would only be slowed down.
+//! Load is counted in distinct conversations: a few clients that each await their acknowledgement would only
+//! be slowed down.
 
 use crate::map::HomePlacement;
 use crate::time::Moment;
 
 const WINDOW_MS: u64 = 100;
-/// Every commit causes an acknowledgement and a delivery at each node, so the interval grows with the cluster.
+/// Every commit causes an acknowledgement and a delivery at each node, so the interval grows with the
+/// cluster.
 const INTERVAL_PER_NODE_MS: u64 = 2;
 
-/// A SQLite file counts as busy at this many times the load. Its commits cost no server any time, so waiting saves less.
+/// A SQLite file counts as busy at this many times the load. Its commits cost no server any time, so waiting
+/// saves less.
 const FILE_LOAD_FACTOR: usize = 5;
 
 /// When and how long a home waits between transactions.
@@ -59,7 +62,8 @@ impl Pacing {
         self.last_commit_ms = took_ms;
     }
 
-    /// Returns the least time between the starts of two transactions. Slow commits are a sign of overload, and lengthen it.
+    /// Returns the least time between the starts of two transactions. Slow commits are a sign of overload,
+    /// and lengthen it.
     pub(super) fn interval_ms(
         &self,
         now: Moment,

@@ -396,8 +396,8 @@ impl RoomRig {
         }
     }
 
-    /// Submits one message per verdict and commits them with these verdicts. Returns the delivered `seq`s with their
-    /// recipients.
+    /// Submits one message per verdict and commits them with these verdicts. Returns the delivered `seq`s
+    /// with their recipients.
     fn verdicts(&mut self, verdicts: Vec<Verdict>) -> Vec<(Vec<u64>, Vec<String>)> {
         let mut effects = Vec::new();
         for number in 0..verdicts.len() {

@@ -1,7 +1,8 @@
 //! Divides each database's homes among few nodes, so that one node more or fewer leaves the others in place.
 //!
-//! A node's ordinal selects its own database, whatever other nodes exist. Nodes with room take the homes that a database's own
-//! nodes cannot carry. All arithmetic is in integers, because every node must get the same result.
+//! A node's ordinal selects its own database, whatever other nodes exist. Nodes with room take the homes that
+//! a database's own nodes cannot carry. All arithmetic is in integers, because every node must get the same
+//! result.
 
 use std::cmp::Reverse;
 
@@ -48,7 +49,8 @@ pub(super) fn assign(databases: &[(&DatabaseName, u64)], nodes: &[NodeInfo]) -> 
     weights
 }
 
-/// Deals the ordinals to the databases by the Sainte-Laguë method, under which every prefix is proportional to the slots.
+/// Deals the ordinals to the databases by the Sainte-Laguë method, under which every prefix is proportional
+/// to the slots.
 fn own_databases(slots: &[u64], nodes: &[NodeInfo]) -> Vec<usize> {
     let ordinals: Vec<usize> = nodes.iter().map(|node| ordinal(&node.name)).collect();
     let mut divisors = vec![1; slots.len()];

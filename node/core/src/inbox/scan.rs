@@ -2,9 +2,10 @@
 //!
 //! No counter is stored, because that would take a write per member for every message.
 //!
-//! Data centres order concurrent events differently in their logs. The results therefore depend only on `mid`s, dependencies and
-//! the member state, and a scan ends only where the log's heads show that no earlier event can change them. The exception is a
-//! room's hidden history, whose [`Windows`] are positions in the local log.
+//! Data centres order concurrent events differently in their logs. The results therefore depend only on
+//! `mid`s, dependencies and the member state, and a scan ends only where the log's heads show that no earlier
+//! event can change them. The exception is a room's hidden history, whose [`Windows`] are positions in the
+//! local log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +19,9 @@ pub const MAX_UNREAD: u32 = 100;
 /// Returns whether a message mentions an account. This crate does not know the format of bodies.
 pub type Mentions = fn(&Entry, &AccountId) -> bool;
 
-/// A scan of one conversation. The caller reads each [`Self::range`] and passes its messages to [`Self::visit`], newest first.
-/// A replicated conversation's events come before that, through [`Self::visit_event`].
+/// A scan of one conversation. The caller reads each [`Self::range`] and passes its messages to
+/// [`Self::visit`], newest first. A replicated conversation's events come before that, through
+/// [`Self::visit_event`].
 #[derive(Debug, Clone)]
 pub struct Scan {
     viewer: AccountId,
@@ -44,7 +46,8 @@ pub struct Scan {
     may_be_unhidden: bool,
     /// Whether `unread` is final.
     is_counted: bool,
-    /// The ancestors of the viewer's messages that are to be visited next. `None` until one of those messages is found.
+    /// The ancestors of the viewer's messages that are to be visited next. `None` until one of those messages
+    /// is found.
     answered: Option<BTreeSet<EventRef>>,
     /// The highest `mid` among the visited messages.
     preview: Option<Mid>,
@@ -91,8 +94,8 @@ impl Scan {
         }
     }
 
-    /// Skips a room's runs of joins and leaves and, if the room hides its history, everything outside `windows`. Only messages
-    /// since the viewer's last join can be unread.
+    /// Skips a room's runs of joins and leaves and, if the room hides its history, everything outside
+    /// `windows`. Only messages since the viewer's last join can be unread.
     #[must_use]
     pub fn in_room(mut self, quiet: QuietRuns, windows: &Windows, hides_history: bool) -> Self {
         self.quiet = quiet;
@@ -107,8 +110,8 @@ impl Scan {
         self
     }
 
-    /// Names the event of the viewer's last join, if it was one. Only messages with a higher `mid` can then be unread, wherever
-    /// they are in the local log. Call it after [`Self::in_room`].
+    /// Names the event of the viewer's last join, if it was one. Only messages with a higher `mid` can then
+    /// be unread, wherever they are in the local log. Call it after [`Self::in_room`].
     #[must_use]
     pub fn joined_at(mut self, join: Option<Mid>) -> Self {
         self.joined = join.unwrap_or(self.joined);
@@ -236,10 +239,12 @@ impl Scan {
         is_preview
     }
 
-    /// Counts the next older event of the local log, with its message if history lists one under it. Returns whether that is the
-    /// preview so far. Events without a message may be left out unless [`Self::follows_ancestors`].
+    /// Counts the next older event of the local log, with its message if history lists one under it. Returns
+    /// whether that is the preview so far. Events without a message may be left out unless
+    /// [`Self::follows_ancestors`].
     ///
-    /// A viewer's message marks only its ancestors as read, because the viewer had not received the concurrent messages.
+    /// A viewer's message marks only its ancestors as read, because the viewer had not received the
+    /// concurrent messages.
     pub fn visit_event(&mut self, logged: &LoggedEvent, message: Option<&Entry>) -> bool {
         let message = message.filter(|entry| self.shows(entry));
         if !self.is_counted {
@@ -288,20 +293,22 @@ impl Scan {
                 .is_some_and(|answered| !answered.is_empty())
     }
 
-    /// Returns whether earlier events can change the unread count or [`Self::is_hidden`]. If not, they may still hold the
-    /// preview: call [`Self::seek_preview`].
+    /// Returns whether earlier events can change the unread count or [`Self::is_hidden`]. If not, they may
+    /// still hold the preview: call [`Self::seek_preview`].
     #[must_use]
     pub fn needs_events(&self) -> bool {
         !self.is_counted || self.may_be_unhidden
     }
 
-    /// Ends the count. Unless the scan is finished, the next visible message passed to [`Self::visit`] is the preview.
+    /// Ends the count. Unless the scan is finished, the next visible message passed to [`Self::visit`] is the
+    /// preview.
     pub fn seek_preview(&mut self) {
         self.is_counted = true;
         self.preview = None;
     }
 
-    /// Returns whether an unread message sorts before the read position, or may do so among those that were not counted.
+    /// Returns whether an unread message sorts before the read position, or may do so among those that were
+    /// not counted.
     #[must_use]
     pub fn may_have_late_message(&self) -> bool {
         let oldest = self.unread.keys().next();
@@ -314,7 +321,8 @@ impl Scan {
         self.is_finished
     }
 
-    /// Returns the number of messages from others since the viewer's join that it has neither read nor answered.
+    /// Returns the number of messages from others since the viewer's join that it has neither read nor
+    /// answered.
     #[must_use]
     pub fn unread(&self) -> u32 {
         self.unread.len() as u32

@@ -1,7 +1,8 @@
 //! Merges the scans of an account's conversations into one list of matches, newest first.
 //!
-//! Each conversation has an upper bound for the time of its next match, and the one with the highest bound is scanned next. The
-//! cursor holds a position per scanned conversation, so a request never scans again what an earlier one has ruled out.
+//! Each conversation has an upper bound for the time of its next match, and the one with the highest bound is
+//! scanned next. The cursor holds a position per scanned conversation, so a request never scans again what an
+//! earlier one has ruled out.
 
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
@@ -22,7 +23,8 @@ pub struct Position {
     pub mid: Mid,
 }
 
-/// Where a search continues. It is not a credential: a forged one only changes which of the account's own messages are scanned.
+/// Where a search continues. It is not a credential: a forged one only changes which of the account's own
+/// messages are scanned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
     /// The newest timestamp when the search began. Later messages would break the order, and are left out.

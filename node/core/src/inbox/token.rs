@@ -1,7 +1,7 @@
 //! The sync token: the conversations that a client has, and the state in which it has them.
 //!
-//! `[version] [key: 6 bytes, fingerprint: 4 bytes]* [checksum: 4 bytes]`, sorted by key. It is not a credential: a forged token
-//! only changes which of the account's own conversations are returned.
+//! `[version] [key: 6 bytes, fingerprint: 4 bytes]* [checksum: 4 bytes]`, sorted by key. It is not a
+//! credential: a forged token only changes which of the account's own conversations are returned.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +28,8 @@ pub enum BadToken {
     Damaged,
 }
 
-/// The fingerprints of the conversations that a client has. The default is the token of a client that has none.
+/// The fingerprints of the conversations that a client has. The default is the token of a client that has
+/// none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Token(BTreeMap<Key, u32>);
 
@@ -108,7 +109,8 @@ impl Token {
         changes
     }
 
-    /// Returns the patch that turns this token into `newer`: its new and changed entries, and the removed ones as they were.
+    /// Returns the patch that turns this token into `newer`: its new and changed entries, and the removed
+    /// ones as they were.
     #[must_use]
     pub fn patch_to(&self, newer: &Self) -> Self {
         let changed = newer

@@ -1,5 +1,5 @@
-//! Decides which messages of a conversation an account may read. Every path that returns a message to an account
-//! applies this.
+//! Decides which messages of a conversation an account may read. Every path that returns a message to an
+//! account applies this.
 
 use crate::conversation::{Entry, Prefix, Room, RoomMember, Windows};
 use crate::id::{Mid, Seq};

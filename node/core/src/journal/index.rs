@@ -1,7 +1,8 @@
 //! Lets a node use cached rows without ever seeing stale ones.
 //!
-//! A cached value carries a [`CacheVersion`] from before it was read. It is current for a request if a read of its database's journal
-//! has begun after the request did, and no invalidation of the value has arrived since the cache version.
+//! A cached value carries a [`CacheVersion`] from before it was read. It is current for a request if a read
+//! of its database's journal has begun after the request did, and no invalidation of the value has arrived
+//! since the cache version.
 
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,8 @@ const SLOT_SHIFT: u32 = u64::BITS - SLOT_COUNT.ilog2();
 /// Distinct invalidations in each of a kind's two generations, which then takes 18 MB.
 const GENERATION_SIZE: usize = 900_000;
 
-/// Returns the key for changes in a conversation that only one account's summary covers. It is in the conversation's slot.
+/// Returns the key for changes in a conversation that only one account's summary covers. It is in the
+/// conversation's slot.
 #[must_use]
 pub fn member_key(conversation: u64, account: u64) -> u64 {
     conversation ^ (account & ((1 << SLOT_SHIFT) - 1))
@@ -109,7 +111,8 @@ impl Index {
         }
     }
 
-    /// Returns the cache version for a request that begins now, or for rows that are read from now on with this map or a later one.
+    /// Returns the cache version for a request that begins now, or for rows that are read from now on with
+    /// this map or a later one.
     pub fn cache_version(&mut self, map: &Arc<PartitionMap>, rewind_epoch: u64) -> CacheVersion {
         let is_rewound = rewind_epoch != self.rewind_epoch;
         if is_rewound || !Arc::ptr_eq(map, &self.map) {
@@ -155,8 +158,8 @@ impl Index {
         }
     }
 
-    /// Returns whether a key's rows have changed between `since` and the start of a `request`, or `None` if that is unknown.
-    /// Later changes may count too.
+    /// Returns whether a key's rows have changed between `since` and the start of a `request`, or `None` if
+    /// that is unknown. Later changes may count too.
     #[must_use]
     pub fn has_changed(
         &self,

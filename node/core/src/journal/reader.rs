@@ -1,7 +1,7 @@
 //! A node's position in one journal.
 //!
-//! A row gets its ID before it commits, so a lower ID can appear after a higher one, or never. The reader therefore keeps
-//! asking for the *gaps* below its highest ID.
+//! A row gets its ID before it commits, so a lower ID can appear after a higher one, or never. The reader
+//! therefore keeps asking for the *gaps* below its highest ID.
 
 #[cfg(test)]
 mod tests;
@@ -25,10 +25,12 @@ pub const START_ROWS: usize = 16_384;
 /// Far more than a database has commits in flight. Beyond it, the oldest gaps count as aborted.
 const GAPS_MAX: usize = 1_024;
 
-/// The most invalidations, delivery records and recipients in one update. A reader that is further behind starts over.
+/// The most invalidations, delivery records and recipients in one update. A reader that is further behind
+/// starts over.
 const UPDATE_ITEMS_MAX: usize = 1 << 19;
 
-/// The most that a pause between commits ages a gap. While a synchronous standby is missing, all commits wait.
+/// The most that a pause between commits ages a gap. While a synchronous standby is missing, all commits
+/// wait.
 const PAUSE_MS_MAX: u64 = RETENTION_MS / 10;
 
 /// A row of the journal.
@@ -47,8 +49,8 @@ pub struct Row {
 /// The rows that a reader needs next, from one snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Query {
-    /// Selects the first [`PAGE_ROWS`] rows from this ID on, which itself needs no record. `None` selects the last
-    /// [`START_ROWS`] rows, without records.
+    /// Selects the first [`PAGE_ROWS`] rows from this ID on, which itself needs no record. `None` selects the
+    /// last [`START_ROWS`] rows, without records.
     pub from: Option<u64>,
     /// Also selects all rows with these IDs.
     pub gaps: Vec<Range<u64>>,
@@ -191,7 +193,8 @@ impl Position {
     }
 }
 
-/// Follows one journal. Run [`Self::query`] and pass its rows to [`Self::accept`], until that returns an update.
+/// Follows one journal. Run [`Self::query`] and pass its rows to [`Self::accept`], until that returns an
+/// update.
 ///
 /// Only one query may run at a time. It can fail or be abandoned without any loss.
 #[derive(Debug, Clone, Default)]
@@ -224,7 +227,8 @@ impl Reader {
 
     /// Takes the rows of the last query, in any order. Returns `None` if another query is needed.
     ///
-    /// A new `rewind_epoch` causes a reset: a cache may hold the result of a lost commit whose row was never read.
+    /// A new `rewind_epoch` causes a reset: a cache may hold the result of a lost commit whose row was never
+    /// read.
     pub fn accept(
         &mut self,
         now: Moment,

@@ -7,7 +7,8 @@ use crate::conversation::{ConversationBatch, Operation, RoomMove, Verdict};
 use crate::id::{AccountId, ConversationId, Seq};
 use crate::placement::{self, SLOT_COUNT};
 
-/// The most invalidations, delivery records, recipients and queues in one row, which then has less than 32 KiB.
+/// The most invalidations, delivery records, recipients and queues in one row, which then has less than
+/// 32 KiB.
 const ROW_ITEMS_MAX: usize = 1_024;
 
 impl DeliveryRecord {
@@ -47,8 +48,8 @@ impl Record {
             }));
     }
 
-    /// Adds the delivery records of a stored batch: for the accounts that receive an entry, and for each account that joins or leaves.
-    /// A batch without recipients gets an invalidation instead.
+    /// Adds the delivery records of a stored batch: for the accounts that receive an entry, and for each
+    /// account that joins or leaves. A batch without recipients gets an invalidation instead.
     pub fn add_entries(&mut self, batch: &ConversationBatch, verdicts: &[Verdict]) {
         let conversation = batch.conversation;
         let deliveries_before = self.deliveries.len();

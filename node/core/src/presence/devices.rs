@@ -1,8 +1,8 @@
 //! Cluster-wide limits on an account's concurrent sessions, decided from its entries in the registry.
 //!
-//! Before a login, [`DeviceLimits::admit`] checks that there is room or that a session can be evicted. After the
-//! registration, the account's primary picks the sessions to evict with [`DeviceLimits::excess`]. So the limits also
-//! hold after concurrent logins on two nodes, and after a network partition heals.
+//! Before a login, [`DeviceLimits::admit`] checks that there is room or that a session can be evicted. After
+//! the registration, the account's primary picks the sessions to evict with [`DeviceLimits::excess`]. So the
+//! limits also hold after concurrent logins on two nodes, and after a network partition heals.
 
 use std::fmt;
 
@@ -16,8 +16,8 @@ pub struct DeviceLimits {
     pub per_account: usize,
     /// The limit per class; at least 1.
     pub per_class: usize,
-    /// A login cannot evict a session within this many milliseconds of the account's previous login. This slows down
-    /// two devices that keep evicting each other.
+    /// A login cannot evict a session within this many milliseconds of the account's previous login. This
+    /// slows down two devices that keep evicting each other.
     pub login_interval_ms: u64,
 }
 
@@ -62,8 +62,8 @@ impl DeviceLimits {
         }
     }
 
-    /// Checks whether another session of this class may start, given the account's live sessions. Returns its login
-    /// time, which is later than that of the newest known session even if this node's clock is behind.
+    /// Checks whether another session of this class may start, given the account's live sessions. Returns its
+    /// login time, which is later than that of the newest known session even if this node's clock is behind.
     ///
     /// # Errors
     /// [`TooManyDevices`] if a session would have to be evicted too soon after the previous login.
@@ -85,15 +85,15 @@ impl DeviceLimits {
         Ok(now_ms.max(after_newest))
     }
 
-    /// Returns whether a login is too recent to allow an eviction. A login far in the future comes from a wrong clock,
-    /// and does not count.
+    /// Returns whether a login is too recent to allow an eviction. A login far in the future comes from a
+    /// wrong clock, and does not count.
     #[must_use]
     pub fn is_recent(&self, logged_in_ms: u64, now_ms: u64) -> bool {
         logged_in_ms.abs_diff(now_ms) < self.login_interval_ms
     }
 
-    /// Returns the sessions to evict: the oldest beyond the limit of their class or of the account. Sessions in other
-    /// data centres do not count.
+    /// Returns the sessions to evict: the oldest beyond the limit of their class or of the account. Sessions
+    /// in other data centres do not count.
     #[must_use]
     pub fn excess(&self, mut sessions: Vec<SessionEntry>) -> Vec<SessionEntry> {
         sessions.retain(SessionEntry::is_local);

@@ -1,8 +1,10 @@
 //! The interface between an [`Owner`](super::Owner) and an external store that holds its sessions.
 //!
-//! The driver applies each [`PeerMessage::is_registry_request`](crate::engine::PeerMessage::is_registry_request) to the
-//! store first, and passes the result to the owner as a [`StoreEvent`], in order. The store only keeps and expires entries.
-//! The owner still decides on completeness, device limits and departures, so peers cannot tell which store a node uses.
+//! The driver applies each
+//! [`PeerMessage::is_registry_request`](crate::engine::PeerMessage::is_registry_request) to the store first,
+//! and passes the result to the owner as a [`StoreEvent`], in order. The store only keeps and expires
+//! entries. The owner still decides on completeness, device limits and departures, so peers cannot tell which
+//! store a node uses.
 
 use crate::id::{AccountId, NodeName, SessionId, ViewHash};
 use crate::presence::{Registration, SessionEntry};

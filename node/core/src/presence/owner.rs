@@ -33,11 +33,13 @@ pub struct Owner {
     crowded: BTreeSet<AccountHash>,
     /// Accounts in the external store that exceeded a device limit since the last sweep.
     over_limit: BTreeSet<AccountId>,
-    /// Whether there may be entries whose node is not in the view. Otherwise a sweep need not scan all entries.
+    /// Whether there may be entries whose node is not in the view. Otherwise a sweep need not scan all
+    /// entries.
     has_unknown_nodes: bool,
     /// Nodes that have listed all their sessions under the current view, with none missing here.
     heard: BTreeSet<NodeName>,
-    /// With an external store: nodes whose whole list is present, but was sent under another view than this node's.
+    /// With an external store: nodes whose whole list is present, but was sent under another view than this
+    /// node's.
     heard_early: BTreeMap<NodeName, ViewHash>,
     /// Nodes whose heartbeat list in progress had sessions that are missing here.
     missed: BTreeSet<NodeName>,
@@ -71,7 +73,8 @@ impl Owner {
             departures: Departures::default(),
             sweep_at: now.plus_ms(config.heartbeat_ms),
         };
-        // There is no owner to request a snapshot from yet. The first heartbeats of all nodes complete the shards.
+        // There is no owner to request a snapshot from yet. The first heartbeats of all nodes complete the
+        // shards.
         owner.change_view(now, view, &mut Vec::new());
         owner
     }
@@ -159,8 +162,8 @@ impl Owner {
         }
     }
 
-    /// Returns the account's unexpired sessions on nodes of the view. Draining nodes count, because their sessions
-    /// receive messages until they are closed.
+    /// Returns the account's unexpired sessions on nodes of the view. Draining nodes count, because their
+    /// sessions receive messages until they are closed.
     fn live(&self, now: Moment, shard: &Shard, place: AccountHash, account: &AccountId) -> Vec<SessionEntry> {
         let entries = shard.get(place, account);
         let live = entries.filter(|entry| {
@@ -181,7 +184,8 @@ impl Owner {
         self.renewals.is_empty()
     }
 
-    /// Returns all unexpired entries, even of incomplete shards. Used for status and by the simulator's checker.
+    /// Returns all unexpired entries, even of incomplete shards. Used for status and by the simulator's
+    /// checker.
     pub fn entries(&self, now: Moment) -> impl Iterator<Item = (&AccountId, &SessionEntry)> {
         let held = self.shards.values().flat_map(Shard::registrations);
         let live = held.filter(move |held| self.renewals.is_live(now, held.entry.session));

@@ -224,8 +224,8 @@ impl Registrar {
             self.next_portion = now.plus_ms(PORTION_MS);
             self.register(now, portion, effects);
         }
-        // After a view change the heartbeat waits until all registrations are sent, so that it follows them on the
-        // ordered streams.
+        // After a view change the heartbeat waits until all registrations are sent, so that it follows them
+        // on the ordered streams.
         let ready = !self.say_all || self.backlog.is_empty();
         if self.heartbeat_at <= now && ready {
             self.say_all = false;
@@ -273,8 +273,8 @@ impl Registrar {
         }
     }
 
-    /// Sends heartbeats to every node of the view. An empty one tells an owner that it lacks none of this node's
-    /// sessions.
+    /// Sends heartbeats to every node of the view. An empty one tells an owner that it lacks none of this
+    /// node's sessions.
     fn heartbeat(&mut self, effects: &mut Vec<RegistrarEffect>) {
         let mut by_owner: BTreeMap<&NodeName, Vec<SessionId>> = self
             .view

@@ -8,8 +8,8 @@ use crate::presence::{Registration, SessionEntry};
 
 /// The vector shrinks when its capacity exceeds its length by this factor.
 const SPARE_FACTOR: usize = 4;
-/// A full shard grows by its length divided by this. The default doubling would leave up to half of the registry's
-/// memory unused.
+/// A full shard grows by its length divided by this. The default doubling would leave up to half of the
+/// registry's memory unused.
 const GROWTH_DIVISOR: usize = 8;
 
 #[derive(Debug, Clone)]
@@ -30,11 +30,11 @@ impl Held {
 /// The halves are those of [`placement::writer`]: each owner is the primary of one.
 #[derive(Debug, Default)]
 pub struct Shard {
-    /// Sorted by hash and account, and within an account by arrival. A shard has few entries, and a tree would use
-    /// several times their size.
+    /// Sorted by hash and account, and within an account by arrival. A shard has few entries, and a tree
+    /// would use several times their size.
     held: Vec<Held>,
-    /// Whether each half is complete: this owner has been its primary without interruption, and has received all its
-    /// sessions.
+    /// Whether each half is complete: this owner has been its primary without interruption, and has received
+    /// all its sessions.
     certain: [bool; placement::SHARD_REPLICAS],
 }
 

@@ -1,7 +1,7 @@
 //! Distinguishes a fault of this node from an outage of a dependency.
 //!
-//! A *witness* is a peer that has just reached the dependency. The node is cut off if its own probes fail between the responses
-//! of witnesses. An outage has no witness, so it changes nothing.
+//! A *witness* is a peer that has just reached the dependency. The node is cut off if its own probes fail
+//! between the responses of witnesses. An outage has no witness, so it changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -20,9 +20,11 @@ const CONFIRM_MS: u64 = 2_000;
 const CONFIRM_AFTER_OUTAGE_MS: u64 = 5_000;
 /// How long probes must succeed before the duties return. It doubles with each repeated cutoff.
 const HOLD_DOWN: Backoff = Backoff::from_millis(30_000, 480_000);
-/// A suspicion ends this long after the last failed request. That exceeds the backoff of webhooks and gateways.
+/// A suspicion ends this long after the last failed request. That exceeds the backoff of webhooks and
+/// gateways.
 const SUSPICION_MS: u64 = 100_000;
-/// A dependency without a failed request or a witness for this long is evicted, with its standing and its hold-down.
+/// A dependency without a failed request or a witness for this long is evicted, with its standing and its
+/// hold-down.
 const EVICT_MS: u64 = 900_000;
 /// The most dependencies of a kind whose names users choose.
 const PER_KIND_MAX: usize = 64;

@@ -1,6 +1,7 @@
 //! Combines the standings that the nodes report.
 //!
-//! Each node also relays the reports that it has from their authors, so all nodes agree despite a broken link.
+//! Each node also relays the reports that it has from their authors, so all nodes agree despite a broken
+//! link.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +32,8 @@ pub struct Reports {
 }
 
 impl Reports {
-    /// Updates this node's report. It stays empty while an outdated peer serves, because all nodes must place duties alike.
+    /// Updates this node's report. It stays empty while an outdated peer serves, because all nodes must place
+    /// duties alike.
     pub fn set_own(&mut self, node: &NodeName, mut standings: Standings, view: &View) {
         let Some(generation) = view.get(node).map(|own| own.boot_generation) else {
             return;

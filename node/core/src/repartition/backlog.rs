@@ -1,4 +1,5 @@
-//! Keeps the backlog of changes small during the copy and the verification, and makes it fall before a cutover.
+//! Keeps the backlog of changes small during the copy and the verification, and makes it fall before a
+//! cutover.
 
 use super::machine::{Running, Waiting};
 use super::{Phase, Rollback, Step};
@@ -30,7 +31,8 @@ impl Running {
         }
     }
 
-    /// Returns `scan`, or a drain if it is its turn. Changed rows are then copied while the source still has them in memory.
+    /// Returns `scan`, or a drain if it is its turn. Changed rows are then copied while the source still has
+    /// them in memory.
     pub(super) fn in_turns(&mut self, scan: Step) -> Step {
         let backlog = &mut self.position.backlog;
         let is_over = self.now.since_ms(*backlog.turn.get_or_insert(self.now)) >= self.config.turn_ms;
@@ -77,8 +79,8 @@ impl Running {
         }
     }
 
-    /// Returns whether a period has ended in which the backlog has not fallen by a tenth. It lasts a millisecond longer for each
-    /// record of that tenth.
+    /// Returns whether a period has ended in which the backlog has not fallen by a tenth. It lasts a
+    /// millisecond longer for each record of that tenth.
     fn is_stalled(&mut self, left: u64) -> bool {
         let period = &mut self.position.backlog.period;
         let (start, before) = *period.get_or_insert((self.now, left));

@@ -3,7 +3,8 @@
 use super::machine::Running;
 use super::{Done, Phase, Rollback, Step};
 
-/// After this many cutovers, the last drain also blocks the slots that stay, whose writers may be what slows it down.
+/// After this many cutovers, the last drain also blocks the slots that stay, whose writers may be what slows
+/// it down.
 const SHARED_ATTEMPTS: u32 = 3;
 
 /// The next step of a cutover.
@@ -13,7 +14,8 @@ pub(super) enum Cutover {
     Close,
     Drain,
     Move,
-    /// The source has moved. The target is opened before that is persisted, to keep consensus out of the write pause.
+    /// The source has moved. The target is opened before that is persisted, to keep consensus out of the
+    /// write pause.
     Open,
     /// The attempt is aborted.
     Reopen,
@@ -78,7 +80,8 @@ impl Running {
         match self.position.cutover {
             Cutover::Open => self.enter(self.directed(Phase::Publishing, Rollback::Publishing)),
             Cutover::Reopen => self.back_off(),
-            // Resume writes at once. The repartition is undone if the next catch-up or verification fails too.
+            // Resume writes at once. The repartition is undone if the next catch-up or verification fails
+            // too.
             _ if permanent => {
                 self.position.cutover = Cutover::Reopen;
                 self.run_cutover_step();

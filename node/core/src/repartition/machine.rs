@@ -18,16 +18,19 @@ pub(super) enum Waiting {
     Publish,
     /// A retry or the next catch-up step.
     Until(Moment),
-    /// The rate limit, after a chunk of the copy. The wait is computed on demand, so that a new limit applies to it.
+    /// The rate limit, after a chunk of the copy. The wait is computed on demand, so that a new limit applies
+    /// to it.
     Pace { started: Moment, rows: u64 },
     /// A resume or an approval.
     Settings,
 }
 
-/// Position within the current phase. It is not persisted: a new coordinator repeats the phase from its start.
+/// Position within the current phase. It is not persisted: a new coordinator repeats the phase from its
+/// start.
 #[derive(Debug, Default)]
 pub(super) struct Position {
-    /// The phase's first part is done: the verification, opening the target, the join, or unmarking the source.
+    /// The phase's first part is done: the verification, opening the target, the join, or unmarking the
+    /// source.
     pub(super) first_part_done: bool,
     /// When the oldest chunk of the verification began that has not been persisted.
     pub(super) unsaved_since: Option<Moment>,
@@ -107,8 +110,8 @@ impl Coordinator {
                     origin: (now, unix_ms),
                     effects: Vec::new(),
                 });
-                // The group must know this term before the first step. It then refuses earlier coordinators, and this
-                // one learns whether its progress is outdated before it touches a fence.
+                // The group must know this term before the first step. It then refuses earlier coordinators,
+                // and this one learns whether its progress is outdated before it touches a fence.
                 running.persist();
                 !running.progress.phase.is_final()
             }
@@ -189,7 +192,8 @@ impl Running {
     fn reconsider(&mut self) {
         let interruptible = match &self.waiting {
             Waiting::Persist | Waiting::Publish => false,
-            // These two would leave a fence behind if they landed after the undo. Any other late step is refused.
+            // These two would leave a fence behind if they landed after the undo. Any other late step is
+            // refused.
             Waiting::Step(Step::PrepareTarget | Step::MarkSource, _) => false,
             Waiting::Step(..) => self.progress.phase.can_cancel(),
             Waiting::Until(_) | Waiting::Pace { .. } => true,

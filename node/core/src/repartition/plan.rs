@@ -8,8 +8,8 @@ use crate::map::HomePlacement;
 /// Longest rollback window: 7 days.
 pub const MAX_ROLLBACK_WINDOW_SECONDS: u32 = 7 * 24 * 60 * 60;
 
-/// Selects the fields to omit. Those that the first release does not know are omitted at their default, so a plain
-/// split encodes as it did there.
+/// Selects the fields to omit. Those that the first release does not know are omitted at their default, so a
+/// plain split encodes as it did there.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -26,7 +26,8 @@ pub enum Kind {
     Split,
     /// Moves a whole range to another database.
     Move,
-    /// Moves a whole range to the database of the range below it, unless it is already there, and joins the two.
+    /// Moves a whole range to the database of the range below it, unless it is already there, and joins the
+    /// two.
     Merge,
 }
 
@@ -96,8 +97,9 @@ impl Plan {
         self.source != self.target
     }
 
-    /// Returns the plan of the reverse copy and the rollback: the same operation and slots, with source and target
-    /// swapped and the next epoch. The reverse of a split is a merge, so a rollback restores the original ranges.
+    /// Returns the plan of the reverse copy and the rollback: the same operation and slots, with source and
+    /// target swapped and the next epoch. The reverse of a split is a merge, so a rollback restores the
+    /// original ranges.
     #[must_use]
     pub fn reversed(&self) -> Self {
         Self {
@@ -137,10 +139,11 @@ pub struct Settings {
     pub manual_cutover: bool,
     /// Allows a manual cutover.
     pub approved: bool,
-    /// Average rate limit of the copy. With 0 the copy follows the databases' health, as verification and cleanup always do.
+    /// Average rate limit of the copy. With 0 the copy follows the databases' health, as verification and
+    /// cleanup always do.
     pub rows_per_second: u64,
-    /// Length of the rollback window, counted from the cutover. Above 0 only for a reversible plan. Setting it to 0 closes
-    /// the window, and abandons a rollback that has not switched back yet.
+    /// Length of the rollback window, counted from the cutover. Above 0 only for a reversible plan. Setting
+    /// it to 0 closes the window, and abandons a rollback that has not switched back yet.
     pub rollback_window_seconds: u32,
     /// Requests a rollback. It cannot be unset.
     pub rollback: bool,

@@ -87,8 +87,8 @@ impl Phase {
         )
     }
 
-    /// Returns whether [`Settings::paused`] suspends this phase. It never delays paused writes, a cancellation, the
-    /// reverse copy or the switch back.
+    /// Returns whether [`Settings::paused`] suspends this phase. It never delays paused writes, a
+    /// cancellation, the reverse copy or the switch back.
     #[must_use]
     pub fn can_pause(&self) -> bool {
         self.can_cancel() || matches!(self, Self::Cleaning | Self::RollingBack(Rollback::Cleaning))
@@ -115,18 +115,19 @@ pub struct Progress {
     /// Measurements for the status. No decision depends on them.
     #[serde(default)]
     pub statistics: Statistics,
-    /// Unix time at which the cutover was published, in milliseconds; 0 before. The rollback window starts here.
+    /// Unix time at which the cutover was published, in milliseconds; 0 before. The rollback window starts
+    /// here.
     #[serde(default, skip_serializing_if = "is_default")]
     pub switched_ms: i64,
     /// The repartition ended without deleting its partial copy, because the target kept failing.
     #[serde(default, skip_serializing_if = "is_default")]
     pub target_abandoned: bool,
-    /// Counts phase changes, so that the control group can refuse outdated progress. Always 0 for a plain split, whose
-    /// reports the first release must apply identically; its steps tolerate progress of any age.
+    /// Counts phase changes, so that the control group can refuse outdated progress. Always 0 for a plain
+    /// split, whose reports the first release must apply identically; its steps tolerate progress of any age.
     #[serde(default, skip_serializing_if = "is_default")]
     pub revision: u64,
-    /// The verification's cursor. It stays at the last chunk, which is repeated after an aborted cutover. A release that drops it
-    /// verifies from the start.
+    /// The verification's cursor. It stays at the last chunk, which is repeated after an aborted cutover. A
+    /// release that drops it verifies from the start.
     #[serde(default, skip_serializing_if = "is_default")]
     pub verified_to: Vec<u8>,
 }

@@ -80,8 +80,8 @@ impl Drive {
         effects
     }
 
-    /// Runs until nothing is left to do or `most` steps have been requested. Returns whether the coordinator stopped by
-    /// itself.
+    /// Runs until nothing is left to do or `most` steps have been requested. Returns whether the coordinator
+    /// stopped by itself.
     fn run(
         &mut self,
         mut effects: Vec<Effect>,

@@ -21,7 +21,8 @@ impl Running {
             });
         }
         let deadline = self.progress.rollback_deadline_ms(&self.settings);
-        // Comparing with 0 keeps an early close independent of the clock of the leader that opened the window.
+        // Comparing with 0 keeps an early close independent of the clock of the leader that opened the
+        // window.
         let expired =
             self.settings.rollback_window_seconds == 0 || deadline.is_some_and(|at| at <= self.unix_ms());
         match (phase, self.settings.wants_rollback()) {
@@ -108,7 +109,8 @@ impl Running {
 
     pub(super) fn step_succeeded(&mut self, done: Done, started: Moment) {
         match (self.progress.phase.clone(), done) {
-            // The fence decides between a rollback and the end of the window, and between a cutover and a cancellation.
+            // The fence decides between a rollback and the end of the window, and between a cutover and a
+            // cancellation.
             (_, Done::WindowClosed) => self.enter(self.after_window()),
             (Phase::ClosingWindow, Done::Moved(true)) => self.enter(Phase::RollingBack(Rollback::Publishing)),
             (Phase::Undoing(_), Done::Moved(true)) => self.enter(Phase::Publishing),
@@ -156,7 +158,8 @@ impl Running {
         self.persist();
     }
 
-    /// Counts a mismatch. The step has repaired the chunk, so it is compared again unless the limit is reached.
+    /// Counts a mismatch. The step has repaired the chunk, so it is compared again unless the limit is
+    /// reached.
     fn mismatch(&mut self) {
         self.progress.mismatches += 1;
         if self.progress.mismatches >= self.config.max_mismatches {
@@ -180,7 +183,8 @@ impl Running {
             (phase, Some(reason)) if phase.can_cancel() && !self.cancel => {
                 self.enter(Phase::Undoing(Ending::Failed(reason)));
             }
-            // The source is unmarked and serves the range. A later repartition to this target deletes what is left.
+            // The source is unmarked and serves the range. A later repartition to this target deletes what is
+            // left.
             (Phase::Undoing(ending), _) if self.position.first_part_done && gives_up => {
                 self.progress.target_abandoned = true;
                 self.enter(Phase::Ended(ending));

@@ -1,7 +1,8 @@
 //! Proves that a database has every commit that the nodes have acknowledged.
 //!
-//! A replica, a dump or a crashed server holds the commits up to some point. It is therefore complete if it has the last commits of every process
-//! that wrote. The database lists those processes as [`Writer`]s, and each keeps [`Receipts`] for its last commits.
+//! A replica, a dump or a crashed server holds the commits up to some point. It is therefore complete if it
+//! has the last commits of every process that wrote. The database lists those processes as [`Writer`]s, and
+//! each keeps [`Receipts`] for its last commits.
 
 mod stopped;
 #[cfg(test)]
@@ -30,7 +31,8 @@ pub enum Continuity {
     Proven,
     /// It lacks at least one.
     Broken,
-    /// The last commits of these nodes cannot be checked. The set is empty if the writers themselves are unknown.
+    /// The last commits of these nodes cannot be checked. The set is empty if the writers themselves are
+    /// unknown.
     Unknown(BTreeSet<String>),
 }
 
@@ -74,7 +76,8 @@ pub struct Claim {
 pub type Claims = Vec<(String, Option<Claim>)>;
 
 impl Continuity {
-    /// Decides from a database's writers and the claimed tags that it has. The caller compares the high-water marks.
+    /// Decides from a database's writers and the claimed tags that it has. The caller compares the high-water
+    /// marks.
     #[must_use]
     pub fn of(writers: &[Writer], claims: &Claims, found: &BTreeSet<u64>) -> Self {
         let has_all = |tags: &[u64]| tags.iter().all(|tag| found.contains(tag));
@@ -115,7 +118,8 @@ pub struct Receipt {
 }
 
 impl Receipt {
-    /// Returns whether a search that misses it proves a loss, in a journal with these IDs. Otherwise it may have been trimmed.
+    /// Returns whether a search that misses it proves a loss, in a journal with these IDs. Otherwise it may
+    /// have been trimmed.
     #[must_use]
     pub fn must_be_within(&self, ids: &RangeInclusive<u64>, now: Moment) -> bool {
         let is_searched = *ids.start() <= self.lowest_id.max(1) && *ids.end() < self.lowest_id + SEARCHED_IDS;
@@ -126,7 +130,8 @@ impl Receipt {
         self.at.is_some_and(|at| now.since_ms(at) < RETENTION_MS / 2)
     }
 
-    /// Returns whether `mark` is on the same server and in the same epoch. A change of either makes the high-water mark jump.
+    /// Returns whether `mark` is on the same server and in the same epoch. A change of either makes the
+    /// high-water mark jump.
     fn is_near(&self, mark: HighWaterMark) -> bool {
         self.mark.0.abs_diff(mark.0) < PROMOTION_TICKS / 2
     }
@@ -138,8 +143,9 @@ pub struct Position(u64);
 
 /// The last commits of one process in one database.
 ///
-/// A commit covers those that were acknowledged before it was sent, so at most one receipt per connection remains. That is wrong if the
-/// server lost commits in between, which a proxy can hide. Each commit must therefore also appear in a read of the journal.
+/// A commit covers those that were acknowledged before it was sent, so at most one receipt per connection
+/// remains. That is wrong if the server lost commits in between, which a proxy can hide. Each commit must
+/// therefore also appear in a read of the journal.
 #[derive(Debug, Clone, Default)]
 pub struct Receipts {
     uncovered: Vec<(Position, Receipt)>,
@@ -196,7 +202,8 @@ impl Receipts {
             .retain(|(position, receipt)| *position >= began || !receipt.is_near(mark));
     }
 
-    /// Records a page of the journal that was read from the ID `from` on, with the tags of its rows and its newest row.
+    /// Records a page of the journal that was read from the ID `from` on, with the tags of its rows and its
+    /// newest row.
     pub fn note_page(&mut self, from: u64, tags: impl Iterator<Item = u64>, newest: Option<Receipt>) {
         let mut expected = self.read.take_if(|read| read.lowest_id >= from);
         for tag in tags {
@@ -242,8 +249,8 @@ impl Receipts {
         self.uncovered.first().and_then(|(_, receipt)| receipt.at)
     }
 
-    /// Returns the receipts that no later commit covers, so that they must be looked up: those from before the last jump of the
-    /// high-water mark, and those that a read has missed.
+    /// Returns the receipts that no later commit covers, so that they must be looked up: those from before
+    /// the last jump of the high-water mark, and those that a read has missed.
     #[must_use]
     pub fn unconfirmed(&self, mark: HighWaterMark) -> Vec<Receipt> {
         let own = self.uncovered.iter().map(|(_, receipt)| receipt);

@@ -1,4 +1,5 @@
-//! The records of a cluster's rewinds. Every database, every node and the control group hold a copy, and copies merge in any order.
+//! The records of a cluster's rewinds. Every database, every node and the control group hold a copy, and
+//! copies merge in any order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -47,7 +48,8 @@ pub struct Record {
     pub abandoned: HighWaterMark,
     /// Whether the new branch has taken users' writes.
     pub has_writes: bool,
-    /// The databases that took over ranges which the new branch lacks, each with the highest epoch under which it did.
+    /// The databases that took over ranges which the new branch lacks, each with the highest epoch under
+    /// which it did.
     pub stand_ins: BTreeMap<DatabaseName, Epoch>,
 }
 
@@ -72,7 +74,8 @@ impl Record {
         self.rewind.cause == Cause::Return && self.state != State::Undone
     }
 
-    /// Returns the Unix time in seconds at which an unconfirmed record's grace period ends. One of 0 days never does.
+    /// Returns the Unix time in seconds at which an unconfirmed record's grace period ends. One of 0 days
+    /// never does.
     #[must_use]
     pub fn confirms_at(&self, grace_days: u32) -> Option<u64> {
         let is_due = self.state == State::Unconfirmed && grace_days > 0;
@@ -128,7 +131,8 @@ impl Record {
     }
 }
 
-/// The records, in the order of their epochs. It is stored as its [`fmt::Display`] text, with one line for each.
+/// The records, in the order of their epochs. It is stored as its [`fmt::Display`] text, with one line for
+/// each.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ledger(Vec<Record>);
 
@@ -242,7 +246,8 @@ impl Ledger {
         }
     }
 
-    /// Returns whether `database` has returned, and a fence of `holder` with this epoch has only stood in for it.
+    /// Returns whether `database` has returned, and a fence of `holder` with this epoch has only stood in for
+    /// it.
     #[must_use]
     pub fn reclaims(&self, database: &DatabaseName, holder: &DatabaseName, epoch: Epoch) -> bool {
         let has_stood_in = |record: &Record| {

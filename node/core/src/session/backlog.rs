@@ -1,5 +1,5 @@
-//! The state of offline delivery: wait for the client's request, send batches one at a time, and then send the end
-//! marker.
+//! The state of offline delivery: wait for the client's request, send batches one at a time, and then send
+//! the end marker.
 
 use std::collections::VecDeque;
 
@@ -25,8 +25,8 @@ const AROUND_ENTRIES_BYTES: usize = 32;
 /// The maximum overhead per entry, in bytes: IDs, times and addressing.
 const AROUND_BODY_BYTES: usize = 128;
 
-/// Returns an upper bound on the size of a batch's frame in the compact encoding, in bytes. The encoder must stay
-/// within it.
+/// Returns an upper bound on the size of a batch's frame in the compact encoding, in bytes. The encoder must
+/// stay within it.
 pub fn offline_frame_bytes<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> usize {
     let around = |entry: &Entry| entry.body.len() + AROUND_BODY_BYTES;
     AROUND_ENTRIES_BYTES + entries.into_iter().map(around).sum::<usize>()
@@ -58,7 +58,8 @@ impl Offline {
         !matches!(self, Self::Idle)
     }
 
-    /// Returns whether the batch being collected has entries of a conversation. No later entry may overtake them.
+    /// Returns whether the batch being collected has entries of a conversation. No later entry may overtake
+    /// them.
     pub(super) fn has_unsent(&self, conversation: ConversationId) -> bool {
         matches!(self, Self::Sending(sending) if sending.batch.iter().any(|(of, _)| *of == conversation))
     }

@@ -8,12 +8,14 @@ use crate::id::{AccountId, Seq};
 use crate::session::Position;
 use crate::time::Moment;
 
-/// Skipped entries move the durable cursor only after this many. Otherwise every join to a room would cost one write
-/// per online member.
+/// Skipped entries move the durable cursor only after this many. Otherwise every join to a room would cost
+/// one write per online member.
 const PASSED_OVER_UNSAVED_MAX: u64 = 256;
-/// An announced entry counts as deleted after this many fetches without it. The first may have begun before its commit.
+/// An announced entry counts as deleted after this many fetches without it. The first may have begun before
+/// its commit.
 const FETCHES_PER_HEAD: u8 = 2;
-/// The most entries before the cursor that a session reads in a conversation that it has joined since its login.
+/// The most entries before the cursor that a session reads in a conversation that it has joined since its
+/// login.
 const LOOKBACK_MAX: u64 = 256;
 
 #[derive(Debug, Default)]
@@ -66,7 +68,8 @@ pub(super) struct Channel {
 struct SentEntry {
     seq: Seq,
     confirmed: bool,
-    /// Whether its retries are exhausted. It is resent only at the next login or request for offline messages.
+    /// Whether its retries are exhausted. It is resent only at the next login or request for offline
+    /// messages.
     given_up: bool,
 }
 
@@ -118,7 +121,8 @@ impl Channel {
         self.announced > self.wanted && self.position.unwrap_or_default() >= self.wanted
     }
 
-    /// Whether a cursor that came with a message may set the position. It may predate a reset, or come from another device.
+    /// Whether a cursor that came with a message may set the position. It may predate a reset, or come from
+    /// another device.
     pub(super) fn may_begin_at(&self, cursor: Seq) -> bool {
         self.resume_by.is_none() && cursor == Seq(0)
     }
@@ -151,8 +155,8 @@ impl Channel {
         }
     }
 
-    /// Applies the conversation's stored state. `is_new` is set until the session's first search completes. Only a
-    /// channel that starts then skips notices, and a later one starts before the cursor.
+    /// Applies the conversation's stored state. `is_new` is set until the session's first search completes.
+    /// Only a channel that starts then skips notices, and a later one starts before the cursor.
     pub(super) fn take(&mut self, position: &Position, is_new: bool) {
         let cursor = position.cursor;
         if self.position.is_none() {
@@ -168,9 +172,9 @@ impl Channel {
         self.wanted = self.wanted.max(position.head);
     }
 
-    /// Returns whether the client receives an entry. An echo that it is waiting for (`is_owed`) is sent regardless of
-    /// other devices' acknowledgements and of `extensions`. Those acknowledgements never hide an entry that was stored
-    /// since the login.
+    /// Returns whether the client receives an entry. An echo that it is waiting for (`is_owed`) is sent
+    /// regardless of other devices' acknowledgements and of `extensions`. Those acknowledgements never hide
+    /// an entry that was stored since the login.
     pub(super) fn shows(
         &self,
         entry: &Entry,
@@ -252,7 +256,8 @@ impl Channel {
         }
     }
 
-    /// Skips the entries of a gap up to `to`. The session's own submissions among them still need their echoes.
+    /// Skips the entries of a gap up to `to`. The session's own submissions among them still need their
+    /// echoes.
     pub(super) fn leave_out(&mut self, to: Seq) {
         if self.position.is_some_and(|position| position < to) {
             self.began = to;
@@ -279,7 +284,8 @@ impl Channel {
         }
     }
 
-    /// Records the acknowledgement of an echo. It does not cause the cursor to be saved until [`Self::end_deferral`].
+    /// Records the acknowledgement of an echo. It does not cause the cursor to be saved until
+    /// [`Self::end_deferral`].
     pub(super) fn confirm_deferred(&mut self, seq: Seq) {
         let told = self.told;
         self.confirm(seq);
@@ -309,7 +315,8 @@ impl Channel {
         }
     }
 
-    /// Merges adjacent acknowledged records, because very many may follow an entry that is never acknowledged.
+    /// Merges adjacent acknowledged records, because very many may follow an entry that is never
+    /// acknowledged.
     fn join(&mut self, place: usize) {
         let is_confirmed = |place: usize| self.handed.get(place).is_some_and(|handed| handed.confirmed);
         if is_confirmed(place + 1) {
@@ -353,8 +360,8 @@ impl Channel {
         fits
     }
 
-    /// Drops the held entries that are at or before the position. Returns the first remaining one and the number
-    /// dropped.
+    /// Drops the held entries that are at or before the position. Returns the first remaining one and the
+    /// number dropped.
     pub(super) fn first_held(&mut self) -> (Option<Arc<Entry>>, usize) {
         let mut dropped = 0;
         while self.held.front().is_some_and(|entry| self.is_past(entry)) {

@@ -40,8 +40,8 @@ pub struct Session {
     /// The number of out-of-order entries held in all conversations.
     held: usize,
     owed: PendingEchoes,
-    /// Whether the client has exhausted a frame's retries without acknowledging any other. Nothing is sent until a
-    /// later event clears this.
+    /// Whether the client has exhausted a frame's retries without acknowledging any other. Nothing is sent
+    /// until a later event clears this.
     silent: bool,
     /// When the client last sent a frame, and when it last sent an acknowledgement.
     heard: Moment,
@@ -52,9 +52,9 @@ pub struct Session {
     has_deferred_fetches: bool,
     /// The expected body bytes of a fetch. It rises at once and falls slowly.
     fetched_bytes: usize,
-    /// The number of entries that may be unacknowledged. It starts small and grows with each acknowledgement, so that
-    /// many clients with large backlogs use memory only as fast as they read. It restarts at 1 after the client was
-    /// silent.
+    /// The number of entries that may be unacknowledged. It starts small and grows with each acknowledgement,
+    /// so that many clients with large backlogs use memory only as fast as they read. It restarts at 1 after
+    /// the client was silent.
     window: usize,
     /// Whether the node is draining.
     stopped: bool,
@@ -94,8 +94,8 @@ impl Session {
         }
     }
 
-    /// Sets whether the client receives edits and reactions. Otherwise its cursor skips them, and it gets only the echoes
-    /// of its own.
+    /// Sets whether the client receives edits and reactions. Otherwise its cursor skips them, and it gets
+    /// only the echoes of its own.
     #[must_use]
     pub fn with_extensions(self, extensions: bool) -> Self {
         Self { extensions, ..self }
@@ -205,8 +205,8 @@ impl Session {
         self.unconfirmed.entries() == 0 && self.channels.values().all(|channel| channel.is_durable())
     }
 
-    /// Returns the conversations whose acknowledgements are not durable yet, for a session that is ending. Each comes
-    /// with its last known cursor and the `seq` that the client has acknowledged.
+    /// Returns the conversations whose acknowledgements are not durable yet, for a session that is ending.
+    /// Each comes with its last known cursor and the `seq` that the client has acknowledged.
     pub fn unsaved(&self) -> impl Iterator<Item = (ConversationId, Seq, Seq)> {
         self.channels
             .iter()
@@ -214,8 +214,8 @@ impl Session {
             .map(|(conversation, channel)| (*conversation, channel.cursor, channel.confirmed))
     }
 
-    /// Returns the number of unacknowledged, held and prefetched entries, which the configuration bounds. Waiting echoes have their
-    /// own limit.
+    /// Returns the number of unacknowledged, held and prefetched entries, which the configuration bounds.
+    /// Waiting echoes have their own limit.
     #[must_use]
     pub fn entries_in_memory(&self) -> usize {
         self.unconfirmed.entries() + self.held + self.ahead.entries()
@@ -227,7 +227,8 @@ impl Session {
         self.ahead.entries()
     }
 
-    /// Returns the body bytes of the unacknowledged and prefetched entries and the waiting echoes. The client decides how long they are kept.
+    /// Returns the body bytes of the unacknowledged and prefetched entries and the waiting echoes. The client
+    /// decides how long they are kept.
     #[must_use]
     pub fn retained_bytes(&self) -> usize {
         self.unconfirmed.bytes() + self.owed.bytes() + self.ahead.bytes()
@@ -249,8 +250,8 @@ impl Session {
             .is_some_and(|channel| channel.is_repairing())
     }
 
-    /// Returns the conversations in which the client has acknowledged everything, in order, each with its last entry. A
-    /// search need not report one of them unless it has grown.
+    /// Returns the conversations in which the client has acknowledged everything, in order, each with its
+    /// last entry. A search need not report one of them unless it has grown.
     pub fn caught_up(&self) -> impl Iterator<Item = (ConversationId, Seq)> {
         let channels = self.channels.iter();
         channels.filter_map(|(conversation, channel)| Some((*conversation, channel.caught_up_at()?)))
@@ -280,8 +281,8 @@ impl Session {
         let was_away = now.since_ms(self.heard) >= self.patience_ms();
         self.heard = now;
         if self.silent && was_away {
-            // A phone that was asleep acknowledges again. A client that keeps sending frames without acknowledging must
-            // wait.
+            // A phone that was asleep acknowledges again. A client that keeps sending frames without
+            // acknowledging must wait.
             self.silent = false;
             self.pump_all(now, effects);
         }
@@ -365,8 +366,8 @@ impl Session {
         offline_frame_bytes([entry]) > self.config.offline_batch_bytes
     }
 
-    /// Skips the first large unacknowledged entry. Otherwise it would end every connection, and no later entry would
-    /// arrive.
+    /// Skips the first large unacknowledged entry. Otherwise it would end every connection, and no later
+    /// entry would arrive.
     fn pass_over_large(&mut self) {
         let large = self.unconfirmed.first_large(|entry| self.is_large(entry));
         for (conversation, seq) in large {
@@ -470,8 +471,9 @@ impl Session {
         self.config.confirm_timeout_ms * u64::from(self.config.max_sends)
     }
 
-    /// Resends the frames whose acknowledgement is overdue. A frame that has exhausted its retries is abandoned until
-    /// the next login if the client acknowledges others. If it acknowledges none, the session becomes silent.
+    /// Resends the frames whose acknowledgement is overdue. A frame that has exhausted its retries is
+    /// abandoned until the next login if the client acknowledges others. If it acknowledges none, the session
+    /// becomes silent.
     fn send_again(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let patience_ms = self.patience_ms();
         let confirms_others = self

@@ -1,5 +1,5 @@
-//! Frames that await an acknowledgement from the client or its connection, and echoes, which the client's next frame
-//! acknowledges.
+//! Frames that await an acknowledgement from the client or its connection, and echoes, which the client's
+//! next frame acknowledges.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -94,8 +94,8 @@ impl Unconfirmed {
         Some(frame)
     }
 
-    /// Stops waiting for an erased entry, and returns whether it was pending. An offline batch stays pending without
-    /// it, because the next batch follows its acknowledgement.
+    /// Stops waiting for an erased entry, and returns whether it was pending. An offline batch stays pending
+    /// without it, because the next batch follows its acknowledgement.
     pub(super) fn forget(&mut self, conversation: &ConversationId, seq: Seq) -> bool {
         self.forget_where(|of, entry| of == conversation && entry.seq == seq)
     }
@@ -136,8 +136,8 @@ impl Unconfirmed {
         std::mem::take(&mut self.echoes)
     }
 
-    /// Returns the first large unacknowledged entry. If that is an echo, the earlier echoes are included: the client
-    /// has read them, but will send no further frame to acknowledge them.
+    /// Returns the first large unacknowledged entry. If that is an echo, the earlier echoes are included: the
+    /// client has read them, but will send no further frame to acknowledge them.
     pub(super) fn first_large(&self, is_large: impl Fn(&Entry) -> bool) -> Vec<(ConversationId, Seq)> {
         let since = |number| numbers_since(number, self.last_sync_id);
         let entry = self.frames.iter().find_map(|frame| {
@@ -189,7 +189,8 @@ impl Unconfirmed {
         self.frames.iter().map(|frame| frame.due).min()
     }
 
-    /// Removes and returns the single entries that are due and have exhausted their retries. Offline batches stay.
+    /// Removes and returns the single entries that are due and have exhausted their retries. Offline batches
+    /// stay.
     pub(super) fn give_up(&mut self, now: Moment, max_sends: u32) -> Vec<(ConversationId, Seq)> {
         let mut given_up = Vec::new();
         let entries = &mut self.entries;

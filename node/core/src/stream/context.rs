@@ -18,7 +18,8 @@ pub(super) struct EventContext<'a> {
     pub(super) config: &'a Config,
     /// Whether the view has been stable long enough for rooms to have reached their new nodes.
     pub(super) settled: bool,
-    /// Whether the view has been stable so long that a room which its two nodes do not know exists on no node.
+    /// Whether the view has been stable so long that a room which its two nodes do not know exists on no
+    /// node.
     pub(super) stands: bool,
     /// Messages from this node to itself, which are handled before the next event.
     pub(super) own: &'a mut Vec<Message>,
@@ -70,8 +71,8 @@ impl RelayTarget {
         self.without.clear();
     }
 
-    /// Fails over from an unresponsive target to the other node. Returns whether to send at once, which is `false` once
-    /// both have been tried.
+    /// Fails over from an unresponsive target to the other node. Returns whether to send at once, which is
+    /// `false` once both have been tried.
     pub(super) fn pass_over(&mut self, room: &VirtualRoomId, turn: &EventContext<'_>) -> bool {
         let owners = turn.owners(room);
         if turn.config.mutations.keep_to_relay() {
@@ -83,7 +84,8 @@ impl RelayTarget {
         self.hops < owners.len()
     }
 
-    /// Switches from a target that does not know the room to the other node. Returns `false` if neither knows it.
+    /// Switches from a target that does not know the room to the other node. Returns `false` if neither knows
+    /// it.
     pub(super) fn unknown(&mut self, room: &VirtualRoomId, turn: &EventContext<'_>) -> bool {
         if let Some(target) = self.target.take() {
             self.without.push(target);

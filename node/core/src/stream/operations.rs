@@ -18,8 +18,8 @@ struct PendingOperation {
     room: VirtualRoomId,
     operation: Operation,
     choice: RelayTarget,
-    /// Whether one of the room's two nodes has accepted this subscription. The other is informed before the session
-    /// gets its response, because a push may go through either.
+    /// Whether one of the room's two nodes has accepted this subscription. The other is informed before the
+    /// session gets its response, because a push may go through either.
     is_half_known: bool,
     until: Moment,
     /// When the target times out or, while paused, when the request is resent.
@@ -162,8 +162,8 @@ impl Operations {
         );
     }
 
-    /// Fails the matching operations over to their room's other node. A subscription that one node has already accepted
-    /// succeeds.
+    /// Fails the matching operations over to their room's other node. A subscription that one node has
+    /// already accepted succeeds.
     fn pass_over(
         &mut self,
         is_silent: impl Fn(&PendingOperation) -> bool,

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// How many times per idle period a room's other node is informed of pushes.
 const RENEWALS_PER_IDLE_TIME: u64 = 8;
-/// A node that only hears of pushes from the other node keeps a room longer, by the idle period divided by this.
+/// A node that only hears of pushes from the other node keeps a room longer, by the idle period divided by
+/// this.
 const HEARSAY_PART: u64 = 4;
 /// An announcement is valid for this many intervals.
 const ANNOUNCEMENT_INTERVALS: u64 = 3;
@@ -31,8 +32,8 @@ pub(super) struct Relay {
     owned: HashMap<AccountId, usize>,
     /// The same for each tenant.
     of_tenants: HashMap<String, usize>,
-    /// The subscribed nodes of each room, with their expiry. It includes unknown rooms, because an announcement may
-    /// arrive before its room.
+    /// The subscribed nodes of each room, with their expiry. It includes unknown rooms, because an
+    /// announcement may arrive before its room.
     subscribers: HashMap<VirtualRoomId, BTreeMap<NodeName, Moment>>,
     swept: Moment,
 }

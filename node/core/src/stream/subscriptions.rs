@@ -135,8 +135,8 @@ impl Subscriptions {
         }
     }
 
-    /// Records that a node does not know these rooms. One node may have missed a room, so its subscriptions end only
-    /// when both report it.
+    /// Records that a node does not know these rooms. One node may have missed a room, so its subscriptions
+    /// end only when both report it.
     pub(super) fn ended(&mut self, from: &NodeName, rooms: &[VirtualRoomId], turn: &EventContext<'_>) {
         let believed_ms = turn.config.announce_interval_ms * ENDED_INTERVALS;
         for name in rooms {

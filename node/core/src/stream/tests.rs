@@ -19,7 +19,8 @@ struct Network {
     wires: BTreeMap<(NodeName, NodeName), VecDeque<(Moment, Message)>>,
     /// Stalled nodes, which neither receive nor send.
     frozen: Vec<NodeName>,
-    /// The frozen nodes for which failed sends are reported: a crashed process is noticed, and a stalled one is not.
+    /// The frozen nodes for which failed sends are reported: a crashed process is noticed, and a stalled one
+    /// is not.
     dead: Vec<NodeName>,
     answers: HashMap<u64, Outcome>,
     heard: BTreeMap<SessionId, Vec<Vec<u8>>>,
@@ -424,8 +425,8 @@ fn idle_room_expires_and_an_active_one_stays_on_both_nodes() {
     assert_eq!(network.refused, [SessionId(1)]);
 }
 
-/// Pushes one frame every 10 ms, and calls `happens` after 100 frames. Returns a subscriber's longest gap and the
-/// frames that it received.
+/// Pushes one frame every 10 ms, and calls `happens` after 100 frames. Returns a subscriber's longest gap and
+/// the frames that it received.
 fn interruption(happens: impl Fn(&mut Network, &[NodeName])) -> (u64, Vec<Vec<u8>>) {
     let mut network = Network::new(&NAMES);
     let (room, owners) = room_of(&NAMES, |owners| {

@@ -157,7 +157,8 @@ impl Lane {
         }
     }
 
-    /// Applies the response to the first message. Returns `None` if it is not an outcome, or is for another message.
+    /// Applies the response to the first message. Returns `None` if it is not an outcome, or is for another
+    /// message.
     pub(super) fn settle(
         &mut self,
         now: Moment,
@@ -216,8 +217,8 @@ fn outcome(submission: &Submission, answer: &Answer) -> Option<Outcome> {
     }
 }
 
-/// Returns the stored entry. A remote home sends only its `seq`, `mid`, kind and time, and the rest comes from the
-/// submission.
+/// Returns the stored entry. A remote home sends only its `seq`, `mid`, kind and time, and the rest comes
+/// from the submission.
 fn own_entry(submission: &Submission, entry: &Arc<Entry>) -> Arc<Entry> {
     if entry.key == submission.key {
         return entry.clone();
@@ -236,8 +237,8 @@ fn own_entry(submission: &Submission, entry: &Arc<Entry>) -> Arc<Entry> {
     })
 }
 
-/// Rebuilds the stored entry of a duplicate submission, which matched by key or by client ID and content. If it has
-/// been erased since, the result is a tombstone.
+/// Rebuilds the stored entry of a duplicate submission, which matched by key or by client ID and content. If
+/// it has been erased since, the result is a tombstone.
 #[must_use]
 pub fn rebuild(submission: &Submission, known: &KnownEntry) -> Entry {
     let body = match known.kind {
@@ -259,8 +260,8 @@ pub fn rebuild(submission: &Submission, known: &KnownEntry) -> Entry {
     }
 }
 
-/// Returns the echo for a duplicate. An erased entry is echoed with its original kind and body, because the sender is
-/// waiting for that, and learns of the erasure from a later entry.
+/// Returns the echo for a duplicate. An erased entry is echoed with its original kind and body, because the
+/// sender is waiting for that, and learns of the erasure from a later entry.
 fn echo(submission: &Submission, known: &KnownEntry) -> Entry {
     let mut entry = rebuild(submission, known);
     if entry.kind == EntryKind::Tombstone {

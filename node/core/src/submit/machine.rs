@@ -319,7 +319,8 @@ impl Submitter {
             .map(|(id, _)| *id)
             .collect();
         for id in chosen {
-            // A new home is tried at once. The same home after a broken stream gets only a few immediate attempts.
+            // A new home is tried at once. The same home after a broken stream gets only a few immediate
+            // attempts.
             let home = self.homes.of(&id.conversation);
             if let Some(lane) = self.lanes.get_mut(&id).filter(|lane| lane.home.as_ref() != home) {
                 lane.fruitless = 0;

@@ -1,7 +1,7 @@
 //! Derives the page's colours from an accent.
 //!
-//! Contrast depends only on luminance (WCAG 2.2). Each variable of `app.css` therefore gets the accent's hue, within a
-//! range of luminance that suits the fixed colours on it or behind it.
+//! Contrast depends only on luminance (WCAG 2.2). Each variable of `app.css` therefore gets the accent's hue,
+//! within a range of luminance that suits the fixed colours on it or behind it.
 
 /// Red, green and blue in sRGB.
 type Rgb = [u8; 3];
@@ -37,7 +37,8 @@ pub(super) fn hex([red, green, blue]: Rgb) -> String {
     format!("#{red:02x}{green:02x}{blue:02x}")
 }
 
-/// Dims or brightens a colour until its luminance is in the range. It adds white once a channel is at its maximum.
+/// Dims or brightens a colour until its luminance is in the range. It adds white once a channel is at its
+/// maximum.
 fn within(color: Rgb, (lowest, highest): Range) -> Rgb {
     let light = color.map(to_linear);
     let target = luminance(light).clamp(lowest, highest);
@@ -48,7 +49,8 @@ fn within(color: Rgb, (lowest, highest): Range) -> Rgb {
     scaled.map(|channel| from_linear(channel + (1.0 - channel) * white))
 }
 
-/// Thins the fill with white, as a translucent layer would. Brightening a dark colour that far would make it neon.
+/// Thins the fill with white, as a translucent layer would. Brightening a dark colour that far would make it
+/// neon.
 fn tint(color: Rgb, (lowest, _): Range) -> Rgb {
     let fill = within(color, FILL);
     let thinned = |percent: u16| fill.map(|channel| 255 - (u16::from(255 - channel) * percent / 100) as u8);
@@ -91,7 +93,8 @@ mod tests {
 
     #[test]
     fn text_is_readable_with_any_accent() {
-        // From the style sheets: white and the time in a bubble, and each theme's darkest or lightest ground and text.
+        // From the style sheets: white and the time in a bubble, and each theme's darkest or lightest ground
+        // and text.
         let white = [0xff; 3];
         let time = [0xe3, 0xec, 0xff];
         let light = ([0xee, 0xf1, 0xf6], [0x56, 0x60, 0x70]);

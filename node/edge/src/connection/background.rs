@@ -1,4 +1,5 @@
-//! Runs a connection's queries and answers them in order, while its messages and confirmations continue to be read.
+//! Runs a connection's queries and answers them in order, while its messages and confirmations continue to be
+//! read.
 
 use super::{Connection, Continuation, Operation, Queued, Wake};
 use crate::request_share::RequestShare;
@@ -107,8 +108,8 @@ impl Background {
         first.work.as_mut().poll(context)
     }
 
-    /// Runs the remaining writes of a closed connection, because a client may send `read` just before closing. Those that get
-    /// none of the node's `places` are dropped.
+    /// Runs the remaining writes of a closed connection, because a client may send `read` just before
+    /// closing. Those that get none of the node's `places` are dropped.
     pub(super) fn finish(&mut self, places: &Arc<Semaphore>) {
         let writes = std::mem::take(&mut self.0)
             .into_iter()
@@ -124,7 +125,8 @@ impl Background {
 }
 
 impl Connection {
-    /// Runs `work`, and passes its result to `then` after those of the earlier requests, once the client can take a response.
+    /// Runs `work`, and passes its result to `then` after those of the earlier requests, once the client can
+    /// take a response.
     pub(super) fn in_background<T: Send + 'static>(
         &mut self,
         (frame_bytes, kind): (usize, Kind),
@@ -151,7 +153,8 @@ impl Connection {
         });
     }
 
-    /// Calls `respond` in its turn among the responses to background requests, without holding up later frames.
+    /// Calls `respond` in its turn among the responses to background requests, without holding up later
+    /// frames.
     pub(crate) fn respond_in_order(&mut self, respond: impl FnOnce(&mut Self) + Send + 'static) {
         if self.background.is_empty() {
             respond(self);

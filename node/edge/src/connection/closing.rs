@@ -15,8 +15,8 @@ use tokio_tungstenite::tungstenite::{Error, Message, protocol::CloseFrame};
 
 /// How long the last frames and the closing handshake may take.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
-/// Mean delay before a rejected connection is closed. It is jittered because client libraries reconnect a fixed time
-/// after a close, and would all return together after a failure.
+/// Mean delay before a rejected connection is closed. It is jittered because client libraries reconnect a
+/// fixed time after a close, and would all return together after a failure.
 const TURNED_AWAY_MS: u64 = 3_000;
 /// Longest text of a close frame, in bytes (RFC 6455).
 const CLOSE_TEXT_BYTES_MAX: usize = 123;
@@ -34,8 +34,8 @@ impl Connection {
         }));
     }
 
-    /// Returns whether the connection can close now. A draining node first reports the outcomes of accepted messages,
-    /// within a time limit.
+    /// Returns whether the connection can close now. A draining node first reports the outcomes of accepted
+    /// messages, within a time limit.
     pub(super) fn may_close(&mut self) -> bool {
         match self.out.closing() {
             None => false,
@@ -48,8 +48,8 @@ impl Connection {
         }
     }
 
-    /// Returns whether the client can reconnect without losing anything. Calls and HTTP transfers do not depend on the
-    /// connection.
+    /// Returns whether the client can reconnect without losing anything. Calls and HTTP transfers do not
+    /// depend on the connection.
     pub(super) fn may_move(&self) -> bool {
         let is_receiving = self.begun.is_some() || self.arriving.is_some();
         let is_writing = self.writers.as_ref().is_some_and(|writers| writers.is_writing());

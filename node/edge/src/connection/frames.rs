@@ -111,8 +111,8 @@ impl Connection {
         }
     }
 
-    /// Abandons a stalled frame. Between the messages of a big-data frame, the client gets an error and can continue.
-    /// Within a message, parsing cannot resume, so the connection closes.
+    /// Abandons a stalled frame. Between the messages of a big-data frame, the client gets an error and can
+    /// continue. Within a message, parsing cannot resume, so the connection closes.
     pub(super) fn give_up_unfinished(&mut self) {
         let deadline = self.arriving.as_ref().and_then(|arriving| arriving.deadline());
         if deadline.is_none_or(|deadline| deadline > clock::now()) {

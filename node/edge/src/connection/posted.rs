@@ -1,4 +1,5 @@
-//! Handles the inputs that are posted to a connection: outcomes, deliveries, requests from other nodes, and timers.
+//! Handles the inputs that are posted to a connection: outcomes, deliveries, requests from other nodes, and
+//! timers.
 
 use super::{Connection, Socket, Wake, commands};
 use crate::edge::Edge;
@@ -13,7 +14,8 @@ use tim_wire::ClientFrame;
 use tokio::sync::oneshot;
 
 impl Connection {
-    /// Handles a session's timer. It reads first, so that nothing is resent whose confirmation waits in the socket.
+    /// Handles a session's timer. It reads first, so that nothing is resent whose confirmation waits in the
+    /// socket.
     pub(super) fn timer(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Wake {
         let read = if self.is_deaf() {
             Poll::Ready(Wake::Queued)
@@ -44,7 +46,8 @@ impl Connection {
         }
     }
 
-    /// Only a drain posts here. Mailbox requests are safe to repeat, so [`Input::Settle`] is dropped, which counts as settled.
+    /// Only a drain posts here. Mailbox requests are safe to repeat, so [`Input::Settle`] is dropped, which
+    /// counts as settled.
     fn inputs_before_login(&mut self, inputs: &[Input]) {
         if inputs.iter().any(|input| matches!(input, Input::Close(_))) {
             self.out.close(CloseReason::Restart);
@@ -100,9 +103,9 @@ impl Connection {
         }
     }
 
-    /// Closes the connection if the client has not responded to a probe in time. The deadline is extended while the
-    /// node is not reading, or while a slow connection still makes progress. A connection whose output has stalled is
-    /// dead.
+    /// Closes the connection if the client has not responded to a probe in time. The deadline is extended
+    /// while the node is not reading, or while a slow connection still makes progress. A connection whose
+    /// output has stalled is dead.
     fn judge_silence(&mut self) {
         let now = clock::now();
         if !self.probe.is_over(now) {
@@ -122,8 +125,8 @@ impl Connection {
         }
     }
 
-    /// Handles a frame that an administrator sends as this session. It queues behind running operations, like a client
-    /// frame.
+    /// Handles a frame that an administrator sends as this session. It queues behind running operations, like
+    /// a client frame.
     fn send_as(&mut self, bytes: Bytes, taken: oneshot::Sender<()>) {
         self.wait(std::future::ready(()), move |connection, ()| {
             if let Ok(frame) = ClientFrame::parse(bytes.clone()) {

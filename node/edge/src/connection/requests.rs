@@ -10,8 +10,8 @@ use tim_store::Priority;
 use tim_wire::{Encoding, TimAck};
 
 impl Connection {
-    /// Runs `work` after earlier operations and before later frames, then passes its result to `then`. If nothing is queued and the
-    /// work need not wait, both run at once.
+    /// Runs `work` after earlier operations and before later frames, then passes its result to `then`. If
+    /// nothing is queued and the work need not wait, both run at once.
     pub(crate) fn wait<T: Send + 'static>(
         &mut self,
         work: impl Future<Output = T> + Send + 'static,
@@ -28,7 +28,8 @@ impl Connection {
         })));
     }
 
-    /// Like [`Self::wait`], for a call to the service on behalf of the logged-in user. `kind` names it in the status.
+    /// Like [`Self::wait`], for a call to the service on behalf of the logged-in user. `kind` names it in the
+    /// status.
     pub(crate) fn call<T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
         &mut self,
         kind: &'static str,
@@ -42,13 +43,14 @@ impl Connection {
         }
     }
 
-    /// Queues an operation that later frames wait for. An unauthenticated connection is not evicted meanwhile.
+    /// Queues an operation that later frames wait for. An unauthenticated connection is not evicted
+    /// meanwhile.
     fn begin(&mut self, operation: Operation) {
         self.queue(operation, false);
     }
 
-    /// Like [`Self::begin`], for an operation with a large response. It starts once the client has read most of its
-    /// pending output.
+    /// Like [`Self::begin`], for an operation with a large response. It starts once the client has read most
+    /// of its pending output.
     pub(crate) fn begin_when_read(&mut self, operation: Operation) {
         self.queue(operation, true);
     }
@@ -83,8 +85,8 @@ impl Connection {
         self.note_busy();
     }
 
-    /// Accounts for the memory of a frame that waits for an operation. A message counts as uncommitted bytes, and a
-    /// query counts against the inbound pool.
+    /// Accounts for the memory of a frame that waits for an operation. A message counts as uncommitted bytes,
+    /// and a query counts against the inbound pool.
     pub(crate) fn note_waiting(&mut self, frame_bytes: usize, is_question: bool) {
         let Some(live) = self.live.as_mut().filter(|_| !self.operations.is_empty()) else {
             return;

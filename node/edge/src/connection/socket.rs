@@ -47,7 +47,8 @@ impl Connection {
         }
     }
 
-    /// Counts the client's unread output against the node's pool. Ready if the connection must close to free memory.
+    /// Counts the client's unread output against the node's pool. Ready if the connection must close to free
+    /// memory.
     pub(super) fn poll_outbound(&mut self, context: &Context<'_>) -> Poll<()> {
         if self.out.closing().is_some() {
             self.unread = Unread::default();
@@ -149,8 +150,8 @@ fn closed_with(frame: Option<&CloseFrame>) -> Wake {
     }
 }
 
-/// Looks for a close frame after a write has failed. A client may disconnect right after sending it, so the write error
-/// can come first.
+/// Looks for a close frame after a write has failed. A client may disconnect right after sending it, so the
+/// write error can come first.
 pub(super) fn last_words(socket: &mut Socket, context: &mut Context<'_>) -> Wake {
     while let Poll::Ready(Some(Ok(message))) = socket.poll_next_unpin(context) {
         if let Message::Close(frame) = message {

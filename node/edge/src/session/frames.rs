@@ -82,7 +82,8 @@ pub(crate) fn fitted(message: &TimMessage, form: Form) -> Bytes {
     truncate::message(message.encode_payload(form.encoding), form)
 }
 
-/// Encodes a response of command 98. A message that alone exceeds the frame limit is truncated, so that paging can pass it.
+/// Encodes a response of command 98. A message that alone exceeds the frame limit is truncated, so that
+/// paging can pass it.
 pub(crate) fn response(mut response: TimResponse, form: Form) -> Result<Bytes, Refusal> {
     response.add_older_forms();
     let mut frame = response_frame(&response, form.encoding);

@@ -166,7 +166,8 @@ impl Live {
             .map_or(silent, |deadline| deadline.min(silent))
     }
 
-    /// Handles a timer, which may be spurious. `has_unread` is set unless all of the client's input has been handled.
+    /// Handles a timer, which may be spurious. `has_unread` is set unless all of the client's input has been
+    /// handled.
     pub(crate) fn timer(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, has_unread: bool, out: &mut Outbox) {
         let now = clock::now();
         self.routes.tidy(now);
@@ -285,15 +286,16 @@ impl Live {
         self.is_atim = true;
     }
 
-    /// Returns whether its token stays resumable after a close frame. `returning` is set if the close code means that the
-    /// client will log in again.
+    /// Returns whether its token stays resumable after a close frame. `returning` is set if the close code
+    /// means that the client will log in again.
     pub(crate) fn resumes_after_close(&self, returning: bool) -> bool {
-        // After a reconnect, the ping thread of atim's old connection closes the new one, just as a logout would.
+        // After a reconnect, the ping thread of atim's old connection closes the new one, just as a logout
+        // would.
         (returning && self.extensions) || (self.is_atim && self.is_resumed)
     }
 
-    /// Infers from a request whether the client is atim, whose frames have trailing padding. A request for a list thus
-    /// identifies it before the response is built.
+    /// Infers from a request whether the client is atim, whose frames have trailing padding. A request for a
+    /// list thus identifies it before the response is built.
     pub(crate) fn learn(&mut self, edge: &Edge, frame: &ClientFrame) {
         if frame.has_rest() {
             self.use_small_frames(edge);
@@ -390,7 +392,8 @@ impl Live {
         }
     }
 
-    /// Discards the session's positions after a rewind, and notifies the client before anything else is delivered.
+    /// Discards the session's positions after a rewind, and notifies the client before anything else is
+    /// delivered.
     fn follow_rewind(&mut self, edge: &Edge, out: &mut Outbox) {
         let epoch = edge.runtime.databases.rewind_epoch();
         if std::mem::replace(&mut self.rewind_epoch, epoch) == epoch {
@@ -561,8 +564,9 @@ impl Live {
         edge.runtime.local_accounts.leave(&self.account, self.id);
     }
 
-    /// Handles a client that closed over a frame that was too large for it. Its next login gets smaller frames. If it
-    /// happens again, the message is skipped, but stays in the history and reaches devices of other classes.
+    /// Handles a client that closed over a frame that was too large for it. Its next login gets smaller
+    /// frames. If it happens again, the message is skipped, but stays in the history and reaches devices of
+    /// other classes.
     pub(crate) fn sent_too_large(&mut self, edge: &Edge) {
         tracing::debug!(
             tim.session.id = self.id.0,

@@ -1,4 +1,5 @@
-//! A logged-in connection: drives the delivery state machine (`tim_core::session`) and tracks the session's own pending messages.
+//! A logged-in connection: drives the delivery state machine (`tim_core::session`) and tracks the session's
+//! own pending messages.
 
 mod deliveries;
 pub(crate) mod frames;

@@ -1,4 +1,5 @@
-//! A session's submissions that wait for the send hook. Their calls overlap, and they leave in the order of their frames.
+//! A session's submissions that wait for the send hook. Their calls overlap, and they leave in the order of
+//! their frames.
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;

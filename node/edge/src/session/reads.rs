@@ -1,7 +1,7 @@
 //! Keeps a session from queuing a read or a cursor update twice.
 //!
-//! A session repeats a read that is not answered in time. The runtime answers every read, so a repetition would only lengthen the
-//! queue that caused the delay.
+//! A session repeats a read that is not answered in time. The runtime answers every read, so a repetition
+//! would only lengthen the queue that caused the delay.
 
 use std::collections::BTreeSet;
 use tim_core::id::ConversationId;

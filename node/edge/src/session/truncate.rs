@@ -1,5 +1,5 @@
-//! Fits oversized frames to a client with a small receive buffer. The client is notified of everything that is cut or
-//! dropped.
+//! Fits oversized frames to a client with a small receive buffer. The client is notified of everything that
+//! is cut or dropped.
 
 use super::frames;
 use crate::refusal::Refusal;
@@ -18,8 +18,8 @@ const TRUNCATED_TEXT_BYTES: usize = 1 << 10;
 /// Most bytes that a frame adds around a single message.
 const AROUND_MESSAGE_BYTES: usize = 32;
 
-/// Returns an encoded message that the client can decode: the original, or the start of its text without binary data. `extend` and
-/// `extra` are removed only if they are too large themselves.
+/// Returns an encoded message that the client can decode: the original, or the start of its text without
+/// binary data. `extend` and `extra` are removed only if they are too large themselves.
 pub(super) fn message(payload: Bytes, form: frames::Form) -> Bytes {
     let fits_frame = |payload: &Bytes| payload.len() + AROUND_MESSAGE_BYTES <= form.frame_bytes_max;
     if fits_frame(&payload) && payload.len() <= form.field_bytes_max {
@@ -59,7 +59,8 @@ pub(super) fn message(payload: Bytes, form: frames::Form) -> Bytes {
     message.encode_payload(form.encoding)
 }
 
-/// Returns a transient frame that the client can decode: the original, a truncated message or text, or a notice.
+/// Returns a transient frame that the client can decode: the original, a truncated message or text, or a
+/// notice.
 pub(super) fn relayed(relayed: &Relayed, frame: Bytes, form: frames::Form) -> Bytes {
     let bytes = frame.len();
     let bytes_max = form.frame_bytes_max;

@@ -16,7 +16,8 @@ pub enum Scope {
     Public,
     /// May be dialled. Subnet limits do not apply.
     Private,
-    /// Never dialled. Inbound connections are treated as private, since a load balancer may have rewritten the source.
+    /// Never dialled. Inbound connections are treated as private, since a load balancer may have rewritten
+    /// the source.
     Forbidden,
 }
 
@@ -27,7 +28,8 @@ pub(crate) enum Subnet {
     V6([u16; 3]),
 }
 
-/// Accepts exactly `/ip4|ip6/IP/tcp/PORT[/p2p/ID]`. The TCP transport dials the last IP address of a longer one.
+/// Accepts exactly `/ip4|ip6/IP/tcp/PORT[/p2p/ID]`. The TCP transport dials the last IP address of a longer
+/// one.
 pub(crate) fn parse(address: &Multiaddr) -> Option<(IpAddr, Option<PeerId>)> {
     let mut parts = address.iter();
     let ip = match parts.next()? {

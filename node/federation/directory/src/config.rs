@@ -80,7 +80,8 @@ pub struct Limits {
     pub republish_interval: Duration,
     /// Minimum time between the starts of two publications. Default 100 ms.
     pub publish_gap: Duration,
-    /// Deadline of a lookup and of each phase of a publication. A dial or request gets 40 % of it. Default 5 s.
+    /// Deadline of a lookup and of each phase of a publication. A dial or request gets 40 % of it. Default
+    /// 5 s.
     pub query_timeout: Duration,
     /// Inbound connections, including handshakes. Default 256.
     pub inbound_connections: usize,

@@ -69,7 +69,8 @@ impl Directory {
         copies.await.map_err(|_| Error::Stopped)?
     }
 
-    /// Queues an unchanged record for republication, as after a restart. It does not delay [`publish`](Self::publish).
+    /// Queues an unchanged record for republication, as after a restart. It does not delay
+    /// [`publish`](Self::publish).
     ///
     /// # Errors
     /// The record is invalid, older than the one being published, or over the limit.
@@ -94,7 +95,8 @@ impl Directory {
     /// The result can be older than an earlier one, so compare it with any stored version.
     ///
     /// # Errors
-    /// The key has the wrong size, too many lookups are running, or the lookup was incomplete and found nothing.
+    /// The key has the wrong size, too many lookups are running, or the lookup was incomplete and found
+    /// nothing.
     pub async fn find(&self, key: &[u8]) -> Result<Option<Record>, Error> {
         self.handle.find(key).await
     }
@@ -107,7 +109,8 @@ impl Directory {
         self.handle.call(|driver| driver.table.known_peers()).await
     }
 
-    /// Replaces the allow and deny lists. Refused peers are disconnected and evicted; their records expire as usual.
+    /// Replaces the allow and deny lists. Refused peers are disconnected and evicted; their records expire as
+    /// usual.
     ///
     /// # Errors
     /// The directory has stopped.
@@ -115,7 +118,8 @@ impl Directory {
         self.handle.call(|driver| driver.set_access(access)).await
     }
 
-    /// Replaces [`Config::bootstrap`], and dials the peers that are not in the routing table. Unusable entries are skipped.
+    /// Replaces [`Config::bootstrap`], and dials the peers that are not in the routing table. Unusable
+    /// entries are skipped.
     ///
     /// # Errors
     /// The directory has stopped.

@@ -1,7 +1,7 @@
 //! Unverified addresses from other peers' responses.
 //!
-//! `libp2p-kad` keeps only the last report about a peer and shares it between paths, so one lying peer could make
-//! honest peers unreachable on all of them. This cache keeps several reports.
+//! `libp2p-kad` keeps only the last report about a peer and shares it between paths, so one lying peer could
+//! make honest peers unreachable on all of them. This cache keeps several reports.
 
 use libp2p_core::Multiaddr;
 use libp2p_identity::PeerId;

@@ -1,6 +1,7 @@
 //! A directory of signed, versioned records on Kademlia (`libp2p-kad`), for networks whose peers may lie.
 //!
-//! Records are opaque: the caller's [`Validator`] checks them and returns their version. No bootstrap address is built in.
+//! Records are opaque: the caller's [`Validator`] checks them and returns their version. No bootstrap address
+//! is built in.
 //!
 //! ```no_run
 //! # use tim_directory::*;
@@ -31,21 +32,23 @@
 //! # Limits
 //!
 //! - DNS names are not resolved; the caller resolves those of bootstrap peers.
-//! - Peer IDs cost nothing. An attacker who surrounds a key with chosen IDs can hide its record, and a denied peer can
-//!   return under a new ID. Only an allow list prevents both, and it also refuses clients with temporary keys.
+//! - Peer IDs cost nothing. An attacker who surrounds a key with chosen IDs can hide its record, and a denied
+//!   peer can return under a new ID. Only an allow list prevents both, and it also refuses clients with
+//!   temporary keys.
 //! - Subnet quotas need the real source address. Behind a proxy that hides it, quotas apply per peer ID.
-//! - Gets are not rate-limited. A connection may have 96 streams, each with a receive window of 256 KiB or more, so
-//!   hostile connections can buffer far more than the record store's 100 MB or so.
+//! - Gets are not rate-limited. A connection may have 96 streams, each with a receive window of 256 KiB or
+//!   more, so hostile connections can buffer far more than the record store's 100 MB or so.
 //! - Connections are not evicted at the limit, so eight hostile subnets can occupy all inbound ones.
 //! - Holders do not hand records to new peers. After churn, only republication restores the 20 copies.
 //! - A peer that accepts connections but never responds stays in the routing table and delays lookups by 2 s.
 //! - Holders and peers on the path see the keys that are published and looked up.
-//! - libp2p binds with `SO_REUSEPORT`, so a second directory of the same user on the same port starts without an error.
+//! - libp2p binds with `SO_REUSEPORT`, so a second directory of the same user on the same port starts without
+//!   an error.
 //!
 //! # Lookup success
 //!
-//! One run among 200 in-process swarms, without network delay or TLS. Stopped peers refuse connections at once, and
-//! liars do not choose their IDs.
+//! One run among 200 in-process swarms, without network delay or TLS. Stopped peers refuse connections at
+//! once, and liars do not choose their IDs.
 //!
 //! | Network | Disjoint paths | One path | Target |
 //! |---|---|---|---|
@@ -53,8 +56,8 @@
 //! | 30 % lying | 200 of 200 | 200 of 200 | 99 % |
 //! | half replaced since publication | 200 of 200 | 200 of 200 | 99 % |
 //!
-//! At this size disjoint paths show no benefit, and lookups take three to four times as long. The run needs 103 s of
-//! CPU time with the command below, and several times that unoptimised.
+//! At this size disjoint paths show no benefit, and lookups take three to four times as long. The run needs
+//! 103 s of CPU time with the command below, and several times that unoptimised.
 //!
 //! ```sh
 //! crates="tim-directory libp2p-kad libp2p-swarm libp2p-identify libp2p-core

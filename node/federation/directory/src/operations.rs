@@ -39,7 +39,8 @@ impl Handle {
         check_key(key)?;
         let deadline = self.deadline();
         let mut outcome = self.query(key, Query::Lookup, deadline).await?;
-        // A peer that was dialled at a false address stays failed for the whole query. By now its true one is known.
+        // A peer that was dialled at a false address stays failed for the whole query. By now its true one is
+        // known.
         if outcome.has_address_conflicts
             && !outcome.is_timed_out
             && let Ok(second) = self.query(key, Query::Lookup, deadline).await

@@ -33,8 +33,8 @@ impl Record {
         Ok(Self { version, value })
     }
 
-    /// Returns whether it takes precedence over `other`: the higher version wins, and then the lower SHA-256 of the
-    /// value.
+    /// Returns whether it takes precedence over `other`: the higher version wins, and then the lower SHA-256
+    /// of the value.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
         if self.version != other.version || self.value == other.value {
             return self.version > other.version;

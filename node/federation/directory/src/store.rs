@@ -82,7 +82,8 @@ impl Store {
         }
         let sender = match self.held.get(key) {
             Some(held) if held.record.supersedes(&record) => return Err(Refusal::Outdated),
-            // The first sender stays charged. Otherwise a peer could replay a record and then have it evicted.
+            // The first sender stays charged. Otherwise a peer could replay a record and then have it
+            // evicted.
             Some(held) => held.sender,
             None => self.make_room(sender).map(|()| sender)?,
         };
@@ -129,8 +130,8 @@ impl Store {
         Ok(())
     }
 
-    /// Checks the sender's quota. A full store evicts from the largest sender, so that a few senders cannot lock out
-    /// the rest.
+    /// Checks the sender's quota. A full store evicts from the largest sender, so that a few senders cannot
+    /// lock out the rest.
     fn make_room(&mut self, sender: Sender) -> Result<(), Refusal> {
         let count = self.by_sender.get(&sender).map_or(0, BTreeSet::len);
         if count >= self.limits.records_per_sender {

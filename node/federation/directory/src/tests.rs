@@ -1,4 +1,5 @@
-//! Tests. Only `tcp_and_tls_on_loopback` opens sockets; elsewhere IP addresses are labels of in-memory channels.
+//! Tests. Only `tcp_and_tls_on_loopback` opens sockets; elsewhere IP addresses are labels of in-memory
+//! channels.
 
 mod measurement;
 mod rules;

@@ -1,7 +1,7 @@
 //! The permissions of an event's sender.
 //!
-//! Only content depends on the conversation's state. Everything else follows from signed headers, so that clusters
-//! agree on registers, erasures and keys in whatever order the events arrive.
+//! Only content depends on the conversation's state. Everything else follows from signed headers, so that
+//! clusters agree on registers, erasures and keys in whatever order the events arrive.
 
 use bytes::Bytes;
 use tim_core::conversation::{
@@ -54,8 +54,8 @@ fn is_founder(header: &Header) -> bool {
     matches!(header.scope, Scope::Room(name) if name.founder == header.sender)
 }
 
-/// Returns whether the sender may send content. A mute is compared with the event's time, so that a cluster that copies
-/// the log after the mute has ended agrees.
+/// Returns whether the sender may send content. A mute is compared with the event's time, so that a cluster
+/// that copies the log after the mute has ended agrees.
 fn may_write(header: &Header, context: &impl Context) -> bool {
     let state = context.state();
     match header.scope {
@@ -67,7 +67,8 @@ fn may_write(header: &Header, context: &impl Context) -> bool {
     }
 }
 
-/// Returns whether users are notified of an accepted event. A blocked or removed sender's erasures and writes are silent.
+/// Returns whether users are notified of an accepted event. A blocked or removed sender's erasures and writes
+/// are silent.
 pub(super) fn may_notify(header: &Header, context: &impl Context) -> bool {
     match (header.class(), header.scope) {
         (Some(Class::Erase), _) => may_write(header, context),
@@ -87,8 +88,8 @@ fn may_annotate(header: &Header, target: &Header) -> bool {
     target.is_message() && (!is_edit || target.sender == header.sender)
 }
 
-/// Returns whether an erasure is authorised: authors revoke, recipients burn, and a founder revokes any message in the
-/// room.
+/// Returns whether an erasure is authorised: authors revoke, recipients burn, and a founder revokes any
+/// message in the room.
 pub(crate) fn may_erase(eraser: &Header, message: &Header) -> bool {
     let is_author = eraser.sender == message.sender;
     message.is_message()
@@ -123,8 +124,8 @@ fn founder_may_set(name: RoomName, write: &Write) -> bool {
     }
 }
 
-/// Returns whether grants are valid. Membership is not checked: voiding grants that race with a removal would leave the
-/// session's later messages unreadable.
+/// Returns whether grants are valid. Membership is not checked: voiding grants that race with a removal would
+/// leave the session's later messages unreadable.
 fn may_grant(header: &Header, body: &Bytes) -> bool {
     let is_recipient = |address: Address| match header.scope {
         Scope::Direct(peer) => address == peer || address == header.sender,

@@ -1,5 +1,5 @@
-//! The text of `cluster.key`: the seed of the identity key, and after a rotation the seed of the signing key and its
-//! certificate. Each is a line of base64.
+//! The text of `cluster.key`: the seed of the identity key, and after a rotation the seed of the signing key
+//! and its certificate. Each is a line of base64.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -103,8 +103,8 @@ impl KeyFile {
         }
     }
 
-    /// Returns the text of the file with `seed` as its signing key. The certificate's version is at least `now_ms`, so it also
-    /// replaces certificates that a restored file does not know.
+    /// Returns the text of the file with `seed` as its signing key. The certificate's version is at least
+    /// `now_ms`, so it also replaces certificates that a restored file does not know.
     ///
     /// # Errors
     /// If the present certificate is invalid or from another root key.

@@ -1,7 +1,7 @@
 //! A record as one line of JSON.
 //!
-//! A line is read twice, for its type and for its fields. Serde's tagged enums would buffer the whole object instead, which is
-//! slower and loses the position of an error.
+//! A line is read twice, for its type and for its fields. Serde's tagged enums would buffer the whole object
+//! instead, which is slower and loses the position of an error.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -14,7 +14,8 @@ pub fn split_line(text: &[u8]) -> (&[u8], &[u8]) {
     text.split_at(end.map_or(text.len(), |end| end + 1))
 }
 
-/// The records of a stream, each with its line number. The header of another version is an error of the whole stream.
+/// The records of a stream, each with its line number. The header of another version is an error of the whole
+/// stream.
 pub struct Lines {
     input: Box<dyn BufRead + Send>,
     number: u64,

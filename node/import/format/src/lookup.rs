@@ -1,4 +1,5 @@
-//! The queries of `POST /api/v1/import/lookup`. A conversation is written as its room's ID, or as two account IDs with `|` between them.
+//! The queries of `POST /api/v1/import/lookup`. A conversation is written as its room's ID, or as two account
+//! IDs with `|` between them.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

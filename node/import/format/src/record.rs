@@ -392,7 +392,8 @@ pub struct Attachment {
     pub media_type: Option<String>,
 }
 
-/// Marks the end of a conversation as unread for one account. Without this record, it has read all imported messages.
+/// Marks the end of a conversation as unread for one account. Without this record, it has read all imported
+/// messages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReadPosition {

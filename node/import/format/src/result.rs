@@ -8,7 +8,8 @@ use utoipa::ToSchema;
 pub enum Mode {
     /// Store them.
     Apply,
-    /// Report the outcomes that storing would have, assuming that earlier batches define the accounts and rooms that do not exist.
+    /// Report the outcomes that storing would have, assuming that earlier batches define the accounts and
+    /// rooms that do not exist.
     Validate,
     /// Report the outcomes without that assumption.
     Compare,
@@ -71,8 +72,9 @@ pub struct Options {
     pub fallback_domain: Option<String>,
 }
 
-/// The outcome of a line. `kept`: the cluster's state differs and stays, because it was changed there. `skipped`: the record's
-/// account or room is deleted, its message has expired, or another record overrides it. `ignored`: the line is blank or a header.
+/// The outcome of a line. `kept`: the cluster's state differs and stays, because it was changed there.
+/// `skipped`: the record's account or room is deleted, its message has expired, or another record overrides
+/// it. `ignored`: the line is blank or a header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[schema(as = ImportOutcome)]

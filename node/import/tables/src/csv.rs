@@ -1,7 +1,8 @@
 //! Reads CSV with any usual separator.
 //!
-//! The `csv` crate does not report whether a field was quoted, which separates NULL from "NULL" and padding from content.
-//! It also accepts an unclosed quote, has no size limit and does not count lines that end with CR.
+//! The `csv` crate does not report whether a field was quoted, which separates NULL from "NULL" and padding
+//! from content. It also accepts an unclosed quote, has no size limit and does not count lines that end with
+//! CR.
 
 use crate::error::Error;
 use crate::header;

@@ -15,7 +15,8 @@ const OTHER_FORMATS: [(&[u8], &str); 6] = [
     (b"\0\0\xfe\xff", "encoded in UTF-32"),
 ];
 
-/// The letters that occur together in a Western word. Text in another encoding mixes them: Czech Jiří becomes Jiøí.
+/// The letters that occur together in a Western word. Text in another encoding mixes them: Czech Jiří becomes
+/// Jiøí.
 const ALPHABETS: [&str; 5] = [
     "áâäçéëíîóôöúüßšž",
     "àâæçéèêëîïôœùûüÿ",

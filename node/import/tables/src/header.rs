@@ -106,7 +106,8 @@ fn fields(kind: Kind) -> &'static [(Field, &'static str)] {
     }
 }
 
-/// Returns the parties of a kind, each with the words that name it. `user` stands for no word: `user_id`, `login`.
+/// Returns the parties of a kind, each with the words that name it. `user` stands for no word: `user_id`,
+/// `login`.
 pub(crate) fn parties(kind: Kind) -> &'static [(Party, &'static str)] {
     const ROOMS: &str = "room group channel chat chatroom 群 群组";
     match kind {
@@ -148,7 +149,8 @@ pub(crate) fn is_known(name: &str) -> bool {
     Kind::ALL.iter().any(|kind| meaning(*kind, name).is_some())
 }
 
-/// Returns a column's field and rank. Of the columns for one field, the lowest rank is used: `id` is often a row number.
+/// Returns a column's field and rank. Of the columns for one field, the lowest rank is used: `id` is often a
+/// row number.
 pub(crate) fn meaning(kind: Kind, name: &str) -> Option<(Field, u8)> {
     let key = key(name);
     let subject = if kind == Kind::Rooms {

@@ -64,8 +64,8 @@ pub(crate) fn is_scientific(text: &str) -> bool {
     })
 }
 
-/// Returns whether a long integer ends as a spreadsheet or JavaScript would have rounded it, or `None` for other text.
-/// Some do so by chance, so only a column's majority is evidence.
+/// Returns whether a long integer ends as a spreadsheet or JavaScript would have rounded it, or `None` for
+/// other text. Some do so by chance, so only a column's majority is evidence.
 pub(crate) fn looks_rounded(text: &str) -> Option<bool> {
     let digits = digits(text).filter(|digits| (ROUNDING_DIGITS_MIN..=20).contains(&digits.len()))?;
     let is_padded = digits.bytes().skip(SPREADSHEET_DIGITS).all(|byte| byte == b'0');

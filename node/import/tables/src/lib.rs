@@ -1,7 +1,8 @@
-//! Reads accounts and relations from CSV and JSON exports. `docs/reference/import.md` lists the accepted forms.
+//! Reads accounts and relations from CSV and JSON exports. `docs/reference/import.md` lists the accepted
+//! forms.
 //!
-//! Opening a table reads the whole file, to check its syntax and to settle what only a whole column shows, such as the
-//! order of day and month. Iterating reads it again. Only one row is in memory at a time.
+//! Opening a table reads the whole file, to check its syntax and to settle what only a whole column shows,
+//! such as the order of day and month. Iterating reads it again. Only one row is in memory at a time.
 
 mod csv;
 mod encoding;
@@ -38,8 +39,8 @@ pub struct Table {
 /// Opens a CSV or JSON file. This blocks while it reads the whole file.
 ///
 /// # Errors
-/// The file is unreadable, empty or malformed, or its encoding or columns are ambiguous. An error in a single row is
-/// returned as that row's [`Item`] instead.
+/// The file is unreadable, empty or malformed, or its encoding or columns are ambiguous. An error in a single
+/// row is returned as that row's [`Item`] instead.
 pub fn open(path: &Path, options: &Options) -> Result<Table, Error> {
     if !std::fs::metadata(path)?.is_file() {
         return Err(Error::NotAFile);

@@ -192,7 +192,8 @@ impl Values<'_> {
         Ok((profile != Profile::default()).then_some(profile))
     }
 
-    /// Returns the values of the flags that have one of `words`. A status counts if it is such a word, and may be any other text.
+    /// Returns the values of the flags that have one of `words`. A status counts if it is such a word, and
+    /// may be any other text.
     fn flags(&self, words: &str) -> Result<Vec<bool>, String> {
         let status = self
             .token(Field::Status)

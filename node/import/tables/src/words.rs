@@ -1,4 +1,5 @@
-//! Reads booleans, states and roles in their usual spellings. An error is the end of a sentence that starts with the value.
+//! Reads booleans, states and roles in their usual spellings. An error is the end of a sentence that starts
+//! with the value.
 
 use crate::header::{key, lists};
 use tim_import_format::{FriendshipState, MemberRole};

@@ -1,4 +1,5 @@
-//! Adds the cluster's relations to the index. Those that tim has deleted then have no stance, and their records end them.
+//! Adds the cluster's relations to the index. Those that tim has deleted then have no stance, and their
+//! records end them.
 
 use tokio::sync::{mpsc, oneshot};
 

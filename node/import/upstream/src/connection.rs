@@ -26,7 +26,8 @@ pub(crate) enum Cell {
     Bytes(Vec<u8>),
 }
 
-/// A row. A column of another type reads as zero or as empty, because `timoffline.chatid` differs between engines.
+/// A row. A column of another type reads as zero or as empty, because `timoffline.chatid` differs between
+/// engines.
 pub(crate) struct Row(pub(crate) Vec<Cell>);
 
 impl Row {

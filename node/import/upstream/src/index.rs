@@ -1,5 +1,5 @@
-//! The survey's findings. They grow with the number of accounts and conversations, so they are kept in a temporary
-//! SQLite file, which has no name and disappears with the process.
+//! The survey's findings. They grow with the number of accounts and conversations, so they are kept in a
+//! temporary SQLite file, which has no name and disappears with the process.
 
 use rusqlite::{Connection, OptionalExtension as _, Params, Row};
 
@@ -40,7 +40,8 @@ impl Kind {
     }
 }
 
-/// One party's half of a relation, with tim's numbers. If a pair has rows in several domains, the highest counts.
+/// One party's half of a relation, with tim's numbers. If a pair has rows in several domains, the highest
+/// counts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stance {
     Neutral = 0,
@@ -246,8 +247,9 @@ impl Index {
         self.run(sql, (account, other, row, id))
     }
 
-    /// Visits the relations of all accounts or of all rooms, except a room's to its founder. Two accounts are visited in
-    /// both orders. Of the omitted rooms, it visits the relations that the cluster has to a closed one.
+    /// Visits the relations of all accounts or of all rooms, except a room's to its founder. Two accounts are
+    /// visited in both orders. Of the omitted rooms, it visits the relations that the cluster has to a closed
+    /// one.
     pub(crate) fn each_relation(
         &self,
         kind: Kind,

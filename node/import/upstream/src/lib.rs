@@ -6,8 +6,9 @@
 //!                          +----> records <---+
 //! ```
 //!
-//! tim stores no domain with an account, keys its relations by hashes, and deletes a relation that ends. So a survey
-//! first works these out, and a second pass sends the records. Both run on a blocking thread, which keeps a row cheap.
+//! tim stores no domain with an account, keys its relations by hashes, and deletes a relation that ends. So a
+//! survey first works these out, and a second pass sends the records. Both run on a blocking thread, which
+//! keeps a row cheap.
 
 mod cluster;
 mod config;
@@ -48,8 +49,8 @@ pub struct Options {
     pub domains: Vec<String>,
 }
 
-/// A name and the ID that tim derives for it in the default domain. A cluster that derives another ID has another
-/// salt or seed.
+/// A name and the ID that tim derives for it in the default domain. A cluster that derives another ID has
+/// another salt or seed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IdRule {
     /// The name.
@@ -75,7 +76,8 @@ impl fmt::Debug for Source {
 /// Reads tim's configuration, and checks that its databases are readable and belong to it.
 ///
 /// # Errors
-/// The file is invalid or names no supported database, a database cannot be read, or its IDs have another seed.
+/// The file is invalid or names no supported database, a database cannot be read, or its IDs have another
+/// seed.
 pub async fn open(options: &Options) -> Result<Source, Error> {
     let Options { config, domains } = options.clone();
     spawn_blocking(move || -> Result<Source, Error> {
@@ -105,8 +107,8 @@ impl Source {
         }
     }
 
-    /// Counts the rows of accounts, relations, rooms and messages. This only estimates the number of items, because
-    /// read positions have no rows.
+    /// Counts the rows of accounts, relations, rooms and messages. This only estimates the number of items,
+    /// because read positions have no rows.
     ///
     /// # Errors
     /// A database cannot be read.
@@ -115,17 +117,20 @@ impl Source {
         spawn_blocking(move || Tables::connect(&config.extents)?.count()).await?
     }
 
-    /// Makes [`Self::send`] first ask `cluster` for the relations among tim's accounts and rooms, and end those that tim lacks.
+    /// Makes [`Self::send`] first ask `cluster` for the relations among tim's accounts and rooms, and end
+    /// those that tim lacks.
     #[must_use]
     pub fn against(self, cluster: Option<Sender<Question>>) -> Self {
         Self { cluster, ..self }
     }
 
-    /// Sends the accounts, friendships and blocks, rooms, members, messages and read positions, in this order. Rows that
-    /// tim adds meanwhile are left for the next run. It ends early, without an error, if the receiver closes.
+    /// Sends the accounts, friendships and blocks, rooms, members, messages and read positions, in this
+    /// order. Rows that tim adds meanwhile are left for the next run. It ends early, without an error, if the
+    /// receiver closes.
     ///
     /// # Errors
-    /// A database or the temporary index fails. A row that cannot be decoded is an item with an error instead.
+    /// A database or the temporary index fails. A row that cannot be decoded is an item with an error
+    /// instead.
     pub async fn send(self, items: Sender<Item>) -> Result<(), Error> {
         match spawn_blocking(move || self.read(&Output::new(items))).await? {
             Err(Error::Closed) => Ok(()),

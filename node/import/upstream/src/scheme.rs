@@ -37,12 +37,14 @@ impl Scheme {
         self.ids.number_of(id).map(u64::cast_signed)
     }
 
-    /// Returns the hash that stands for an account or room in the keys of one domain. A relation's key is two of these.
+    /// Returns the hash that stands for an account or room in the keys of one domain. A relation's key is two
+    /// of these.
     pub(crate) fn hash(&self, id: &str, domain: &str) -> Option<i64> {
         self.number(&self.ids.account_id(id, domain))
     }
 
-    /// Decodes a stored struct: compact Thrift, XORed with the seed. The seed repeats from the second byte on.
+    /// Decodes a stored struct: compact Thrift, XORed with the seed. The seed repeats from the second byte
+    /// on.
     pub(crate) fn decode<T: WireStruct>(&self, stored: &[u8]) -> Result<T, String> {
         let mut plain = stored.to_vec();
         // Eight bytes at a time, which matters in an unoptimised build.

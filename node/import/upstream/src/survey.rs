@@ -1,7 +1,8 @@
 //! The first pass: finds the relations, the accounts' domains and the unread messages.
 //!
-//! A relation's key consists of two hashes, each of an ID and a domain. The survey reverses them by hashing every ID with
-//! every known domain. An ended relation has no row, so it is inferred from the messages and notices that it left.
+//! A relation's key consists of two hashes, each of an ID and a domain. The survey reverses them by hashing
+//! every ID with every known domain. An ended relation has no row, so it is inferred from the messages and
+//! notices that it left.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +45,8 @@ struct Ends {
     is_room: bool,
 }
 
-/// Also returns whether every relation's row was understood. Only then does a missing row show that a relation has ended.
+/// Also returns whether every relation's row was understood. Only then does a missing row show that a
+/// relation has ended.
 pub(crate) fn run(
     scheme: &Scheme,
     tables: &Tables,

@@ -27,7 +27,8 @@ pub(crate) enum Table {
 /// The positions of the columns in a [`Row`].
 pub(crate) mod column {
     pub(crate) const ID: usize = 0;
-    /// The column that selects the database: an account's or room's ID, or the key of a conversation or relation.
+    /// The column that selects the database: an account's or room's ID, or the key of a conversation or
+    /// relation.
     pub(crate) const KEY: usize = 1;
     /// A masked struct, or a relation's status.
     pub(crate) const CONTENT: usize = 2;
@@ -127,8 +128,8 @@ impl Database {
     }
 }
 
-/// The rows that existed at the start, so that nothing refers to a newer account or room. A database is identified by its
-/// position in `tim.json`.
+/// The rows that existed at the start, so that nothing refers to a newer account or room. A database is
+/// identified by its position in `tim.json`.
 pub(crate) struct Tables(Vec<Database>);
 
 impl Tables {
@@ -202,8 +203,9 @@ impl Tables {
         home.map_or(0, |(position, _)| position)
     }
 
-    /// Visits each row with its database, and returns the number of rows that were skipped because they lie in another
-    /// database than their home. tim leaves such rows behind when an extent changes, and they may be outdated.
+    /// Visits each row with its database, and returns the number of rows that were skipped because they lie
+    /// in another database than their home. tim leaves such rows behind when an extent changes, and they may
+    /// be outdated.
     pub(crate) fn each(
         &self,
         table: Table,
@@ -237,8 +239,9 @@ impl Tables {
         Ok(())
     }
 
-    /// Visits one message of each sender in each conversation. The databases do the grouping, so most messages are not
-    /// transferred. `is_new` gets the keys of a conversation and a sender, and drops the pairs that it has seen.
+    /// Visits one message of each sender in each conversation. The databases do the grouping, so most
+    /// messages are not transferred. `is_new` gets the keys of a conversation and a sender, and drops the
+    /// pairs that it has seen.
     pub(crate) fn sample_messages(
         &self,
         mut is_new: impl FnMut(&[u8], i64) -> Result<bool, Error>,
@@ -270,7 +273,8 @@ impl Tables {
     }
 }
 
-/// Returns a message's ID in the import. A row ID alone is not unique: each database has its own, and MySQL can reuse one.
+/// Returns a message's ID in the import. A row ID alone is not unique: each database has its own, and MySQL
+/// can reuse one.
 pub(crate) fn message_id(row: &Row) -> String {
     format!("{}-{}", row.integer(column::ID), row.integer(column::TIME))
 }

@@ -1,4 +1,5 @@
-//! Chooses the node that runs the directory. Each node decides from its own view, so both sides of a network partition run one.
+//! Chooses the node that runs the directory. Each node decides from its own view, so both sides of a network
+//! partition run one.
 
 use crate::Network;
 use futures::FutureExt as _;
@@ -14,8 +15,8 @@ use tokio::time::{sleep, timeout};
 const TAKEOVER_DELAY: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the first choice while it serves, and otherwise the node with the highest ordinal. Version 0.2.0 runs the
-/// directory only as the first choice.
+/// Returns the first choice while it serves, and otherwise the node with the highest ordinal. Version 0.2.0
+/// runs the directory only as the first choice.
 fn elect<'a>(
     serving: impl Iterator<Item = &'a NodeName>,
     config: &Federation,
@@ -74,7 +75,8 @@ impl Network {
         }
     }
 
-    /// During an upgrade, opens a link to an elected standby, whose handshake reveals its version. Otherwise it never returns.
+    /// During an upgrade, opens a link to an elected standby, whose handshake reveals its version. Otherwise
+    /// it never returns.
     async fn probe_elected(&self) {
         let features = self.runtime.databases.store().features();
         let config = &self.runtime.config.federation;

@@ -21,14 +21,16 @@ use tokio::time::{sleep, timeout};
 /// The maximum number of queued publications. The next scan publishes any that were dropped.
 const PENDING_MAX: usize = 16_384;
 const FORWARD_BACKOFF: Duration = Duration::from_secs(1);
-/// The interval between scans, which find the records whose queued publication was lost when a node restarted.
+/// The interval between scans, which find the records whose queued publication was lost when a node
+/// restarted.
 const SCAN_INTERVAL: Duration = Duration::from_mins(10);
 const SCAN_LOOKUPS_AT_ONCE: usize = 4;
 const COUNT_INTERVAL: Duration = Duration::from_secs(10);
 const COUNT_GAP: Duration = Duration::from_millis(250);
 
 impl Network {
-    /// Queues a record for the directory. It is republished if it names this cluster, and otherwise published once.
+    /// Queues a record for the directory. It is republished if it names this cluster, and otherwise published
+    /// once.
     pub fn publish(&self, record: &Hosts) {
         self.queue_publication(record.address, Some(record.clone()));
     }
@@ -161,8 +163,8 @@ impl Network {
         }
     }
 
-    /// Looks a record up before republishing it, because the database may have been restored from a backup. Returns
-    /// whether the directory has responded.
+    /// Looks a record up before republishing it, because the database may have been restored from a backup.
+    /// Returns whether the directory has responded.
     async fn restore(&self, directory: &Directory, stored: &Hosts) -> Result<bool, Error> {
         let results = join_all(self.queries(stored.address, Some(stored))).await;
         let has_responded = results.first().is_some_and(Result::is_ok);

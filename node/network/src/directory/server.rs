@@ -63,8 +63,8 @@ impl Network {
         figures.scanned = None;
     }
 
-    /// Returns the address to listen on. Only the first-choice node has checked its port at startup, so a standby
-    /// checks it here.
+    /// Returns the address to listen on. Only the first-choice node has checked its port at startup, so a
+    /// standby checks it here.
     fn directory_listener(&self) -> Result<SocketAddr, Report> {
         if let Some(checked) = self.listening.directory {
             return Ok(checked);
@@ -75,8 +75,8 @@ impl Network {
         bound.map_err(|error| unavailable(&format_args!("cannot listen on {configured}: {error}")))
     }
 
-    /// Runs the directory until it must stop or restart: another node is elected, it fails, or the advertised addresses
-    /// change.
+    /// Runs the directory until it must stop or restart: another node is elected, it fails, or the advertised
+    /// addresses change.
     async fn run_directory(&self) -> Result<(), Report> {
         let listen = self.directory_listener()?;
         let applied = Applied {
@@ -210,9 +210,9 @@ impl Network {
         }
     }
 
-    /// Publishes this cluster's record. It signs a new version after every start, so that one from before a restore
-    /// cannot take precedence. It also does so if another node has stored one, during a takeover or a network
-    /// partition.
+    /// Publishes this cluster's record. It signs a new version after every start, so that one from before a
+    /// restore cannot take precedence. It also does so if another node has stored one, during a takeover or a
+    /// network partition.
     async fn publish_own_record(
         &self,
         directory: &Directory,
@@ -232,7 +232,8 @@ impl Network {
         Ok(())
     }
 
-    /// Publishes the certificate of a rotated key and the record that it has signed, ahead of the hosted addresses.
+    /// Publishes the certificate of a rotated key and the record that it has signed, ahead of the hosted
+    /// addresses.
     async fn publish_signing_key(&self, directory: &Directory, applied: &mut Applied) {
         let Some((signing_key, own)) = self.identity.signing_key().zip(self.own_record()) else {
             return;

@@ -17,7 +17,8 @@ pub(crate) struct SigningKey {
     pub(crate) certificate: KeyCertificate,
 }
 
-/// The other side of a connection. It acts for its cluster only once [`Network::admit`](crate::Network::admit) agrees.
+/// The other side of a connection. It acts for its cluster only once
+/// [`Network::admit`](crate::Network::admit) agrees.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remote {
     /// The cluster whose identity key the peer has proved.
@@ -31,7 +32,8 @@ impl Remote {
     }
 }
 
-/// Values that only the two ends of one TLS connection know, so that a holder of the identity key cannot relay a proof.
+/// Values that only the two ends of one TLS connection know, so that a holder of the identity key cannot
+/// relay a proof.
 pub(super) struct Bindings {
     own: [u8; 32],
     remote: [u8; 32],
@@ -73,8 +75,8 @@ impl Identity {
         record.sign(self.scheme(), &signing_key.key)
     }
 
-    /// Sends this cluster's proof and reads the peer's, each prefixed with its length. A cluster without a signing key
-    /// sends an empty one. `bindings` is `None` for a peer that does not support signing keys.
+    /// Sends this cluster's proof and reads the peer's, each prefixed with its length. A cluster without a
+    /// signing key sends an empty one. `bindings` is `None` for a peer that does not support signing keys.
     pub(super) async fn exchange_proofs(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),

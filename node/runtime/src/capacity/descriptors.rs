@@ -12,7 +12,8 @@ const GROWTH_DIVISOR: u32 = 32;
 /// Under a limit that leaves less than this for the listeners, the reserve shrinks instead.
 const AVAILABLE_MIN: u32 = 96;
 const ADMIN_SOCKETS_MIN: u32 = 24;
-/// The client sockets that sessions cannot take, so that a full node still serves HTTP and sends its refusals.
+/// The client sockets that sessions cannot take, so that a full node still serves HTTP and sends its
+/// refusals.
 const SPARE_SOCKETS_MIN: u32 = 16;
 const SPARE_SOCKETS_MAX: u32 = 1_000;
 
@@ -62,7 +63,8 @@ pub struct DescriptorBudget {
     pub lowered: Vec<(&'static str, u32)>,
 }
 
-/// A feature's limit: its name, its value, and the descriptors for each unit, which are 0 if the feature is off.
+/// A feature's limit: its name, its value, and the descriptors for each unit, which are 0 if the feature is
+/// off.
 type FeatureLimit<'a> = (&'static str, &'a mut u32, u32);
 
 impl DescriptorBudget {
@@ -148,8 +150,8 @@ fn reserve(config: &NodeConfig, open_files: u32) -> u32 {
         .saturating_add(BASE_RESERVE + PEER_HANDSHAKES_MAX as u32 + open_files / GROWTH_DIVISOR)
 }
 
-/// Lists the other descriptors that outside parties can make the node open. A transfer holds a file or a connection to
-/// S3 besides its client's socket.
+/// Lists the other descriptors that outside parties can make the node open. A transfer holds a file or a
+/// connection to S3 besides its client's socket.
 fn feature_limits<'a>(config: &'a mut NodeConfig, border: &'a mut BorderBudget) -> Vec<FeatureLimit<'a>> {
     let files = u32::from(config.attachments.is_enabled());
     let federation = u32::from(config.federation.is_enabled());

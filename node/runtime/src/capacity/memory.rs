@@ -1,7 +1,7 @@
 //! Decides how many connections a node may have near its memory limit.
 //!
-//! The result is a number of connections, and not a closed door. The allocator keeps much of the memory of sessions that
-//! have left, so usage may never fall again, but new sessions reuse that memory.
+//! The result is a number of connections, and not a closed door. The allocator keeps much of the memory of
+//! sessions that have left, so usage may never fall again, but new sessions reuse that memory.
 
 use tim_config::NodeConfig;
 
@@ -50,7 +50,8 @@ impl MemoryGate {
         }
     }
 
-    /// Takes a reading, which is `None` without a limit, and the number of open connections. Returns the cap, if any.
+    /// Takes a reading, which is `None` without a limit, and the number of open connections. Returns the cap,
+    /// if any.
     pub fn observe(&mut self, usage: Option<MemoryUsage>, connections: usize) -> Option<MemoryCap> {
         self.cap = usage.and_then(|usage| self.next(usage, connections));
         self.cap
@@ -68,7 +69,8 @@ impl MemoryGate {
             Some(_) if used < threshold - limit / 20 => return None,
             Some(mut cap) if used < cap.usage.used_bytes + limit / 50 => {
                 self.steady_readings = (self.steady_readings + 1) % STEADY_READINGS;
-                // If sessions cannot explain the usage, their number at the threshold says nothing about what fits.
+                // If sessions cannot explain the usage, their number at the threshold says nothing about what
+                // fits.
                 let has_few_sessions = connections as u64 * SESSION_BYTES < used / 2;
                 let room = (limit - headroom / 2).saturating_sub(used) / SESSION_BYTES;
                 if self.steady_readings == 0 && has_few_sessions && room > 0 {

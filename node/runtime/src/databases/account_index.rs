@@ -1,6 +1,7 @@
 //! Reads and completes the [account index](tim_store::account_index) across all ranges.
 //!
-//! Every query passes a fence and follows the order of slots, so a repartition neither hides nor repeats a row.
+//! Every query passes a fence and follows the order of slots, so a repartition neither hides nor repeats a
+//! row.
 
 use super::Databases;
 use super::forward::forward;
@@ -92,7 +93,8 @@ impl Databases {
         Ok(until.0 * 100 / SLOT_COUNT)
     }
 
-    /// Completes some pending rows of each range. Returns whether that covers all that were pending at the start.
+    /// Completes some pending rows of each range. Returns whether that covers all that were pending at the
+    /// start.
     #[crate::boxed]
     pub async fn settle_index(&self) -> Result<bool, Report> {
         let mut from = Slot(0);

@@ -94,7 +94,8 @@ impl Databases {
         .await
     }
 
-    /// Adds each conversation to its account's list, with one transaction per database. Returns one result per entry.
+    /// Adds each conversation to its account's list, with one transaction per database. Returns one result
+    /// per entry.
     #[crate::boxed]
     pub async fn list_all(
         &self,

@@ -21,8 +21,8 @@ impl Databases {
         permit.map_err(|error| error.report())
     }
 
-    /// Returns how many logins and first searches are queued. A failed database does not count, because refusing the logins of
-    /// other accounts would not help it.
+    /// Returns how many logins and first searches are queued. A failed database does not count, because
+    /// refusing the logins of other accounts would not help it.
     pub fn waiting_logins(&self) -> u64 {
         let mut waiting = 0;
         for name in self.store.databases() {
@@ -34,8 +34,8 @@ impl Databases {
         waiting
     }
 
-    /// Runs a call of the store, unless the database answers nothing for `limit`. A plain timeout would also discard work that is
-    /// only queued, which its caller would then repeat.
+    /// Runs a call of the store, unless the database answers nothing for `limit`. A plain timeout would also
+    /// discard work that is only queued, which its caller would then repeat.
     pub async fn while_responsive<F: Future>(
         &self,
         name: &DatabaseName,

@@ -1,7 +1,8 @@
 //! Keeps all nodes on one server for each database, and shares that server's connections.
 //!
-//! A node adopts another server or copy only when no peer works with the current one. After a change of DSN, each node is first
-//! *leaving* and keeps its pool. It releases the pool once all peers are leaving too. A peer that does not respond has no say.
+//! A node adopts another server or copy only when no peer works with the current one. After a change of DSN,
+//! each node is first *leaving* and keeps its pool. It releases the pool once all peers are leaving too. A
+//! peer that does not respond has no say.
 
 use super::Databases;
 use super::volume::Volume;
@@ -31,7 +32,8 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const JOIN_TIME: Duration = Duration::from_secs(2);
 /// The time that a stopping node has, after it has left the cluster, to hand over its receipts.
 const HANDOVER_TIME: Duration = Duration::from_secs(6);
-/// The time that other nodes have to return with their receipts, after one that stopped during an outage has started.
+/// The time that other nodes have to return with their receipts, after one that stopped during an outage has
+/// started.
 const RETURN_TIME: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
@@ -157,7 +159,8 @@ impl Databases {
         std::future::pending::<()>().await;
     }
 
-    /// Returns whether an absent node may be about to deliver its receipts, because it is stopping or starting.
+    /// Returns whether an absent node may be about to deliver its receipts, because it is stopping or
+    /// starting.
     pub(super) fn awaits_receipts_of(&self, node: &str) -> bool {
         let agreement = &self.agreement;
         let is_returning =
@@ -191,7 +194,8 @@ impl Databases {
         };
     }
 
-    /// Returns a peer that works with a database, if possible one that is not leaving. Adopts all peers' high-water marks and records.
+    /// Returns a peer that works with a database, if possible one that is not leaving. Adopts all peers'
+    /// high-water marks and records.
     pub(super) async fn other_user(&self, name: &DatabaseName) -> Option<User> {
         self.survey_users(name).await.0
     }

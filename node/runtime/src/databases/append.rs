@@ -11,8 +11,8 @@ use tim_core::home::Load;
 use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq, Version};
 use tim_store::{AppendTime, StoreError, append, batch_result, load};
 
-/// A friend request that creates its conversation finds no cursors, which to a home means that they are unknown. An explicit one
-/// saves the recipient's sessions from reading their position and the notice again.
+/// A friend request that creates its conversation finds no cursors, which to a home means that they are
+/// unknown. An explicit one saves the recipient's sessions from reading their position and the notice again.
 fn add_first_cursor(batch: &ConversationBatch, outcome: &mut ConversationOutcome) {
     if let (ConversationOutcome::Done { cursors, .. }, [first, ..]) = (outcome, &batch.submissions[..])
         && batch.expected_version == Version(0)

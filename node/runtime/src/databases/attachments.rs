@@ -35,7 +35,8 @@ forward! {
 }
 
 impl Databases {
-    /// Writes a record and updates its version. Returns `false` if it has been changed or deleted since it was read.
+    /// Writes a record and updates its version. Returns `false` if it has been changed or deleted since it
+    /// was read.
     #[crate::boxed]
     pub async fn replace_attachment(&self, attachment: &mut Attachment) -> Result<bool, Report> {
         let record = &*attachment;

@@ -36,7 +36,8 @@ impl Databases {
         .await
     }
 
-    /// Counts the accounts of one database whose name was created twice, up to [`tim_store::block::MAX_LISTED_BLOCKS`].
+    /// Counts the accounts of one database whose name was created twice, up to
+    /// [`tim_store::block::MAX_LISTED_BLOCKS`].
     #[crate::boxed]
     pub async fn duplicate_accounts(&self, name: &DatabaseName) -> Result<usize, Report> {
         let query = BlockQuery {

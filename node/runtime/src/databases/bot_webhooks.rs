@@ -19,7 +19,8 @@ impl Databases {
         Ok(BotWebhooks::from_iter(found.await?))
     }
 
-    /// Changes the webhooks under their lock, and returns them as they are afterwards. `change` may run more than once.
+    /// Changes the webhooks under their lock, and returns them as they are afterwards. `change` may run more
+    /// than once.
     #[crate::boxed]
     pub async fn change_bot_webhooks(
         &self,

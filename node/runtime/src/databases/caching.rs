@@ -58,7 +58,8 @@ impl Databases {
         self.request_load.cycle(self.count())
     }
 
-    /// Returns how long the first batch of a cycle waits for the requests that need another journal or a cache miss.
+    /// Returns how long the first batch of a cycle waits for the requests that need another journal or a
+    /// cache miss.
     pub(super) fn first_gather(&self) -> Duration {
         (self.cycle() / 8).min(GATHER_MAX)
     }

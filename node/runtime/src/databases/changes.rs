@@ -101,7 +101,8 @@ impl Databases {
         }
     }
 
-    /// Only a change's own data centre withdraws invitations, because a second withdrawal could undo a later invitation.
+    /// Only a change's own data centre withdraws invitations, because a second withdrawal could undo a later
+    /// invitation.
     fn queue_loss(&self, submission: &Submission, timestamp_ns: i64, has_moved: bool) {
         use RoomOperation::{Ban, Block, Kick, Leave, Modify, Mute};
         let is_barred = match submission.operation {

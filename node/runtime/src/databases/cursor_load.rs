@@ -8,7 +8,8 @@ const WINDOW_MS: u64 = 1_000;
 const BUSY_ABOVE: usize = 500;
 /// Updates that keep it busy. A busy node makes far fewer for the same traffic.
 const STILL_BUSY_ABOVE: usize = 100;
-/// The thresholds are divided by the number of databases, up to this one, because each needs its own transactions.
+/// The thresholds are divided by the number of databases, up to this one, because each needs its own
+/// transactions.
 const DATABASES_MAX: usize = 8;
 
 /// Counts the cursor updates of all databases.

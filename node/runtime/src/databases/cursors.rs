@@ -10,19 +10,22 @@ use tim_core::session::Event;
 use tim_store::{Advanced, CursorAdvance, PositionQuery, Priority, StoreError, cursor};
 use tokio::time::Instant;
 
-/// How long confirmations are batched. A device that disconnects within this time gets its last messages again, and
-/// deduplicates them by ID.
+/// How long confirmations are batched. A device that disconnects within this time gets its last messages
+/// again, and deduplicates them by ID.
 const GATHER: Duration = Duration::from_millis(50);
-/// [`GATHER`] on a busy node, for each database of the cluster. The node thus has a constant budget of transactions.
+/// [`GATHER`] on a busy node, for each database of the cluster. The node thus has a constant budget of
+/// transactions.
 const BUSY_GATHER: Duration = Duration::from_millis(250);
-/// The longest gathering. A node that is busy with cursors withholds the results of updates for the rest of this period. A session has one
-/// update in flight per conversation, so its next one covers all confirmations since. A crash redelivers them; a session that ends saves
-/// them without this delay. Two periods fit into the default `drain.confirmation_wait_millis`.
+/// The longest gathering. A node that is busy with cursors withholds the results of updates for the rest of
+/// this period. A session has one update in flight per conversation, so its next one covers all confirmations
+/// since. A crash redelivers them; a session that ends saves them without this delay. Two periods fit into
+/// the default `drain.confirmation_wait_millis`.
 const BUSY_PERIOD: Duration = Duration::from_millis(850);
 /// Most cursors in one transaction.
 const CURSORS_PER_TRANSACTION: usize = 2_000;
-/// For this long after a failed transaction, cursors are checked against their conversation's head. The failure may have been a
-/// failover that lost the confirmed entries, and a cursor beyond the head would hide the next messages.
+/// For this long after a failed transaction, cursors are checked against their conversation's head. The
+/// failure may have been a failover that lost the confirmed entries, and a cursor beyond the head would hide
+/// the next messages.
 const CHECK_HEADS_FOR: Duration = Duration::from_mins(1);
 
 /// When a cursor transaction on one database last failed.
@@ -51,7 +54,8 @@ pub(super) struct MoveJob {
     to: Seq,
     /// The rewind epoch under which the session has read its positions.
     rewind_epoch: u64,
-    /// The session has ended. If an earlier update of it has advanced the cursor, this one is retried from there.
+    /// The session has ended. If an earlier update of it has advanced the cursor, this one is retried from
+    /// there.
     last: bool,
 }
 
@@ -104,7 +108,8 @@ impl Databases {
         self.cursor_load.is_busy(crate::clock::now())
     }
 
-    /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at once.
+    /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at
+    /// once.
     fn gather(&self, last: bool) -> Duration {
         if !last && (self.is_busy_with_cursors() || self.request_load.is_busy()) {
             (BUSY_GATHER * self.count() as u32).min(BUSY_PERIOD)

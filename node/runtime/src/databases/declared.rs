@@ -1,4 +1,5 @@
-//! The databases that this node uses: those in its configuration, and those that were removed from it but are not closed yet.
+//! The databases that this node uses: those in its configuration, and those that were removed from it but are
+//! not closed yet.
 
 use super::Databases;
 use super::manager::{Manager, keep};
@@ -144,8 +145,8 @@ impl Databases {
         self.declared.opened.borrow().contains(name)
     }
 
-    /// Returns the databases that background tasks may query. A newly declared one may have no tables yet, or belong to
-    /// another cluster.
+    /// Returns the databases that background tasks may query. A newly declared one may have no tables yet, or
+    /// belong to another cluster.
     pub fn migrated(&self) -> Vec<DatabaseName> {
         let mut names = self.store.databases();
         names.retain(|name| self.is_open(name));

@@ -88,7 +88,8 @@ impl Databases {
         Ok(tenants.len() <= 1)
     }
 
-    /// Returns the position of the first account that is not a bot. A bot can neither manage a room nor hand it over.
+    /// Returns the position of the first account that is not a bot. A bot can neither manage a room nor hand
+    /// it over.
     #[crate::boxed]
     async fn first_person(&self, heirs: &[AccountId], is_bot: IsBot) -> Result<Option<usize>, Report> {
         for (position, heir) in heirs.iter().enumerate() {
@@ -99,7 +100,8 @@ impl Databases {
         Ok(None)
     }
 
-    /// Reads a page of a retention scan. A timeout concerns that page, so it does not count against the database's health.
+    /// Reads a page of a retention scan. A timeout concerns that page, so it does not count against the
+    /// database's health.
     #[crate::boxed]
     pub async fn retention_page(
         &self,
@@ -110,7 +112,8 @@ impl Databases {
         let now_ns = self.expiry_ms(name).await?.saturating_mul(1_000_000);
         let page = retention::page(&self.database(name)?, retention, behind, now_ns).await;
         let mut page = page.map_err(|error| error.report())?;
-        // An outage of another database must not stop this one's scan, so every address then counts as hosted.
+        // An outage of another database must not stop this one's scan, so every address then counts as
+        // hosted.
         if let Ok(hosted) = self.hosted_among(&page.addresses).await
             && self.trusts_absence()
         {

@@ -34,7 +34,8 @@ impl Databases {
         Ok(lists.pop().unwrap_or_default())
     }
 
-    /// Lists an account under the identities that another data centre has linked to it. Call it before they are stored.
+    /// Lists an account under the identities that another data centre has linked to it. Call it before they
+    /// are stored.
     #[crate::boxed]
     pub async fn index_identities(&self, account: &AccountId, sign_ons: &SignOns) -> Result<(), Report> {
         for identity in sign_ons.index_keys() {
@@ -62,7 +63,8 @@ impl Databases {
         .await
     }
 
-    /// Moves a class's cursors to where a new class would start. They only advance, so other data centres can merge them.
+    /// Moves a class's cursors to where a new class would start. They only advance, so other data centres can
+    /// merge them.
     #[crate::boxed]
     pub async fn reset_cursors(&self, account: &AccountId, class: DeviceClass) -> Result<(), Report> {
         let listed = self.listed(account).await?.into_iter();

@@ -1,4 +1,5 @@
-//! Routes operations to the database that holds their key, and records each outcome in that database's health.
+//! Routes operations to the database that holds their key, and records each outcome in that database's
+//! health.
 
 use super::{Databases, SESSIONS_PER_QUERY_MAX};
 use std::collections::HashMap;
@@ -15,8 +16,8 @@ const MAP_WAIT_MS: u64 = 50;
 
 /// Declares methods of [`Databases`] that pass their arguments to a function of the store.
 ///
-/// An entry is `pub fn name(arguments) -> T => module::function, route;`, and becomes a boxed async method that
-/// returns `Result<T, Report>`.
+/// An entry is `pub fn name(arguments) -> T => module::function,
+/// route;`, and becomes a boxed async method that returns `Result<T, Report>`.
 ///
 /// | Route | Runs through | Passes after the [`Database`] |
 /// |---|---|---|
@@ -116,13 +117,14 @@ impl Databases {
         let call = self.begin_call(name);
         let result = Box::pin(operation(self.database(name)?)).await;
         call.end(result.is_ok());
-        // These writes may have nothing to do, so their success does not show that the database accepts writes.
+        // These writes may have nothing to do, so their success does not show that the database accepts
+        // writes.
         self.note(name, &result, writes && result.is_err());
         result.map_err(|error| error.report())
     }
 
-    /// Runs `query` on the database of each key, and returns one result per key, in order. Retries the keys that a
-    /// fence refuses with a newer map.
+    /// Runs `query` on the database of each key, and returns one result per key, in order. Retries the keys
+    /// that a fence refuses with a newer map.
     pub(super) async fn of_each<K, T, F>(
         &self,
         keys: &[K],

@@ -57,8 +57,8 @@ impl Databases {
         founding_map(&self.store, &partitioning, &names, level).await
     }
 
-    /// Adopts the feature level of a cluster that another node has founded since this one opened the databases. If that
-    /// fails, their next probe does it.
+    /// Adopts the feature level of a cluster that another node has founded since this one opened the
+    /// databases. If that fails, their next probe does it.
     #[crate::boxed]
     pub async fn refresh_level(&self) {
         let open = self.declared().into_iter().filter(|name| self.is_open(name));
@@ -75,8 +75,8 @@ impl Databases {
         Some(self.map()).filter(|map| map.version() > 0 && map.ranges().iter().all(|range| range.epoch.0 > 0))
     }
 
-    /// Returns the copies of the bootstrap record. The databases that hold a range are required; all are while the map is
-    /// unknown.
+    /// Returns the copies of the bootstrap record. The databases that hold a range are required; all are
+    /// while the map is unknown.
     ///
     /// # Errors
     /// A required database is not open.
@@ -84,7 +84,8 @@ impl Databases {
         self.bootstrap_replicas(false)
     }
 
-    /// As [`Self::bootstrap`], with every database required. Only then is a record that is not found known to be absent.
+    /// As [`Self::bootstrap`], with every database required. Only then is a record that is not found known to
+    /// be absent.
     ///
     /// # Errors
     /// A database is not open.

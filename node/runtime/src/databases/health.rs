@@ -10,19 +10,19 @@ use tim_core::id::DatabaseName;
 use tim_core::time::Moment;
 use tim_store::StoreError;
 
-/// While a disk is full, one message per interval is let through, because only a write can show that space is available
-/// again.
+/// While a disk is full, one message per interval is let through, because only a write can show that space is
+/// available again.
 const PROBE_INTERVAL_MS: u64 = 1_000;
 
-/// How long a database may be slow or lose connections before messages are refused. Until then they wait in their
-/// homes, which retry.
+/// How long a database may be slow or lose connections before messages are refused. Until then they wait in
+/// their homes, which retry.
 const REFUSE_AFTER_MS: u64 = 5_000;
 
 /// Errors that the probe cannot reproduce count as resolved when none has occurred for this long.
 const QUIET_MS: u64 = 15_000;
 
-/// How long after the last rejected message only a stored one shows that space is available. The node may have no homes by then.
-/// It exceeds the delay of the alert.
+/// How long after the last rejected message only a stored one shows that space is available. The node may
+/// have no homes by then. It exceeds the delay of the alert.
 const MESSAGE_AWAITED_MS: u64 = 300_000;
 
 /// The kind of a database's failure, which decides what is refused and what clears it.
@@ -73,7 +73,8 @@ impl Evidence {
     }
 }
 
-/// Reports an error of an open database. A stalled server times out requests and reconnects in turn, and both get one code.
+/// Reports an error of an open database. A stalled server times out requests and reconnects in turn, and both
+/// get one code.
 fn report_of(error: &StoreError) -> Report {
     match error {
         StoreError::Unreachable { reason, .. } if reason.is_connect_timeout() => {
@@ -143,7 +144,8 @@ impl DatabaseHealth {
         !self.is_healthy() && self.failures.lock().get(database).is_some_and(fails_reads)
     }
 
-    /// Returns the databases whose failure may be this node's alone. A full disk or a rejected statement is not.
+    /// Returns the databases whose failure may be this node's alone. A full disk or a rejected statement is
+    /// not.
     pub(super) fn unusable(&self) -> Vec<DatabaseName> {
         let failures = self.failures.lock();
         failures
@@ -162,12 +164,14 @@ impl DatabaseHealth {
     pub(super) fn failed(&self, database: &DatabaseName, error: &StoreError, wrote: bool, now: Moment) {
         let evidence = match (Evidence::of(error), error) {
             _ if error.is_closed() => return,
-            // It concerns one table. The probe covers the message tables, and the outcomes of requests cover the others.
+            // It concerns one table. The probe covers the message tables, and the outcomes of requests cover
+            // the others.
             (_, StoreError::AccessDenied { reason, .. }) if reason.lacks_privilege() => {
                 return warn(database, error);
             }
             (Some(evidence), _) => evidence,
-            // Every retry has failed: something holds a lock, such as a commit that hangs or another SQLite process.
+            // Every retry has failed: something holds a lock, such as a commit that hangs or another SQLite
+            // process.
             (None, StoreError::Contention { .. }) if wrote => Evidence::Rejected,
             (None, _) => return warn(database, error),
         };
@@ -314,7 +318,8 @@ impl DatabaseHealth {
         }
         let mut failures = self.failures.lock();
         if failures.get(database).is_some_and(is_over) {
-            // One failing table also causes rejections and brief failures, whose end does not show that it works again.
+            // One failing table also causes rejections and brief failures, whose end does not show that it
+            // works again.
             let was_outage = |failure: Failure| {
                 failure.evidence != Evidence::Rejected
                     && crate::clock::now().since_ms(failure.since) >= REFUSE_AFTER_MS
@@ -367,8 +372,8 @@ impl DatabaseHealth {
             .map(|failure| failure.report.clone())
     }
 
-    /// Returns the error with which a write should fail at once. On a full disk, one write per [`PROBE_INTERVAL_MS`]
-    /// passes.
+    /// Returns the error with which a write should fail at once. On a full disk, one write per
+    /// [`PROBE_INTERVAL_MS`] passes.
     pub(super) fn refuses_writes(&self, database: &DatabaseName, now: Moment) -> Option<Report> {
         let mut failures = self.failures.lock();
         let failure = failures.get_mut(database)?;

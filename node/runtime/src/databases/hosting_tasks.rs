@@ -49,7 +49,8 @@ impl Databases {
         .await
     }
 
-    /// Returns the hosted addresses for which a room is being copied, and the members that their devices named.
+    /// Returns the hosted addresses for which a room is being copied, and the members that their devices
+    /// named.
     #[crate::boxed]
     pub async fn copy_members(&self, room: &ConversationId) -> Result<Vec<Address>, Report> {
         let subject = Subject::Conversation(*room);

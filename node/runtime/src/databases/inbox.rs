@@ -127,7 +127,8 @@ impl Databases {
             .await
     }
 
-    /// See [`tim_store::inbox::details`]. Returns the details of a prefix of the queries, and at least of the first.
+    /// See [`tim_store::inbox::details`]. Returns the details of a prefix of the queries, and at least of the
+    /// first.
     #[crate::boxed]
     pub async fn inbox_details(
         &self,

@@ -24,8 +24,8 @@ impl Databases {
         Ok(codes.contains(&code.hash))
     }
 
-    /// Changes the codes under their lock, and returns them as they are afterwards. `change` returns whether to write them,
-    /// and may run more than once.
+    /// Changes the codes under their lock, and returns them as they are afterwards. `change` returns whether
+    /// to write them, and may run more than once.
     #[crate::boxed]
     pub async fn change_invitation_codes(
         &self,

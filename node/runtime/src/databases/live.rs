@@ -1,4 +1,5 @@
-//! Finds out which entries still have their content: they are not erased or expired, and their room is not cancelled.
+//! Finds out which entries still have their content: they are not erased or expired, and their room is not
+//! cancelled.
 
 use super::forward::forward;
 use tim_core::conversation::Entry;

@@ -45,7 +45,8 @@ impl Databases {
         lost.accounts.contains(account) && lost.epoch == self.rewind_epoch() && !self.trusts_absence()
     }
 
-    /// Returns the number of lost accounts, or `None` until they have been counted after the latest rewind's repair.
+    /// Returns the number of lost accounts, or `None` until they have been counted after the latest rewind's
+    /// repair.
     pub fn lost_count(&self) -> Option<u64> {
         let lost = self.lost.load();
         (lost.epoch == self.rewind_epoch()).then_some(lost.count)
@@ -63,7 +64,8 @@ impl Databases {
         Ok(all)
     }
 
-    /// Updates the node's copy, once the repair of `epoch` is complete. From then on the reservations only become fewer.
+    /// Updates the node's copy, once the repair of `epoch` is complete. From then on the reservations only
+    /// become fewer.
     #[crate::boxed]
     pub async fn refresh_lost(&self, epoch: u64) -> Result<(), Report> {
         let map = self.map();
@@ -89,7 +91,8 @@ impl Databases {
         Ok(())
     }
 
-    /// Returns whether the database that holds an ID has an unconfirmed rewind, so that its rows may be outdated.
+    /// Returns whether the database that holds an ID has an unconfirmed rewind, so that its rows may be
+    /// outdated.
     pub fn is_in_doubt(&self, id: &[u8]) -> bool {
         if self.trusts_absence() {
             return false;
@@ -99,8 +102,8 @@ impl Databases {
         ledger.unconfirmed().any(|record| record.database == name)
     }
 
-    /// Returns whether a new account needs [`Self::put_creation_record`]. One without a password does not, because an issuer gives an ID to
-    /// the same person again.
+    /// Returns whether a new account needs [`Self::put_creation_record`]. One without a password does not,
+    /// because an issuer gives an ID to the same person again.
     pub fn needs_creation_record(&self, account: &Account) -> bool {
         !account.password_hash.is_empty()
             && self.is_in_doubt(account.id.as_bytes())

@@ -1,5 +1,6 @@
-//! Mailboxes. Each database runs one write and one read transaction for them at a time, so that requests without a login cannot
-//! take the connections of other chat. Requests that arrive meanwhile share the next one.
+//! Mailboxes. Each database runs one write and one read transaction for them at a time, so that requests
+//! without a login cannot take the connections of other chat. Requests that arrive meanwhile share the next
+//! one.
 
 use super::Databases;
 use super::forward::forward;

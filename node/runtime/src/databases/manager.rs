@@ -13,8 +13,8 @@ use tim_core::id::DatabaseName;
 use tim_store::connection::within;
 use tim_store::{Content, Database, Limits, Retry, StoreError, journal, migration, probe, rewind};
 
-/// How often the DSN file is read and a healthy database is probed. With it, `tim status` reports an outage of an idle
-/// database within five seconds.
+/// How often the DSN file is read and a healthy database is probed. With it, `tim status` reports an outage
+/// of an idle database within five seconds.
 const HEALTHY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A database that responds to neither the probe nor any request for this long is reported as timed out.
@@ -135,7 +135,8 @@ impl Manager {
         }
     }
 
-    /// Refuses a restore that is new to the cluster while another DSN leads to data from before it. Its epoch starts no repair.
+    /// Refuses a restore that is new to the cluster while another DSN leads to data from before it. Its epoch
+    /// starts no repair.
     #[crate::boxed]
     async fn check_whole_restore(&self, epoch: u64) -> Result<(), StoreError> {
         if epoch <= self.databases.rewind_epoch() {
@@ -178,7 +179,8 @@ impl Manager {
         stored.map(|(epoch, _)| epoch)
     }
 
-    /// Refuses a copy that has run as another cluster, as long as `current` works. Nothing of it may have been adopted yet.
+    /// Refuses a copy that has run as another cluster, as long as `current` works. Nothing of it may have
+    /// been adopted yet.
     #[crate::boxed]
     async fn refuse_clone(&self, current: &Database, candidate: &Database) -> Result<(), StoreError> {
         let Some(theirs) = rewind::ancestry(candidate).await? else {
@@ -227,7 +229,8 @@ impl Manager {
         }
     }
 
-    /// Tries to open the database. Until one `is_hidden`, requests get its connection errors, but pass no fence.
+    /// Tries to open the database. Until one `is_hidden`, requests get its connection errors, but pass no
+    /// fence.
     #[crate::boxed]
     async fn open(&self, held: &mut Option<Opened>, is_hidden: &mut bool) -> Result<Option<Opened>, Finding> {
         let dsn = self
@@ -265,7 +268,8 @@ impl Manager {
         Err((error.report(), evidence))
     }
 
-    /// Returns the last working DSN, with the copies of its changed files, if it differs from the present one.
+    /// Returns the last working DSN, with the copies of its changed files, if it differs from the present
+    /// one.
     fn fallback_dsn(&self) -> Option<String> {
         let text = self.dsn_file.read_copy(|copy| std::fs::read_to_string(copy))?;
         let mut dsn = text.trim().to_owned();
@@ -279,8 +283,9 @@ impl Manager {
         (self.read_dsn().ok().as_ref() != Some(&dsn)).then_some(dsn)
     }
 
-    /// Opens the database with the last working DSN if the node has not had it open yet, and its `attempt` with the file's
-    /// DSN has failed. [`Self::monitor`] then retries the file's DSN like any other replacement.
+    /// Opens the database with the last working DSN if the node has not had it open yet, and its `attempt`
+    /// with the file's DSN has failed. [`Self::monitor`] then retries the file's DSN like any other
+    /// replacement.
     #[crate::boxed]
     async fn fall_back(&self, attempt: &Result<Option<Opened>, Finding>) -> Option<Opened> {
         let dsn = self
@@ -331,8 +336,8 @@ impl Manager {
         }
     }
 
-    /// Probes the database until it must be reopened, because it is refused or its DSN leads to another copy. Returns the next
-    /// handle.
+    /// Probes the database until it must be reopened, because it is refused or its DSN leads to another copy.
+    /// Returns the next handle.
     async fn monitor(&self, mut current: Opened) -> Option<Opened> {
         let mut candidate = None;
         let mut saved = None;
@@ -373,7 +378,8 @@ impl Manager {
         }
     }
 
-    /// Keeps the DSN in use for [`Self::refuse_clone_at_start`]. `saved` is the last one, with the generation of its key.
+    /// Keeps the DSN in use for [`Self::refuse_clone_at_start`]. `saved` is the last one, with the generation
+    /// of its key.
     #[crate::boxed]
     async fn save_dsn(&self, current: &Opened, saved: &mut Option<(String, u32)>) {
         let wanted = Some((current.dsn.clone(), rewind::dsn_key_generation(&current.database)));
@@ -385,7 +391,8 @@ impl Manager {
         }
     }
 
-    /// Returns the handle of a changed DSN once it may be used. Until then it is reported, and kept in `candidate`.
+    /// Returns the handle of a changed DSN once it may be used. Until then it is reported, and kept in
+    /// `candidate`.
     #[crate::boxed]
     async fn replacement(
         &self,
@@ -513,7 +520,8 @@ pub(super) async fn keep(manager: Manager) {
         .lock()
         .insert(manager.name.clone(), manager.dsn_file.to_path_buf());
     let first = manager.open_until_ready(None).await;
-    // Before the database counts as open, so that the status of an open database always has its schema version.
+    // Before the database counts as open, so that the status of an open database always has its schema
+    // version.
     stats::learn_schema(&manager.databases, &manager.name).await;
     manager.databases.is_open_now(&manager.name);
     let monitoring = async {

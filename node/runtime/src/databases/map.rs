@@ -1,8 +1,8 @@
 //! Builds the partition map from the fences: at startup, and whenever a fence refuses an operation.
 //!
-//! A range's fence row is authoritative, so the map is read from the fences of all databases. If two fences cover a
-//! slot, the one with the higher epoch wins. An unreachable database keeps its last known ranges, and does not hide
-//! changes to the others.
+//! A range's fence row is authoritative, so the map is read from the fences of all databases. If two fences
+//! cover a slot, the one with the higher epoch wins. An unreachable database keeps its last known ranges, and
+//! does not hide changes to the others.
 
 pub(super) mod expected;
 mod missing;
@@ -35,8 +35,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The polling interval while no fence covers some slot.
 const GAP_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a cutover may block writes before any node aborts it, assuming that its coordinator has failed. It is well
-/// above the longest pause that a coordinator allows.
+/// How long a cutover may block writes before any node aborts it, assuming that its coordinator has failed.
+/// It is well above the longest pause that a coordinator allows.
 const CLOSING_MAX: Duration = Duration::from_secs(3);
 
 /// When this node first saw each cutover in progress, by database, first slot and attempt.
@@ -63,8 +63,8 @@ fn assemble(fences: &[(DatabaseName, HomePlacement, Fence)]) -> Result<Partition
     PartitionMap::new(ranges, version).map_err(|_| Slot(0))
 }
 
-/// Returns the database that gave up `slot` most recently, and its fence. Earlier moves leave `moved` fences too, which
-/// may point to a database that has left the cluster.
+/// Returns the database that gave up `slot` most recently, and its fence. Earlier moves leave `moved` fences
+/// too, which may point to a database that has left the cluster.
 fn newest_moved(
     fences: &[(DatabaseName, HomePlacement, Fence)],
     slot: Slot,
@@ -104,8 +104,9 @@ impl Seen {
         !self.answered.contains(name)
     }
 
-    /// Returns the map of the fences. Slots that only an unreachable database can hold are taken from `fallback`. If
-    /// that is a `guess`, they get epoch 0, which every database refuses and every real fence replaces.
+    /// Returns the map of the fences. Slots that only an unreachable database can hold are taken from
+    /// `fallback`. If that is a `guess`, they get epoch 0, which every database refuses and every real fence
+    /// replaces.
     fn map(&self, fallback: &PartitionMap, guess: bool) -> Result<PartitionMap, Slot> {
         let mut fences = self.fences.clone();
         loop {
@@ -206,10 +207,12 @@ async fn is_founded(store: &Store, seen: &Seen) -> Result<bool, StoreError> {
     Ok(founded)
 }
 
-/// Returns the map at startup. Founds a new cluster at the feature level `level`, for which all databases must respond.
+/// Returns the map at startup. Founds a new cluster at the feature level `level`, for which all databases
+/// must respond.
 ///
-/// Several nodes may do this concurrently. A database gets fences only if it has none and the fences of all databases
-/// leave slots uncovered. So a database that is added later stays empty until ranges are moved to it.
+/// Several nodes may do this concurrently. A database gets fences only if it has none and the fences of all
+/// databases leave slots uncovered. So a database that is added later stays empty until ranges are moved to
+/// it.
 pub(super) async fn founding_map(
     store: &Store,
     partitioning: &tim_config::Partitioning,
@@ -227,11 +230,13 @@ pub(super) async fn founding_map(
     if let Ok(map) = assemble(&seen.fences) {
         return Ok(map);
     }
-    // The missing slots may be in an unreachable database. Creating them again elsewhere would split the cluster.
+    // The missing slots may be in an unreachable database. Creating them again elsewhere would split the
+    // cluster.
     if let Some(error) = seen.error {
         return Err(error);
     }
-    // Nor is a cluster founded again because the database that holds the missing slots has left the configuration.
+    // Nor is a cluster founded again because the database that holds the missing slots has left the
+    // configuration.
     let founded = is_founded(store, &seen).await?;
     let names: Vec<String> = names.iter().map(ToString::to_string).collect();
     let mut ranges = Vec::new();
@@ -296,8 +301,8 @@ impl Databases {
         Some(candidate)
     }
 
-    /// Returns a map to start with while some databases are unreachable. Their ranges are taken from `guess` until they
-    /// respond. Returns `None` if no fence shows that the cluster exists.
+    /// Returns a map to start with while some databases are unreachable. Their ranges are taken from `guess`
+    /// until they respond. Returns `None` if no fence shows that the cluster exists.
     #[crate::boxed]
     pub async fn partial_map(&self, guess: &PartitionMap) -> Option<PartitionMap> {
         let seen = read_fences(&self.store, &self.declared()).await;
@@ -374,7 +379,8 @@ impl Databases {
         *previous = found;
     }
 
-    /// Returns the map of the fences, if they cover every slot and agree with each other and with this node's map.
+    /// Returns the map of the fences, if they cover every slot and agree with each other and with this node's
+    /// map.
     #[crate::boxed]
     pub async fn agreed_map(&self) -> Option<PartitionMap> {
         let present = self.map();
@@ -474,7 +480,8 @@ mod tests {
             of("d1", fence(1_000, SLOT_COUNT, 3, FenceState::Open)),
         ])
         .unwrap();
-        // d1 is unreachable. Meanwhile part of d0 has moved to d2, which is also unreachable, and part of d1 to d0.
+        // d1 is unreachable. Meanwhile part of d0 has moved to d2, which is also unreachable, and part of d1
+        // to d0.
         let seen = Seen {
             fences: vec![
                 of("d0", fence(0, 500, 1, FenceState::Open)),

@@ -1,6 +1,7 @@
 //! The rows that decide permissions: the relations of two accounts, a room, and its members.
 //!
-//! `typing` and `read` check them many times per message. With [`Changes`], they come from a cache that is as current as the database.
+//! `typing` and `read` check them many times per message. With [`Changes`], they come from a cache that is as
+//! current as the database.
 
 use super::Databases;
 use super::shared_read::SharedRead;
@@ -38,7 +39,8 @@ impl Default for Caches {
     }
 }
 
-/// The shared reads of one database. They need no query permit, because a client's messages may wait for them.
+/// The shared reads of one database. They need no query permit, because a client's messages may wait for
+/// them.
 #[derive(Debug)]
 pub(super) struct Reads {
     states: SharedRead<ConversationId, ConversationState>,

@@ -1,9 +1,9 @@
-//! The node's access to its databases. Routes operations by conversation or account through the partition map, and
-//! tracks each database's health.
+//! The node's access to its databases. Routes operations by conversation or account through the partition
+//! map, and tracks each database's health.
 //!
-//! Requests of many sessions are batched: one query per database serves all that arrived while the last one ran
-//! (`shared_read`). A refusal by a fence triggers a refresh of the map (`map`) and is returned as a failure, which
-//! every caller retries.
+//! Requests of many sessions are batched: one query per database serves all that arrived while the last one
+//! ran (`shared_read`). A refusal by a fence triggers a refresh of the map (`map`) and is returned as a
+//! failure, which every caller retries.
 //!
 //! To expose a new query of the store, add one entry to a `forward!` table.
 
@@ -123,8 +123,8 @@ pub struct Databases {
     changes_dropped: AtomicU64,
     /// Changes to pinned messages that sessions have not been notified of.
     pub pin_changes: CoalescingQueue<ConversationId, Change>,
-    /// Rooms in which this node's commits may have ended an account's permission to invite, with the timestamp of each ban
-    /// and mute.
+    /// Rooms in which this node's commits may have ended an account's permission to invite, with the
+    /// timestamp of each ban and mute.
     pub permission_losses: CoalescingQueue<ConversationId, BTreeMap<AccountId, i64>>,
     /// Messages that this node's commits have erased.
     pub erasures: CoalescingQueue<(ConversationId, Seq), ()>,
@@ -136,7 +136,8 @@ pub struct Databases {
     pub removed_devices: CoalescingQueue<AccountId, ()>,
     /// Mailboxes that this node's commits may have changed.
     pub mailbox_changes: CoalescingQueue<tim_core::mailbox::MailboxId, ()>,
-    /// Changes when this node has marked rows for the router, so that a router on this node need not wait for its next poll.
+    /// Changes when this node has marked rows for the router, so that a router on this node need not wait for
+    /// its next poll.
     pub owed_to_router: tokio::sync::watch::Sender<()>,
     /// Timestamps the events of replicated conversations.
     pub event_clock: crate::clock::SharedEventClock,
@@ -323,7 +324,8 @@ impl Databases {
         self.registry.begin_call(Callee::Database(database.clone()))
     }
 
-    /// Records an operation's outcome in the database's health. A refusal by a fence triggers a map refresh instead.
+    /// Records an operation's outcome in the database's health. A refusal by a fence triggers a map refresh
+    /// instead.
     fn note<T>(&self, database: &DatabaseName, result: &Result<T, StoreError>, wrote: bool) {
         requests::note_result(database, result.as_ref().err());
         match result {

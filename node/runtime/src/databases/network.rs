@@ -81,7 +81,8 @@ impl Databases {
         }
     }
 
-    /// Reserves an address as the only one of a local account. Returns the address that has the reservation afterwards.
+    /// Reserves an address as the only one of a local account. Returns the address that has the reservation
+    /// afterwards.
     #[crate::boxed]
     pub async fn claim_address(&self, owner: &AccountId, address: &Address) -> Result<Address, Report> {
         let current = self.claim(owner).await?;

@@ -1,9 +1,10 @@
 //! The first login of a device class.
 //!
-//! A new class gets a cursor in each conversation of its account, at the position of the account's other devices, so
-//! that it does not receive messages that were read long ago. Once all cursors are durable, the class is added to the
-//! account's list. From then on it misses nothing: a conversation in which it has no cursor began later, and is read
-//! from the start. After a failure the class is still new, and keeps the cursors created so far.
+//! A new class gets a cursor in each conversation of its account, at the position of the account's other
+//! devices, so that it does not receive messages that were read long ago. Once all cursors are durable, the
+//! class is added to the account's list. From then on it misses nothing: a conversation in which it has no
+//! cursor began later, and is read from the start. After a failure the class is still new, and keeps the
+//! cursors created so far.
 
 use super::Databases;
 use super::reads::FetchJob;
@@ -14,8 +15,8 @@ use tim_store::{Advanced, ClassEntry, CursorAdvance, Position, cursor, roster};
 const CURSORS_PER_TRANSACTION: usize = 2_000;
 
 impl Databases {
-    /// Creates the cursors of new classes. Returns the current position of each, because another session of the class
-    /// may have been faster, or `None` if it failed.
+    /// Creates the cursors of new classes. Returns the current position of each, because another session of
+    /// the class may have been faster, or `None` if it failed.
     pub(super) async fn create_first_cursors(
         &self,
         name: &DatabaseName,
@@ -63,8 +64,8 @@ impl Databases {
         entries.iter().map(is_listed).collect()
     }
 
-    /// Returns the starting cursor of a session that was notified of a conversation before its search for undelivered
-    /// messages ended.
+    /// Returns the starting cursor of a session that was notified of a conversation before its search for
+    /// undelivered messages ended.
     #[crate::boxed]
     pub(super) async fn begins_at(
         &self,

@@ -27,8 +27,8 @@ const REPAIRS_AT_ONCE: usize = 256;
 const GATHER_REPAIRS: Duration = Duration::from_millis(10);
 /// Most entries in that statement.
 const ENTRIES_PER_QUERY_MAX: usize = 1_024;
-/// The size of a history page. It bounds the memory queued for one connection, and the frame that a JSON client
-/// receives.
+/// The size of a history page. It bounds the memory queued for one connection, and the frame that a JSON
+/// client receives.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 
 /// The conversations in which a gap may replace a long backlog.
@@ -202,8 +202,8 @@ impl Databases {
         }
     }
 
-    /// Returns the position of each job, and as much of its first page as one statement for all of them yields. Returns
-    /// `None` if the database is known to be unavailable.
+    /// Returns the position of each job, and as much of its first page as one statement for all of them
+    /// yields. Returns `None` if the database is known to be unavailable.
     #[crate::boxed]
     async fn prefetch(
         &self,
@@ -321,7 +321,8 @@ impl Databases {
         Ok(page.await?.0)
     }
 
-    /// Returns a page of the visible messages within a count and a size, and whether one of those has ended it.
+    /// Returns a page of the visible messages within a count and a size, and whether one of those has ended
+    /// it.
     #[crate::boxed]
     pub async fn visible_history(
         &self,
@@ -379,8 +380,8 @@ impl Databases {
         .await
     }
 
-    /// Returns the annotations and latest edits of messages, in order. If they exceed `max_bytes` in one database, only a
-    /// prefix of at least two is returned.
+    /// Returns the annotations and latest edits of messages, in order. If they exceed `max_bytes` in one
+    /// database, only a prefix of at least two is returned.
     #[crate::boxed]
     pub async fn annotations(
         &self,

@@ -143,7 +143,8 @@ impl Databases {
         .await
     }
 
-    /// Adds two entries, the second only if the first one's account is not deleted. In one database, they share a transaction.
+    /// Adds two entries, the second only if the first one's account is not deleted. In one database, they
+    /// share a transaction.
     #[crate::boxed]
     pub async fn list_pair(
         &self,

@@ -100,7 +100,8 @@ impl RemoteStorage {
         self.ledger.lock().is_full()
     }
 
-    /// Counts and logs a refusal. The report names the quota but not the usage, so it may be sent to the cluster.
+    /// Counts and logs a refusal. The report names the quota but not the usage, so it may be sent to the
+    /// cluster.
     pub fn refusal(&self, cluster: ClusterId, Full(quota): Full) -> Report {
         let label = [attribute(&names::FEDERATION_QUOTA, quota.label())];
         counter(&names::FEDERATION_STORAGE_REFUSED).add(1, &label);
@@ -175,7 +176,8 @@ impl Databases {
         }))
     }
 
-    /// Sets the size of records in one slot, before they are written. Only their growth needs space, so it is safe to repeat.
+    /// Sets the size of records in one slot, before they are written. Only their growth needs space, so it is
+    /// safe to repeat.
     #[crate::boxed]
     pub async fn charge_remote(
         &self,

@@ -1,4 +1,5 @@
-//! Reports of abuse. Scans pass the fence of every range, so a repartition neither hides nor repeats a report.
+//! Reports of abuse. Scans pass the fence of every range, so a repartition neither hides nor repeats a
+//! report.
 
 use super::Databases;
 use super::forward::forward;

@@ -18,12 +18,14 @@ use tokio::time::Instant;
 
 /// How often a database's high-water mark rises while it is written.
 const MARK_INTERVAL: Duration = Duration::from_secs(2);
-/// The same while a switchover is announced, when only the high-water mark may show the loss of a failed node's commits.
+/// The same while a switchover is announced, when only the high-water mark may show the loss of a failed
+/// node's commits.
 const SWITCHOVER_MARK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often, and how many times, a node asks whether the leaving peers have released a database.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(200);
 const RELEASE_POLLS_MAX: usize = 30;
-/// How long a verdict waits for the claim of a live node, and for a replica that is applying the last commits.
+/// How long a verdict waits for the claim of a live node, and for a replica that is applying the last
+/// commits.
 const CLAIM_WAIT: Duration = Duration::from_secs(3);
 const APPLY_WAIT: Duration = Duration::from_secs(1);
 /// The limit of the wait for stopping and starting nodes, however often they restart.
@@ -98,7 +100,8 @@ impl Databases {
         result.map(|()| count)
     }
 
-    /// Announces that a database's next change of server within `duration` loses nothing. Returns the end in Unix milliseconds.
+    /// Announces that a database's next change of server within `duration` loses nothing. Returns the end in
+    /// Unix milliseconds.
     #[crate::boxed]
     pub async fn announce_switchover(&self, name: &DatabaseName, duration: Duration) -> Result<i64, Report> {
         let until_ms = crate::clock::wall_ms() + duration.min(SWITCHOVER_MAX).as_millis() as i64;
@@ -110,12 +113,14 @@ impl Databases {
         Ok(until_ms)
     }
 
-    /// Waits until this node has checked a database's server, whose high-water mark may then have jumped. For one caller.
+    /// Waits until this node has checked a database's server, whose high-water mark may then have jumped. For
+    /// one caller.
     pub async fn until_settled(&self) {
         self.settled.notified().await;
     }
 
-    /// Probes all databases now. That passes a new epoch or a completed repair on to them, and reads those of other nodes.
+    /// Probes all databases now. That passes a new epoch or a completed repair on to them, and reads those of
+    /// other nodes.
     pub fn probe_now(&self) {
         self.need_probe.notify_waiters();
     }

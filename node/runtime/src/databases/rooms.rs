@@ -105,7 +105,8 @@ impl Databases {
         self.member(Changes::default(), room, account).await
     }
 
-    /// Returns, for each direct conversation, the last entry that [`Self::hide_history`] has hidden from an account; 0 for none.
+    /// Returns, for each direct conversation, the last entry that [`Self::hide_history`] has hidden from an
+    /// account; 0 for none.
     #[crate::boxed]
     pub async fn hidden_until(
         &self,
@@ -151,7 +152,8 @@ impl Databases {
         Ok(found.iter().all(|standing| standing.is_member()))
     }
 
-    /// Returns the rooms in an account's list with its standing in each, sorted by ID. Suspended ones are omitted.
+    /// Returns the rooms in an account's list with its standing in each, sorted by ID. Suspended ones are
+    /// omitted.
     #[crate::boxed]
     pub async fn rooms_of(&self, account: &AccountId) -> Result<Vec<(RoomId, Standing)>, Report> {
         let mut listed = self.listed(account).await?;

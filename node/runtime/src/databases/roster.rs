@@ -33,8 +33,9 @@ impl Acquaintance {
 }
 
 impl Databases {
-    /// Returns the other account of every direct conversation in an account's list, sorted by ID. The list is a
-    /// superset of the contacts: the relations in the conversations are authoritative. Suspended and lost ones are omitted.
+    /// Returns the other account of every direct conversation in an account's list, sorted by ID. The list is
+    /// a superset of the contacts: the relations in the conversations are authoritative. Suspended and lost
+    /// ones are omitted.
     #[crate::boxed]
     pub async fn acquaintances(&self, account: &AccountId) -> Result<Vec<Acquaintance>, Report> {
         let mut listed = self.listed(account).await?;

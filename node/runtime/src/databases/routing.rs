@@ -23,7 +23,8 @@ forward! {
 }
 
 impl Databases {
-    /// Returns each conversation's participants with their newest stored records. The conversation need not be stored.
+    /// Returns each conversation's participants with their newest stored records. The conversation need not
+    /// be stored.
     #[crate::boxed]
     pub async fn holders(&self, conversations: &[Conversation]) -> Result<Vec<Holders>, Report> {
         let mut all = Vec::with_capacity(conversations.len());
@@ -44,8 +45,9 @@ impl Databases {
         Ok(all)
     }
 
-    /// Makes the heads of conversations owed to one cluster, or to those that new events go to. The shipper goes back in the
-    /// log if the cluster lacks more. A conversation is skipped while its range is being cut over.
+    /// Makes the heads of conversations owed to one cluster, or to those that new events go to. The shipper
+    /// goes back in the log if the cluster lacks more. A conversation is skipped while its range is being cut
+    /// over.
     #[crate::boxed]
     pub async fn offer(&self, conversations: &[ConversationId], to: Option<ClusterId>) -> Result<(), Report> {
         let subjects = conversations.iter().map(|id| (*id, Subject::Offer(*id, to)));
@@ -61,7 +63,8 @@ impl Databases {
         self.owe_to_router(subjects.collect(), Resend::Everything).await
     }
 
-    /// Offers an address's conversations, cursors and member states to their holders, after its hosts have changed.
+    /// Offers an address's conversations, cursors and member states to their holders, after its hosts have
+    /// changed.
     #[crate::boxed]
     pub async fn reroute(&self, address: &AccountId) -> Result<(), Report> {
         let list = self.list_of(address).await?;

@@ -15,7 +15,8 @@ forward! {
 }
 
 impl Databases {
-    /// Returns the entry that a submission repeats by its client ID and content. The home will store nothing for it.
+    /// Returns the entry that a submission repeats by its client ID and content. The home will store nothing
+    /// for it.
     #[crate::boxed]
     pub async fn repeated_entry(&self, submission: &Submission) -> Result<Option<Entry>, Report> {
         let Some(id) = submission.client_id else {

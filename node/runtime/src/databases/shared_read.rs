@@ -58,7 +58,8 @@ impl<K: Clone + Send + 'static, T: Send + 'static> SharedRead<K, T> {
         keys <= self.keys_max
     }
 
-    /// Reads `keys` in a statement that starts after this call, and waits `gather` for others. Every call must pass the same `read`.
+    /// Reads `keys` in a statement that starts after this call, and waits `gather` for others. Every call
+    /// must pass the same `read`.
     pub(super) async fn run(
         &self,
         gather: Duration,
@@ -85,7 +86,8 @@ impl<K: Clone + Send + 'static, T: Send + 'static> SharedRead<K, T> {
 }
 
 impl<K: Clone + Send + 'static, T: Send + 'static> SharedRead<K, Option<T>> {
-    /// [`Self::run`] for a read that returns `None` beyond a size limit. If other requests may have used that up, it reads again alone.
+    /// [`Self::run`] for a read that returns `None` beyond a size limit. If other requests may have used that
+    /// up, it reads again alone.
     pub(super) async fn run_limited(
         &self,
         gather: Duration,

@@ -15,8 +15,8 @@ use tim_store::{
     room, skip,
 };
 
-/// Up to this many entries before the head are all read. That costs no more than a query for the invisible runs among
-/// them.
+/// Up to this many entries before the head are all read. That costs no more than a query for the invisible
+/// runs among them.
 const READ_ALL_MAX: u64 = 64;
 /// The total size of the bodies in one page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -26,8 +26,8 @@ const PAGE_ENTRIES_MAX: u32 = 500;
 const PAGES_MAX: usize = 16;
 /// For the same reason, a read ends once it has passed over this many entries.
 const PASSED_OVER_MAX: u64 = 16_000;
-/// This many invisible entries before the first visible one are returned anyway. They may include a message of the
-/// account that was revoked before it was acknowledged, which its session must learn.
+/// This many invisible entries before the first visible one are returned anyway. They may include a message
+/// of the account that was revoked before it was acknowledged, which its session must learn.
 const UNSHOWN_KEPT: usize = 64;
 
 /// An account's position in a conversation.
@@ -49,7 +49,8 @@ pub(super) struct Next {
 }
 
 impl Reader<'_> {
-    /// Returns the entry after which [`Self::read`] begins and the length of its first page, if both follow from the position.
+    /// Returns the entry after which [`Self::read`] begins and the length of its first page, if both follow
+    /// from the position.
     pub(super) fn first_page(&self, from: Seq, limit: u32) -> Option<(Seq, u64)> {
         let shown = self.shown_behind(from, &QuietRuns::default());
         let count = shown
@@ -60,8 +61,8 @@ impl Reader<'_> {
         (count > 0 && !self.needs_quiet_runs(from)).then_some((shown.after, count.min(limit.into())))
     }
 
-    /// Returns the next entries after `from`, of which at most `limit` are visible to the account. `prefetched` is a
-    /// prefix of [`Self::first_page`], and saves a query unless it is empty.
+    /// Returns the next entries after `from`, of which at most `limit` are visible to the account.
+    /// `prefetched` is a prefix of [`Self::first_page`], and saves a query unless it is empty.
     pub(super) async fn read(
         &self,
         database: &Database,
@@ -106,7 +107,8 @@ impl Reader<'_> {
         Ok(next)
     }
 
-    /// Returns where the imported messages that count as read end, if `entries` hold nothing else and more of them follow.
+    /// Returns where the imported messages that count as read end, if `entries` hold nothing else and more of
+    /// them follow.
     async fn end_of_import(&self, database: &Database, entries: &[Entry]) -> Result<Option<Seq>, StoreError> {
         let is_read = |entry: &Entry| entry.is_imported() && !entry.shown_to(self.account);
         let last = entries.last().map(|entry| entry.seq);
@@ -118,7 +120,8 @@ impl Reader<'_> {
         Ok(Some(end.min(self.position.head)).filter(|end| *end > last))
     }
 
-    /// Replaces imported messages with tombstones, except those of other accounts that the import has marked as unread.
+    /// Replaces imported messages with tombstones, except those of other accounts that the import has marked
+    /// as unread.
     async fn erase_imported(&self, database: &Database, entries: &mut [Entry]) -> Result<(), StoreError> {
         let mut unread = self.position.unread_import;
         if unread != Unread::default() && entries.iter().any(Entry::is_imported) {
@@ -206,8 +209,8 @@ impl Reader<'_> {
         }))
     }
 
-    /// Erases join requests that have been decided. Otherwise each device class of a manager would be prompted to admit
-    /// an existing member.
+    /// Erases join requests that have been decided. Otherwise each device class of a manager would be
+    /// prompted to admit an existing member.
     async fn erase_answered(&self, database: &Database, entries: &mut [Entry]) -> Result<(), StoreError> {
         let is_application =
             |entry: &&mut Entry| entry.kind == EntryKind::RoomApplied && entry.shown_to(self.account);
@@ -234,7 +237,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Withholds from a former member the messages that were edited after it had left, because they hold the new content.
+    /// Withholds from a former member the messages that were edited after it had left, because they hold the
+    /// new content.
     async fn erase_edited_later(
         &self,
         database: &Database,
@@ -300,7 +304,8 @@ impl Reader<'_> {
         Ok(entries)
     }
 
-    /// Replaces the messages that the account has cleared with tombstones, and likewise their edits and reactions.
+    /// Replaces the messages that the account has cleared with tombstones, and likewise their edits and
+    /// reactions.
     fn erase_cleared(&self, entries: &mut [Entry]) {
         let Some(cleared) = &self.position.cleared else {
             return;

@@ -1,7 +1,8 @@
-//! The tenants of accounts and rooms, and the filters that hide suspended relations from every reader of lists.
+//! The tenants of accounts and rooms, and the filters that hide suspended relations from every reader of
+//! lists.
 //!
-//! An account's tenant is the domain in its row, and a room's is that of its founder. Only what exists is cached, so a new
-//! account is found at once, and made-up IDs evict nothing.
+//! An account's tenant is the domain in its row, and a room's is that of its founder. Only what exists is
+//! cached, so a new account is found at once, and made-up IDs evict nothing.
 
 use super::Databases;
 use super::forward::forward;
@@ -18,12 +19,13 @@ use tokio::time::Instant;
 
 const ACCOUNTS_MAX: u64 = 200_000;
 const ROOMS_MAX: u64 = 50_000;
-/// After this time one caller reads an account's tenant again, in case this node has missed its change. The others go on with
-/// the cached value, and so does that caller if the database fails.
+/// After this time one caller reads an account's tenant again, in case this node has missed its change. The
+/// others go on with the cached value, and so does that caller if the database fails.
 const RECHECK_AFTER: Duration = Duration::from_mins(5);
 const ACCOUNT_TTL: Duration = Duration::from_hours(1);
 const ROOM_TTL: Duration = Duration::from_mins(10);
-/// The rooms whose founder is being read for a delivery, and the longest time for which their sessions share that read.
+/// The rooms whose founder is being read for a delivery, and the longest time for which their sessions share
+/// that read.
 const LOADING_MAX: u64 = 4_096;
 const LOADING_TTL: Duration = Duration::from_secs(10);
 
@@ -68,8 +70,8 @@ impl Tenants {
     }
 }
 
-/// Returns whether a relation is in force. An account that has not arrived from another data centre yet is no foreigner. A
-/// room without a founder may have foreign members.
+/// Returns whether a relation is in force. An account that has not arrived from another data centre yet is no
+/// foreigner. A room without a founder may have foreign members.
 fn is_active(own: Option<&Tenant>, what: &Listed, other: Option<&Tenant>) -> bool {
     match (own, other) {
         (Some(own), Some(other)) => own == other,
@@ -138,15 +140,16 @@ impl Databases {
         }
     }
 
-    /// [`Self::recorded_room_tenant`] for the sessions of a room's members, which all ask at once and share one read.
+    /// [`Self::recorded_room_tenant`] for the sessions of a room's members, which all ask at once and share
+    /// one read.
     pub(crate) async fn shared_room_tenant(&self, room: &ConversationId) -> Found {
         let loading = self.tenants.loading.get_with(*room, Arc::default);
         let _turn = loading.lock().await;
         self.recorded_room_tenant(room).await
     }
 
-    /// Returns whether an account belongs to a tenant. Only a positive result comes from the cache, so that a foreign account
-    /// costs the same read as a missing one.
+    /// Returns whether an account belongs to a tenant. Only a positive result comes from the cache, so that a
+    /// foreign account costs the same read as a missing one.
     #[crate::boxed]
     pub async fn is_account_in(&self, tenant: &Tenant, account: &AccountId) -> Result<bool, Report> {
         let found = match self.tenants.accounts.get(account) {
@@ -234,7 +237,8 @@ impl Databases {
         Ok(kept)
     }
 
-    /// Returns whether each entry of an account's list is in force. A database's outage fails only the entries that depend on it.
+    /// Returns whether each entry of an account's list is in force. A database's outage fails only the
+    /// entries that depend on it.
     #[crate::boxed]
     pub async fn are_active(
         &self,
@@ -248,7 +252,8 @@ impl Databases {
         active
     }
 
-    /// Returns the recorded tenants of the owner and of the peer or room, for each entry of an account's list.
+    /// Returns the recorded tenants of the owner and of the peer or room, for each entry of an account's
+    /// list.
     #[crate::boxed]
     pub async fn tenants_of_entries(
         &self,

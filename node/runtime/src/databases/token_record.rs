@@ -7,7 +7,8 @@ use tim_core::id::{NodeName, SessionId};
 use tim_store::SecurityStamp;
 use tim_wire::{Encoding, Tid, TimAuth, WireStruct};
 
-/// Stored as the owner in Thrift followed by the state in JSON. Older nodes write only the owner and ignore what follows it.
+/// Stored as the owner in Thrift followed by the state in JSON. Older nodes write only the owner and ignore
+/// what follows it.
 #[derive(Debug, PartialEq)]
 pub struct TokenRecord {
     pub owner: Tid,
@@ -34,7 +35,8 @@ pub struct Holder {
     pub first_used_ms: i64,
 }
 
-/// A digest of the login fields that describe a device. Client libraries repeat them unchanged when they reconnect.
+/// A digest of the login fields that describe a device. Client libraries repeat them unchanged when they
+/// reconnect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeviceDigest([u8; 32]);
 

@@ -1,8 +1,8 @@
 //! Finds the undelivered messages of sessions: reads their accounts' lists, then the position in each listed
 //! conversation. Many sessions share each query.
 //!
-//! An unreachable database affects only its own conversations. The results of the others are posted, and the session
-//! retries.
+//! An unreachable database affects only its own conversations. The results of the others are posted, and the
+//! session retries.
 
 use super::Databases;
 use super::inbox::ListLoad;
@@ -30,8 +30,8 @@ const GATHER: Duration = Duration::from_millis(2);
 /// [`GATHER`] for later searches, which all sessions may make at once. Without it, 15,000 idle
 /// sessions would each send their own query.
 const GATHER_CHECKS: Duration = Duration::from_millis(200);
-/// A database that does not respond within this time is skipped, because clients wait for the end of their offline
-/// messages.
+/// A database that does not respond within this time is skipped, because clients wait for the end of their
+/// offline messages.
 const POSITIONS_LIMIT: Duration = Duration::from_secs(3);
 /// Most conversations in one statement, so that it ends well within that limit.
 const CONVERSATIONS_PER_QUERY_MAX: usize = 4_096;
@@ -66,7 +66,8 @@ impl UndeliveredJob {
             .is_none_or(|slots| slots.contains(conversation))
     }
 
-    /// Limits the account's list to the search's scope, and lets the session follow its rooms. Suspended ones may resume.
+    /// Limits the account's list to the search's scope, and lets the session follow its rooms. Suspended ones
+    /// may resume.
     fn take_list(&mut self, list: &mut AccountList) {
         if let Some(load) = self.list.take() {
             load.finish(&list.conversations);
@@ -126,7 +127,8 @@ struct SearchResult {
 }
 
 impl Databases {
-    /// Searches for messages that an account's device class has not confirmed, and posts the result to the session.
+    /// Searches for messages that an account's device class has not confirmed, and posts the result to the
+    /// session.
     pub fn fetch_undelivered(
         self: &Arc<Self>,
         session: Requester,
@@ -257,8 +259,8 @@ impl Databases {
         searches.into_iter().for_each(Search::report);
     }
 
-    /// Removes the suspended conversations from the lists, and those whose tenant cannot be read now. Returns the indexes of the
-    /// lists that had such a one.
+    /// Removes the suspended conversations from the lists, and those whose tenant cannot be read now. Returns
+    /// the indexes of the lists that had such a one.
     async fn drop_suspended(
         &self,
         jobs: &[UndeliveredJob],
@@ -289,7 +291,8 @@ impl Databases {
         undecided
     }
 
-    /// Removes the conversations that repeated searches know to be unchanged. Returns `false` if the database does not respond.
+    /// Removes the conversations that repeated searches know to be unchanged. Returns `false` if the database
+    /// does not respond.
     async fn skip_unchanged(
         &self,
         name: &DatabaseName,
@@ -321,7 +324,8 @@ impl Databases {
         true
     }
 
-    /// Reads the positions of the searches in one database's conversations, and creates the cursors of new classes.
+    /// Reads the positions of the searches in one database's conversations, and creates the cursors of new
+    /// classes.
     #[crate::boxed]
     async fn stands(
         &self,
@@ -361,7 +365,8 @@ impl Databases {
             if position.windows.is_some() {
                 job.session.found(query.conversation, &position);
             }
-            // An empty conversation is omitted, except for a room's members, who would all read it at its first message.
+            // An empty conversation is omitted, except for a room's members, who would all read it at its
+            // first message.
             if position.head == Seq(0) && !position.windows.as_ref().is_some_and(Windows::is_open) {
                 continue;
             }

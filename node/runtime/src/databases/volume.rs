@@ -1,7 +1,7 @@
 //! The files in which a node keeps, for its next start, what it knows of each database.
 //!
-//! The high-water mark of its writer's row tells the last dump from an earlier one. The DSN tells the database from a staging copy.
-//! The receipts stand in for the rows that stopped processes could not close.
+//! The high-water mark of its writer's row tells the last dump from an earlier one. The DSN tells the
+//! database from a staging copy. The receipts stand in for the rows that stopped processes could not close.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};

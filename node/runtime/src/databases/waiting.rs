@@ -1,4 +1,5 @@
-//! Reads and confirms the undelivered messages of a device class without a session, for the admin API and the webhooks of bots.
+//! Reads and confirms the undelivered messages of a device class without a session, for the admin API and the
+//! webhooks of bots.
 
 use super::Databases;
 use super::shown::Reader;
@@ -83,7 +84,8 @@ impl Databases {
         Ok(waiting)
     }
 
-    /// Returns the first page of a conversation's undelivered entries, oldest first. At most `limit` are visible to the account.
+    /// Returns the first page of a conversation's undelivered entries, oldest first. At most `limit` are
+    /// visible to the account.
     #[crate::boxed]
     pub async fn waiting_entries(
         &self,
@@ -96,7 +98,8 @@ impl Databases {
         Ok(page.await?.0)
     }
 
-    /// [`Self::waiting_entries`] after `cursor`. Also returns the last entry that the page covers, even if it is empty.
+    /// [`Self::waiting_entries`] after `cursor`. Also returns the last entry that the page covers, even if it
+    /// is empty.
     #[crate::boxed]
     pub async fn waiting_after(
         &self,

@@ -1,7 +1,8 @@
 //! Keeps each database's list of writers current; see [`tim_core::rewind::continuity`].
 //!
-//! The node's volume holds the high-water mark of its own row. After all nodes have stopped, that tells their last dump from an earlier one.
-//! A node that cannot close its row leaves its receipts there and with its peers.
+//! The node's volume holds the high-water mark of its own row. After all nodes have stopped, that tells their
+//! last dump from an earlier one. A node that cannot close its row leaves its receipts there and with its
+//! peers.
 
 use super::Databases;
 use crate::periodic::Periodic;
@@ -60,7 +61,8 @@ impl Databases {
         }
     }
 
-    /// Registers this process, looks up the receipts that no commit covers, and closes the rows of stopped and dead nodes. Never returns.
+    /// Registers this process, looks up the receipts that no commit covers, and closes the rows of stopped
+    /// and dead nodes. Never returns.
     #[crate::boxed]
     pub(super) async fn keep_writers(&self, name: &DatabaseName) {
         Periodic::new(&self.registry, "writers", TICK)

@@ -116,7 +116,8 @@ impl DataCenters {
         }
     }
 
-    /// A connection on which the peer accepts calls. It never reconnects, so ask again for each call or stream.
+    /// A connection on which the peer accepts calls. It never reconnects, so ask again for each call or
+    /// stream.
     pub fn channel(&self, peer: DataCenterNumber) -> Option<Channel> {
         self.peers.borrow().get(&peer)?.channel().cloned()
     }
@@ -138,8 +139,8 @@ impl DataCenters {
         matches!(self.link(peer), Link::Up(connection) if connection.phase == Phase::Active)
     }
 
-    /// Runs one future per peer, and never returns. A future is dropped when its peer is retired, and replaced when the
-    /// peer's configuration changes.
+    /// Runs one future per peer, and never returns. A future is dropped when its peer is retired, and
+    /// replaced when the peer's configuration changes.
     pub async fn for_each_peer<F: Future<Output = ()>>(&self, mut start: impl FnMut(Member) -> F) {
         let mut changes = self.watch();
         let mut running: Vec<(Member, AbortHandle)> = Vec::new();
@@ -163,7 +164,8 @@ impl DataCenters {
         }
     }
 
-    /// Records a database's replication backlog for a peer. Pass `None` when this node stops being its gateway.
+    /// Records a database's replication backlog for a peer. Pass `None` when this node stops being its
+    /// gateway.
     pub fn report_backlog(&self, peer: DataCenterNumber, database: &DatabaseName, backlog: Option<Backlog>) {
         self.update(peer, false, |peer| match backlog {
             Some(backlog) => drop(peer.backlogs.insert(database.clone(), backlog)),
@@ -171,7 +173,8 @@ impl DataCenters {
         });
     }
 
-    /// Sets or clears the current error of one task, named by `source`. The peer is `Behind` while any is set.
+    /// Sets or clears the current error of one task, named by `source`. The peer is `Behind` while any is
+    /// set.
     pub fn report_error(&self, peer: DataCenterNumber, source: &'static str, error: Option<Report>) {
         self.update(peer, false, |peer| match error {
             Some(error) => drop(peer.errors.insert(source, error)),

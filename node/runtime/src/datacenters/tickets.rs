@@ -1,5 +1,5 @@
-//! Claims that a client holds and that every data centre can verify. Each data centre rotates its own storage key, so they are
-//! encrypted under the link key, which all of them share.
+//! Claims that a client holds and that every data centre can verify. Each data centre rotates its own storage
+//! key, so they are encrypted under the link key, which all of them share.
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::error::Unspecified;

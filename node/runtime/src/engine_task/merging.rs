@@ -1,4 +1,5 @@
-//! The callers of [`Engine::merge`](crate::engine::Engine::merge). All foreign events of a conversation share one lane.
+//! The callers of [`Engine::merge`](crate::engine::Engine::merge). All foreign events of a conversation share
+//! one lane.
 
 use crate::random;
 use std::collections::{HashMap, VecDeque};
@@ -32,8 +33,8 @@ impl Merging {
         }
     }
 
-    /// Queues a caller and returns the placeholder session of its lane. It is always the same one, because a home keeps state for
-    /// every lane that it has seen.
+    /// Queues a caller and returns the placeholder session of its lane. It is always the same one, because a
+    /// home keeps state for every lane that it has seen.
     pub(super) fn begin(
         &mut self,
         conversation: &ConversationId,

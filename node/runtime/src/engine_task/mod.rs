@@ -1,7 +1,7 @@
 //! Runs [`tim_core::engine`], one task per shard.
 //!
-//! On one node, a message passes from its lane through its home to the receiving session within one task. Transactions
-//! and peer calls run elsewhere and post their results back.
+//! On one node, a message passes from its lane through its home to the receiving session within one task.
+//! Transactions and peer calls run elsewhere and post their results back.
 
 mod merging;
 mod spans;

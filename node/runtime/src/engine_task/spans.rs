@@ -1,4 +1,5 @@
-//! The spans of sampled messages inside the engine. Unsampled messages, which are nearly all, leave no state here.
+//! The spans of sampled messages inside the engine. Unsampled messages, which are nearly all, leave no state
+//! here.
 
 use crate::session::Traces;
 use std::collections::HashMap;
@@ -101,7 +102,8 @@ impl Traced {
         }
     }
 
-    /// Starts a commit span in the trace of each sampled message. The statement is traced once, under the first of them.
+    /// Starts a commit span in the trace of each sampled message. The statement is traced once, under the
+    /// first of them.
     pub(super) fn committing(
         &self,
         store: &Store,

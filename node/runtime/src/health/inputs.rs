@@ -56,7 +56,8 @@ impl Component {
 }
 
 impl HealthRegistry {
-    /// Records that a component keeps its previous input because the new one is unusable. `None` clears the problem.
+    /// Records that a component keeps its previous input because the new one is unusable. `None` clears the
+    /// problem.
     pub fn observe_refusal(&self, place: Component, refusal: Option<Report>) {
         match refusal {
             Some(report) => self.record(
@@ -76,7 +77,8 @@ impl HealthRegistry {
         self.observe_refusal(Component::Input(setting.to_owned()), refusal);
     }
 
-    /// Reloads a credential and reports its refusals until it is dropped, or another is watched for the same setting.
+    /// Reloads a credential and reports its refusals until it is dropped, or another is watched for the same
+    /// setting.
     pub fn watch<I: Input + 'static>(&self, setting: &str, input: &Arc<I>) {
         let input = Arc::downgrade(input);
         self.inputs.lock().insert(setting.to_owned(), input);

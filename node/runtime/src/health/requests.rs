@@ -84,8 +84,8 @@ pub(super) struct Requests {
     calls: Mutex<Calls>,
 }
 
-/// Returns whether a server error is a fault. Clients can reach limits by themselves, and deliberate waits have their own
-/// reports.
+/// Returns whether a server error is a fault. Clients can reach limits by themselves, and deliberate waits
+/// have their own reports.
 fn is_fault(cause: &Cause) -> bool {
     ![
         node::OVERLOADED.code,

@@ -74,8 +74,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Makes passes until one has skipped nothing. The backoff between them doubles up to `backoff_max`. Returns `false` if the job
-    /// was handed over before.
+    /// Makes passes until one has skipped nothing. The backoff between them doubles up to `backoff_max`.
+    /// Returns `false` if the job was handed over before.
     pub fn finish(mut self, backoff_max: Duration) -> BoxFuture<'a, bool> {
         Box::pin(async move { self.make_passes(backoff_max).await })
     }
@@ -227,7 +227,8 @@ impl<'a> Run<'a> {
         self.progress.lock().percent = (done * 100).checked_div(total).map(|percent| percent as u32);
     }
 
-    /// Ends a page of a scan in slot order: sets the position and the progress, and pauses for at least `pause`.
+    /// Ends a page of a scan in slot order: sets the position and the progress, and pauses for at least
+    /// `pause`.
     #[crate::boxed]
     pub async fn next_page(&mut self, slot: Slot, position: Vec<u8>, pause: Duration) -> Result<(), Stopped> {
         let map = self.runtime.databases.map();
@@ -266,7 +267,8 @@ impl<'a> Run<'a> {
         self.skipped > 0
     }
 
-    /// Ends a batch: stores the position if that is due, and pauses for as long as the database's health requires.
+    /// Ends a batch: stores the position if that is due, and pauses for as long as the database's health
+    /// requires.
     #[crate::boxed]
     pub async fn pace(&mut self) -> Result<(), Stopped> {
         self.pause(self.database(), PAUSE_MIN).await
@@ -278,8 +280,8 @@ impl<'a> Run<'a> {
         self.pause(self.database(), pause).await
     }
 
-    /// Ends a page of a scan over all databases, which has reached `slot`: sets the progress, and pauses for at
-    /// least `pause`.
+    /// Ends a page of a scan over all databases, which has reached `slot`: sets the progress, and pauses for
+    /// at least `pause`.
     #[crate::boxed]
     pub async fn reached(&mut self, slot: Slot, pause: Duration) -> Result<(), Stopped> {
         self.set_progress(slot.0 as usize, SLOT_COUNT as usize);

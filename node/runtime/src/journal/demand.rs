@@ -13,7 +13,8 @@ pub(super) type Waiter = Arc<oneshot::Sender<()>>;
 
 #[derive(Default)]
 struct State {
-    /// By the earliest start of their read. An earlier read leaves them waiting, so that it does not split their batch.
+    /// By the earliest start of their read. An earlier read leaves them waiting, so that it does not split
+    /// their batch.
     waiters: BTreeMap<Moment, Vec<Waiter>>,
     is_stalled: bool,
 }

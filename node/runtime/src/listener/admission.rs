@@ -1,7 +1,8 @@
 //! Connection limits, as permits that are released on drop.
 //!
-//! At the limit for sockets or for unauthenticated connections, a new one evicts the oldest unauthenticated one, so idle
-//! connections cannot lock clients out. A connection whose login is being processed is never evicted.
+//! At the limit for sockets or for unauthenticated connections, a new one evicts the oldest unauthenticated
+//! one, so idle connections cannot lock clients out. A connection whose login is being processed is never
+//! evicted.
 
 use crate::capacity::{MemoryCap, PortBudget};
 use crate::log_limit::LogLimit;
@@ -20,8 +21,9 @@ use tokio::time::Instant;
 const TURNED_AWAY_MAX: usize = 1_000;
 /// Eviction begins when fewer sockets are free, so that the listener need not wait for each one to close.
 const FREE_SOCKETS_MIN: usize = 4;
-/// Where the system leaves little room, a connection has this long for its request before it can be evicted. A burst
-/// then waits in the listen queue, instead of evicting its own connections before they have a response.
+/// Where the system leaves little room, a connection has this long for its request before it can be evicted.
+/// A burst then waits in the listen queue, instead of evicting its own connections before they have a
+/// response.
 const GRACE: Duration = Duration::from_millis(250);
 /// How often the listener looks for room meanwhile.
 const GRACE_POLL: Duration = Duration::from_millis(2);
@@ -181,7 +183,8 @@ impl Unauthenticated {
 }
 
 impl UnauthenticatedPermit {
-    /// Exempts the connection from eviction while its login is processed. It keeps its position in the eviction order.
+    /// Exempts the connection from eviction while its login is processed. It keeps its position in the
+    /// eviction order.
     pub fn set_busy(&mut self, busy: bool) {
         let mut line = self.unauthenticated.line.lock();
         if busy && line.busy < self.unauthenticated.busy_max && line.waiting.remove(&self.position).is_some()
@@ -283,13 +286,14 @@ impl Admission {
         self.turned_away.take(TURNED_AWAY_MAX)
     }
 
-    /// Returns a permit for an unauthenticated connection, evicting the oldest at the limit. Returns `None` if every
-    /// permit belongs to a login in progress.
+    /// Returns a permit for an unauthenticated connection, evicting the oldest at the limit. Returns `None`
+    /// if every permit belongs to a login in progress.
     pub fn admit(&self) -> Option<Admitted> {
         self.unauthenticated.admit(self.unauthenticated_max())
     }
 
-    /// Waits, at most for [`GRACE`], while [`Self::admit`] would fail, or evict a connection that has only just arrived.
+    /// Waits, at most for [`GRACE`], while [`Self::admit`] would fail, or evict a connection that has only
+    /// just arrived.
     pub(super) async fn grace(&self) {
         let begun = Instant::now();
         while self.is_crowded() && begun.elapsed() < GRACE {

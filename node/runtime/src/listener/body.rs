@@ -7,10 +7,12 @@ use std::time::Duration;
 /// How long a refused body is still read.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// Returns `None` if the body exceeds `bytes_max` or is truncated. A body that announces too much is refused without a wait.
+/// Returns `None` if the body exceeds `bytes_max` or is truncated. A body that announces too much is refused
+/// without a wait.
 pub async fn read_body(body: Body, bytes_max: usize) -> Option<Bytes> {
     if body.size_hint().lower() > bytes_max as u64 {
-        // Closing a socket with unread data resets it, and a client that is still sending would lose the response.
+        // Closing a socket with unread data resets it, and a client that is still sending would lose the
+        // response.
         tokio::spawn(tokio::time::timeout(LINGER, discard(body, 2 * bytes_max)));
         return None;
     }

@@ -1,7 +1,8 @@
-//! TLS for the client, admin and server API listeners. Each serves a configured certificate, whose files are reloaded
-//! while the node runs, or else the node's own.
+//! TLS for the client, admin and server API listeners. Each serves a configured certificate, whose files are
+//! reloaded while the node runs, or else the node's own.
 //!
-//! A missing, half-written or expired file leaves the previous certificate in use. Open connections are not affected.
+//! A missing, half-written or expired file leaves the previous certificate in use. Open connections are not
+//! affected.
 
 use super::TlsSource;
 use crate::clock;
@@ -18,8 +19,8 @@ use tim_config::{CertificateFiles, Listeners};
 use tim_telemetry::{Gauge, attribute, gauge, names};
 use tokio::sync::watch;
 
-/// Consecutive failed reloads before the failure is reported, while a certificate is loaded. The certificate and the
-/// key are not written at the same instant.
+/// Consecutive failed reloads before the failure is reported, while a certificate is loaded. The certificate
+/// and the key are not written at the same instant.
 const FAILURES_TOLD: u32 = 2;
 
 /// The listener whose missing certificate makes the node not ready.
@@ -148,7 +149,8 @@ impl ListenerTls {
         Ok(())
     }
 
-    /// Loads the certificate from its files if it has changed and is valid. A node without one tries the copy.
+    /// Loads the certificate from its files if it has changed and is valid. A node without one tries the
+    /// copy.
     fn look(&self, trust: &Trust) -> Result<(), Report> {
         let Some((certificate, key)) = &self.files else {
             return Ok(());

@@ -1,8 +1,8 @@
 //! A layer between a client's socket and the WebSocket library.
 //!
-//! The library assembles frames in buffers that grow to the largest frame and never shrink. This layer counts the bytes
-//! of the incomplete frame, reads no more than a login needs from an unauthenticated client (the rest stays in the
-//! socket), and keeps large frames out of those buffers.
+//! The library assembles frames in buffers that grow to the largest frame and never shrink. This layer counts
+//! the bytes of the incomplete frame, reads no more than a login needs from an unauthenticated client (the
+//! rest stays in the socket), and keeps large frames out of those buffers.
 
 use super::parts::Parts;
 use super::read_ahead::ReadAhead;
@@ -27,8 +27,8 @@ const WHOLE_BINARY: u8 = 0x82;
 const LENGTH_OF_TWO_BYTES: u8 = 126;
 const LENGTH_OF_EIGHT_BYTES: u8 = 127;
 
-/// Encodes the header of a large frame. Browsers close the connection unless the length has its shortest encoding (RFC
-/// 6455, section 5.2).
+/// Encodes the header of a large frame. Browsers close the connection unless the length has its shortest
+/// encoding (RFC 6455, section 5.2).
 fn header(frame_bytes: usize) -> Bytes {
     let mut header = BytesMut::with_capacity(10);
     header.put_u8(WHOLE_BINARY);
@@ -82,7 +82,8 @@ impl Flow {
         }
     }
 
-    /// Switches to WebSocket frames of up to `frame_bytes_max`. At most `most_bytes` are read for an incomplete frame.
+    /// Switches to WebSocket frames of up to `frame_bytes_max`. At most `most_bytes` are read for an
+    /// incomplete frame.
     pub fn begin_frames(&self, frame_bytes_max: usize, most_bytes: usize) {
         self.most_bytes.store(most_bytes, Ordering::Relaxed);
         self.frame_bytes_max.store(frame_bytes_max, Ordering::Relaxed);
@@ -120,8 +121,8 @@ impl Flow {
         most.saturating_sub(self.unfinished_bytes())
     }
 
-    /// Queues a large frame. Earlier output must have been flushed. The next flush sends the frame, and later writes
-    /// wait for it.
+    /// Queues a large frame. Earlier output must have been flushed. The next flush sends the frame, and later
+    /// writes wait for it.
     pub fn send(&self, frame: Bytes) {
         *self.large.lock() = Some(Box::new(header(frame.len()).chain(frame)));
     }
@@ -194,8 +195,8 @@ impl<S> Watched<S> {
 }
 
 impl<S: AsyncRead + Unpin> Watched<S> {
-    /// Reads up to the limit, and returns the number of bytes. Stays pending at the limit, which the connection detects
-    /// with [`Flow::is_exhausted`].
+    /// Reads up to the limit, and returns the number of bytes. Stays pending at the limit, which the
+    /// connection detects with [`Flow::is_exhausted`].
     fn poll_socket(
         &mut self,
         context: &mut Context<'_>,

@@ -1,6 +1,7 @@
 //! Listening sockets for HTTP and WebSocket, with TLS if configured.
 //!
-//! A plain HTTP request to a TLS port gets an HTTP error that explains the mistake, instead of a closed socket.
+//! A plain HTTP request to a TLS port gets an HTTP error that explains the mistake, instead of a closed
+//! socket.
 
 mod admission;
 mod body;
@@ -46,8 +47,8 @@ use tokio_util::either::Either;
 const HEADER_LIMIT: Duration = Duration::from_secs(10);
 /// HTTP/1 buffer per connection before the upgrade. This is hyper's minimum.
 const HTTP_BUFFER_BYTES: usize = 8 * 1_024;
-/// The kernel accepts more data for a client only while less than this is unsent. The rest waits in the node, where it
-/// is counted, and progress on a slow connection shows quickly. Set only on Linux.
+/// The kernel accepts more data for a client only while less than this is unsent. The rest waits in the node,
+/// where it is counted, and progress on a slow connection shows quickly. Set only on Linux.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES: u32 = 16 << 10;
 /// First byte of a TLS handshake record.
@@ -157,12 +158,14 @@ pub struct Arrival {
 }
 
 impl Arrival {
-    /// Whether the client runs on this machine. A loopback address that a proxy on another machine reports does not count.
+    /// Whether the client runs on this machine. A loopback address that a proxy on another machine reports
+    /// does not count.
     pub fn is_local(&self) -> bool {
         self.peer_is_loopback && self.remote.ip().to_canonical().is_loopback()
     }
 
-    /// Takes the socket's permit, for a connection that outlives HTTP. Otherwise it is released when the socket closes.
+    /// Takes the socket's permit, for a connection that outlives HTTP. Otherwise it is released when the
+    /// socket closes.
     pub fn take_place(&self) -> Option<UnauthenticatedPermit> {
         self.place.lock().take()
     }
@@ -244,7 +247,8 @@ pub trait TlsSource: Send + Sync + 'static {
     fn server_config(&self) -> Option<Arc<rustls::ServerConfig>>;
 }
 
-/// Rejects a connection with one non-blocking write, so that an unauthenticated client cannot make the node wait.
+/// Rejects a connection with one non-blocking write, so that an unauthenticated client cannot make the node
+/// wait.
 fn turn_away(socket: &TcpStream, door: &ListenerOptions) {
     if door.tls.is_some() {
         return;
@@ -261,15 +265,16 @@ fn turn_away(socket: &TcpStream, door: &ListenerOptions) {
         "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
         body.len()
     );
-    // The client may have disconnected. Tokio's `try_write` sends nothing until it has seen the socket become writable.
+    // The client may have disconnected. Tokio's `try_write` sends nothing until it has seen the socket become
+    // writable.
     let _ = socket2::SockRef::from(socket).send(answer.as_bytes());
 }
 
-/// Serves a socket until it ends or is evicted. Eviction closes it at once, so that open sockets never outnumber
-/// permits.
+/// Serves a socket until it ends or is evicted. Eviction closes it at once, so that open sockets never
+/// outnumber permits.
 ///
-/// The future is boxed: because of a task's alignment, the system allocator does not reuse the memory of a large
-/// finished task for the next one, so each session would leave a hole.
+/// The future is boxed: because of a task's alignment, the system allocator does not reuse the memory of a
+/// large finished task for the next one, so each session would leave a hole.
 async fn until_it_yields(arrival: Arrival, mut served: BoxFuture<'static, ()>) {
     poll_fn(|context| match served.as_mut().poll(context) {
         Poll::Ready(()) => Poll::Ready(()),

@@ -1,8 +1,8 @@
 //! Splits a client's large WebSocket frames into fragments as they arrive.
 //!
-//! The WebSocket library keeps the buffer of a connection's largest frame until the connection ends, so after a message
-//! of 8 MiB an idle session would hold 8 MiB. It joins fragments in memory that it does free. Large frames are
-//! therefore passed to it as if the client had fragmented them.
+//! The WebSocket library keeps the buffer of a connection's largest frame until the connection ends, so after
+//! a message of 8 MiB an idle session would hold 8 MiB. It joins fragments in memory that it does free. Large
+//! frames are therefore passed to it as if the client had fragmented them.
 
 /// Payload size of a fragment. A multiple of four, so that the mask stays aligned.
 pub(super) const PART_BYTES: u64 = 4 << 10;
@@ -41,8 +41,8 @@ struct Header {
     payload: u64,
 }
 
-/// Parses a header, or returns `None` if it is incomplete. An unmasked frame is invalid from a client, and closes the
-/// connection elsewhere.
+/// Parses a header, or returns `None` if it is incomplete. An unmasked frame is invalid from a client, and
+/// closes the connection elsewhere.
 fn header(bytes: &[u8]) -> Option<Header> {
     let [_, second, rest @ ..] = bytes else {
         return None;
@@ -90,8 +90,8 @@ impl Parts {
         }
     }
 
-    /// Consumes `input`, which starts at a header, and returns true if it can be forwarded unchanged. This is the
-    /// common case.
+    /// Consumes `input`, which starts at a header, and returns true if it can be forwarded unchanged. This is
+    /// the common case.
     pub(super) fn pass(&mut self, mut input: &[u8]) -> bool {
         if !self.begun.is_empty() {
             return false;

@@ -18,7 +18,8 @@ const SIGNATURES: [&[u8]; 2] = [b"PROXY ", b"\r\n\r\n\0"];
 const HEADER_BYTES_MAX: usize = 4 << 10;
 /// How long a trusted proxy may take to send its first bytes.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause before peeking at an incomplete header again. Peeking leaves the socket readable, so there is no event to await.
+/// Pause before peeking at an incomplete header again. Peeking leaves the socket readable, so there is no
+/// event to await.
 const PEEK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The proxy settings of one listener.
@@ -44,8 +45,8 @@ impl Proxies {
         self.trusted.iter().any(|proxy| proxy.contains(address))
     }
 
-    /// Consumes the PROXY header of a new connection, if `peer` may send one, and returns the connection's source.
-    /// Returns `None` if the connection must be closed.
+    /// Consumes the PROXY header of a new connection, if `peer` may send one, and returns the connection's
+    /// source. Returns `None` if the connection must be closed.
     #[crate::boxed]
     pub async fn source(&self, socket: &mut TcpStream, peer: SocketAddr) -> Option<SocketAddr> {
         if !self.proxy_protocol || !self.trusts(peer.ip()) {
@@ -63,8 +64,8 @@ impl Proxies {
         }
     }
 
-    /// The client of an HTTP request from `source`: the nearest hop that is not a trusted proxy. If a trusted proxy
-    /// reports no valid address, that proxy counts as the client.
+    /// The client of an HTTP request from `source`: the nearest hop that is not a trusted proxy. If a trusted
+    /// proxy reports no valid address, that proxy counts as the client.
     pub(super) fn client(&self, source: IpAddr, headers: &HeaderMap) -> IpAddr {
         let lines = |name: &'static str| {
             headers
@@ -95,8 +96,8 @@ impl Proxies {
     }
 }
 
-/// Peeks, so that no byte after the header is consumed. Returns `peer` if there is no header or it has no address, as in
-/// a proxy's health check, and `None` if the connection is closed.
+/// Peeks, so that no byte after the header is consumed. Returns `peer` if there is no header or it has no
+/// address, as in a proxy's health check, and `None` if the connection is closed.
 #[crate::boxed]
 async fn read_header(
     socket: &mut TcpStream,

@@ -1,4 +1,5 @@
-//! Takes batches from a peer's send queue. A busy node spaces them, because a write costs far more than an item in it.
+//! Takes batches from a peer's send queue. A busy node spaces them, because a write costs far more than an
+//! item in it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +8,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// Maximum items per batch, and as many hints. No pause follows a full one.
 const ITEMS_MAX: usize = 256;
-/// The least time between two batches of a busy node. A message crosses up to six queues on its way to a recipient.
+/// The least time between two batches of a busy node. A message crosses up to six queues on its way to a
+/// recipient.
 const INTERVAL: Duration = Duration::from_millis(8);
 /// The same, before a batch that has only hints.
 const HINT_INTERVAL: Duration = Duration::from_millis(100);

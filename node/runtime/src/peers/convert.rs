@@ -9,8 +9,8 @@ use tim_peer::{deliveries, lanes};
 use tim_proto::peer::v1 as peer;
 use tim_telemetry::TraceContext;
 
-/// Maximum bytes of entries in one call: half the limit for a message between nodes, and the size of the largest client
-/// message.
+/// Maximum bytes of entries in one call: half the limit for a message between nodes, and the size of the
+/// largest client message.
 const DELIVERED_BYTES_AT_ONCE: usize = 8 << 20;
 
 fn to_trace(trace: TraceContext) -> peer::TraceContext {

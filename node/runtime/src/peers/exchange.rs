@@ -20,7 +20,8 @@ use tonic::Code;
 
 /// Most lookups in flight on one stream. Further ones fail, so a slow presence store never delays deliveries.
 pub const LOOKUPS_MAX: usize = 1_024;
-/// Requests between the send queue and the connection. Few, because each is a batch. Those that fit share a write.
+/// Requests between the send queue and the connection. Few, because each is a batch. Those that fit share a
+/// write.
 const STREAM_QUEUE: usize = 8;
 
 /// How requests reach the peer.

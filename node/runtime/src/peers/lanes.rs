@@ -14,8 +14,8 @@ use tokio_stream::wrappers::ReceiverStream;
 /// Requests buffered between the send queue and the connection.
 const STREAM_QUEUE: usize = 1_024;
 
-/// Sends submissions until the peer is removed. The stream is opened on demand. If it cannot be opened or breaks, the
-/// queued submissions are reported as lost once, and the lanes reopen.
+/// Sends submissions until the peer is removed. The stream is opened on demand. If it cannot be opened or
+/// breaks, the queued submissions are reported as lost once, and the lanes reopen.
 pub(super) async fn carry(way: PeerContext, mut queue: Batches<ToPeer>) {
     let mut stream: Option<Stream<AppendRequest>> = None;
     while let Some(batch) = queue.next().await {

@@ -1,8 +1,8 @@
 //! Send queues and calls to other nodes.
 //!
-//! The engine never waits for a peer. Each peer has three bounded queues with independent ordering: lanes (one
-//! bidirectional stream), deliveries and lookups (another stream, so that entries arrive in order), and presence
-//! (concurrent calls). The state machines retry whatever a full queue or a broken connection drops.
+//! The engine never waits for a peer. Each peer has three bounded queues with independent ordering: lanes
+//! (one bidirectional stream), deliveries and lookups (another stream, so that entries arrive in order), and
+//! presence (concurrent calls). The state machines retry whatever a full queue or a broken connection drops.
 
 mod batches;
 mod caller;
@@ -137,8 +137,8 @@ impl Peers {
         &self.links
     }
 
-    /// Queues a message without waiting. If the queue is full, an engine message is reported back to the engine as
-    /// failed. Other messages, and responses without a stream, are dropped.
+    /// Queues a message without waiting. If the queue is full, an engine message is reported back to the
+    /// engine as failed. Other messages, and responses without a stream, are dropped.
     pub fn send(&self, to: &NodeName, message: ToPeer) {
         use PeerMessage::{Answer, Deliver, Evict, Open, OpenRefused, Opened, Submit};
         self.metrics.peer_items(message.kind(), 1);
@@ -247,7 +247,8 @@ impl Peers {
         Some(presence::lookups(reply.into_inner()))
     }
 
-    /// Returns whether another node has a password in its cache. Returns false if the call fails or is not implemented.
+    /// Returns whether another node has a password in its cache. Returns false if the call fails or is not
+    /// implemented.
     #[crate::boxed]
     pub async fn remembers_password(&self, to: &NodeName, tag: &TagBytes) -> bool {
         let Ok(link) = self.links.link(to).await else {
@@ -258,8 +259,8 @@ impl Peers {
         reply.is_ok_and(|reply| reply.into_inner().remembered)
     }
 
-    /// Returns which of these sessions on another node have ended, or `None` if the call fails. With a non-zero
-    /// `answer_limit_ms`, the node also pings the clients of the remaining sessions.
+    /// Returns which of these sessions on another node have ended, or `None` if the call fails. With a
+    /// non-zero `answer_limit_ms`, the node also pings the clients of the remaining sessions.
     #[crate::boxed]
     pub async fn gone_sessions(
         &self,
@@ -304,7 +305,8 @@ impl Peers {
         Some(reply.into_inner().sessions)
     }
 
-    /// Has another node ping the clients of these accounts. Returns how many it pings, or `None` if the call fails.
+    /// Has another node ping the clients of these accounts. Returns how many it pings, or `None` if the call
+    /// fails.
     #[crate::boxed]
     pub async fn probe_accounts(&self, to: &NodeName, accounts: &[AccountId]) -> Option<u32> {
         let link = self.links.link(to).await.ok()?;
@@ -318,8 +320,8 @@ impl Peers {
         Some(reply.into_inner().sessions)
     }
 
-    /// Has another node process a frame as if one of its sessions had sent it. Returns whether the session exists, or
-    /// `None` if the call fails.
+    /// Has another node process a frame as if one of its sessions had sent it. Returns whether the session
+    /// exists, or `None` if the call fails.
     #[crate::boxed]
     pub async fn send_as(&self, to: &NodeName, session: SessionId, frame: bytes::Bytes) -> Option<bool> {
         let link = self.links.link(to).await.ok()?;

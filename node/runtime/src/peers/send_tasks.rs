@@ -56,7 +56,8 @@ pub(super) async fn carry_deliveries(
                 _ => {}
             }
         }
-        // Dropping these is safe: sessions fetch missed entries themselves, and the next heartbeat repeats an eviction.
+        // Dropping these is safe: sessions fetch missed entries themselves, and the next heartbeat repeats an
+        // eviction.
         if let Some(transport) = &mut transport {
             for request in convert::deliver_requests(delivered) {
                 transport.send(&way.to, Request::Deliver(request)).await;

@@ -3,8 +3,8 @@
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// Both directions of a stream. A peer that briefly drops this node from its view may end its responses but keep
-/// reading. Requests would then never get a response, so the end of either direction ends both.
+/// Both directions of a stream. A peer that briefly drops this node from its view may end its responses but
+/// keep reading. Requests would then never get a response, so the end of either direction ends both.
 pub(super) struct Stream<T> {
     pub(super) requests: mpsc::Sender<T>,
     pub(super) answers: JoinHandle<()>,

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Generation, NodeName, SessionId};
 use tim_core::presence::{ForeignSession, Registration, SessionEntry};
 
-/// The plaintext of a record, in postcard: account, session, node, device class, generation and login time. Nodes of two
-/// releases share a server, so an incompatible change needs a new version in the prefix.
+/// The plaintext of a record, in postcard: account, session, node, device class, generation and login time.
+/// Nodes of two releases share a server, so an incompatible change needs a new version in the prefix.
 type Record<'a> = (&'a str, u64, &'a str, i8, u64, u64);
 
-/// Follows the record of a session in another data centre: that data centre's number, and the node and session ID there.
+/// Follows the record of a session in another data centre: that data centre's number, and the node and
+/// session ID there.
 type Origin<'a> = (u8, &'a str, u64);
 
 /// Bytes of an account's keyed hash that appear in its key.
@@ -64,7 +65,8 @@ impl Keys {
         format!("{}sessions:{node}", self.prefix)
     }
 
-    /// A sorted set of a node's session IDs, scored by their expiry in Unix milliseconds on the server's clock.
+    /// A sorted set of a node's session IDs, scored by their expiry in Unix milliseconds on the server's
+    /// clock.
     pub(super) fn expiry(&self, node: &str) -> String {
         format!("{}expiry:{node}", self.prefix)
     }

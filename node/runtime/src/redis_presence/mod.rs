@@ -1,7 +1,7 @@
 //! Redis or Valkey as the presence store; see [`tim_core::presence::StoreEvent`] for the interface.
 //!
-//! One task applies the node's registry requests in order and passes the results to engine shard 0. While Redis is
-//! unusable, it passes the requests on unchanged, so that the embedded store serves them.
+//! One task applies the node's registry requests in order and passes the results to engine shard 0. While
+//! Redis is unusable, it passes the requests on unchanged, so that the embedded store serves them.
 
 mod keys;
 mod registries;

@@ -1,7 +1,8 @@
 //! The registries that a node sweeps and scans.
 //!
-//! On one server, all nodes share a registry. A transaction of Redis Cluster stays within one slot, so there each node keeps
-//! the accounts that it owns in a registry of its own. Nodes visit the others to find what a failed owner has left.
+//! On one server, all nodes share a registry. A transaction of Redis Cluster stays within one slot, so there
+//! each node keeps the accounts that it owns in a registry of its own. Nodes visit the others to find what a
+//! failed owner has left.
 
 use super::keys::Keys;
 use super::registry::Registry;
@@ -102,7 +103,8 @@ impl Registries {
         Ok(expired)
     }
 
-    /// Reads one page of a node's sessions. Also returns where to continue, unless it was the last page of the last registry.
+    /// Reads one page of a node's sessions. Also returns where to continue, unless it was the last page of
+    /// the last registry.
     pub(super) async fn scan(
         &mut self,
         node: &NodeName,

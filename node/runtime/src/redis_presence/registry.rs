@@ -54,17 +54,20 @@ pub(super) struct Registry {
     keys: Arc<Keys>,
     timeout: Duration,
     duration: Histogram,
-    /// A key that every transaction increments, so that a flush or a rollback shows as an unexpected value. It has no
-    /// expiry, so that no `volatile-*` policy evicts it. A visitor has none, because it never concludes that an account is offline.
+    /// A key that every transaction increments, so that a flush or a rollback shows as an unexpected value.
+    /// It has no expiry, so that no `volatile-*` policy evicts it. A visitor has none, because it never
+    /// concludes that an account is offline.
     counter: Option<String>,
     transactions: u64,
     has_lost_data: bool,
-    /// The server's time in Unix milliseconds, and when it was read. Expiry does not depend on the nodes' clocks.
+    /// The server's time in Unix milliseconds, and when it was read. Expiry does not depend on the nodes'
+    /// clocks.
     clock: (u64, Instant),
 }
 
 impl Registry {
-    /// Tries every command, so that a restrictive ACL fails here and not after the node has switched to Redis.
+    /// Tries every command, so that a restrictive ACL fails here and not after the node has switched to
+    /// Redis.
     pub(super) async fn open(
         link: Link,
         keys: Arc<Keys>,
@@ -283,7 +286,8 @@ impl Registry {
 
     /// Removes one page of expired sessions. Returns `None` if there are none.
     ///
-    /// A session that is renewed between the read and the removal is registered again after its next heartbeat.
+    /// A session that is renewed between the read and the removal is registered again after its next
+    /// heartbeat.
     pub(super) async fn sweep(&mut self) -> RedisResult<Option<Vec<Written>>> {
         let Some((node, ids)) = self.find_expired().await? else {
             return Ok(None);
@@ -323,7 +327,8 @@ impl Registry {
         Ok(None)
     }
 
-    /// Reads one page of a node's sessions, and the next cursor. The first cursor and the one after the last page are 0.
+    /// Reads one page of a node's sessions, and the next cursor. The first cursor and the one after the last
+    /// page are 0.
     pub(super) async fn scan(
         &mut self,
         node: &NodeName,

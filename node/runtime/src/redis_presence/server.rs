@@ -106,7 +106,8 @@ impl Target {
         })
     }
 
-    /// Asks the sentinels. When they demote a primary, they close its connections, and so the node asks again.
+    /// Asks the sentinels. When they demote a primary, they close its connections, and so the node asks
+    /// again.
     #[crate::boxed]
     async fn find_primary(&self, url: &Url, name: &str, login: &ConnectionInfo) -> RedisResult<Client> {
         let sentinels = Vec::from_iter(url.hosts.iter().map(|host| host.addr().clone()));
@@ -236,7 +237,8 @@ fn unsuitable(info: &str, wanted_mode: &str) -> Option<String> {
     Some(format!("has maxmemory-policy {policy}"))
 }
 
-/// Maps an error to its cause. Responses to `AUTH` and unparsable responses are not quoted, as they may echo the password.
+/// Maps an error to its cause. Responses to `AUTH` and unparsable responses are not quoted, as they may echo
+/// the password.
 pub(super) fn explain(address: &str, error: RedisError) -> Report {
     let report = |cause, reason: &str| Report::new(cause, format!("Redis at {address}: {reason}"));
     match error.kind() {

@@ -24,7 +24,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-/// A transaction takes no further request once it has this many sessions and accounts, because it blocks the server.
+/// A transaction takes no further request once it has this many sessions and accounts, because it blocks the
+/// server.
 const BATCH_SIZE: usize = 2_048;
 /// The wait before reconnecting.
 const BACKOFF: Backoff = Backoff::from_millis(200, 5_000);
@@ -59,7 +60,8 @@ struct Task {
     batch: Vec<(Operation, Reply)>,
     /// Nodes whose sessions are being read.
     scans: BTreeMap<NodeName, Scan>,
-    /// Sessions that ended during a fallback. In Redis, they would count against their accounts' device limits.
+    /// Sessions that ended during a fallback. In Redis, they would count against their accounts' device
+    /// limits.
     missed_removals: VecDeque<Registration>,
     is_connected: Arc<AtomicBool>,
     resets: Counter,
@@ -146,7 +148,8 @@ async fn try_replacement(parts: Arc<Parts>, target: Arc<Reloaded<Target>>, conne
         if target == *connected {
             return Ok(());
         }
-        // Under the node's name, it would reset the counter by which the working connection detects data loss.
+        // Under the node's name, it would reset the counter by which the working connection detects data
+        // loss.
         open(parts, target, "/trial").await.map(drop)
     };
     drop(target.attempt(check, trial).await);

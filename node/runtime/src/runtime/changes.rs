@@ -9,8 +9,8 @@ use std::time::Duration;
 use tim_core::id::DatabaseName;
 
 impl Runtime {
-    /// Learns of every commit so far in the databases that hold these IDs. On a busy node it waits for the next
-    /// [cycle](tim_core::cycle), even while the caches are off.
+    /// Learns of every commit so far in the databases that hold these IDs. On a busy node it waits for the
+    /// next [cycle](tim_core::cycle), even while the caches are off.
     pub fn changes<'a, 'i>(&'a self, ids: impl IntoIterator<Item = &'i [u8]>) -> BoxFuture<'a, Changes<'a>> {
         self.changes_in(self.databases.holding(&mut ids.into_iter()), true)
     }

@@ -1,4 +1,5 @@
-//! Sends transient frames to accounts: to every node if that is cheaper than a lookup, and otherwise after a shared one.
+//! Sends transient frames to accounts: to every node if that is cheaper than a lookup, and otherwise after a
+//! shared one.
 
 use super::Runtime;
 use crate::keyed_queues::KeyedQueues;
@@ -11,7 +12,8 @@ use tim_core::feature::Feature;
 use tim_core::id::{AccountId, NodeName, SessionId};
 use tim_core::placement;
 
-/// Up to this many nodes, a copy for each costs less than a lookup, because copies share their writes with other traffic.
+/// Up to this many nodes, a copy for each costs less than a lookup, because copies share their writes with
+/// other traffic.
 const SMALL_CLUSTER_NODES_MAX: usize = 8;
 /// The pause between a busy node's lookups at one peer.
 const LOOKUP_INTERVAL: Duration = Duration::from_millis(100);
@@ -22,7 +24,8 @@ const LOOKUP_ACCOUNTS_MAX: usize = 8_192;
 pub struct SharedLookups(KeyedQueues<NodeName, (Vec<AccountId>, Outgoing)>);
 
 impl Runtime {
-    /// Whether [`Self::relay_to_all_nodes`] reaches all sessions. Only a lookup finds those of other data centres.
+    /// Whether [`Self::relay_to_all_nodes`] reaches all sessions. Only a lookup finds those of other data
+    /// centres.
     pub fn can_fan_out(&self) -> bool {
         let data_centers = self.data_centers.as_deref();
         self.databases.store().features().enables(Feature::NodeFanOut)
@@ -81,7 +84,8 @@ impl Runtime {
         }
     }
 
-    /// Sends a copy to each node of this data centre, which finds its own sessions. It needs [`Self::can_fan_out`].
+    /// Sends a copy to each node of this data centre, which finds its own sessions. It needs
+    /// [`Self::can_fan_out`].
     pub fn relay_to_all_nodes(self: &Arc<Self>, to: &Recipients, outgoing: &Outgoing) {
         if outgoing.is_overtaken() {
             return;

@@ -8,15 +8,16 @@ use tim_core::placement;
 use tim_core::presence::{Lookup, SessionEntry};
 
 impl Runtime {
-    /// Returns an account's sessions according to its presence primary, or none if the primary is unreachable.
+    /// Returns an account's sessions according to its presence primary, or none if the primary is
+    /// unreachable.
     #[crate::boxed]
     pub async fn look_up(&self, account: &AccountId) -> Vec<SessionEntry> {
         let mut found = self.look_up_all(vec![account.clone()]).await;
         found.pop().map(|(_, sessions)| sessions).unwrap_or_default()
     }
 
-    /// Returns whether the account's presence primary confirms that it is offline. Returns false if the primary is
-    /// unreachable or unsure.
+    /// Returns whether the account's presence primary confirms that it is offline. Returns false if the
+    /// primary is unreachable or unsure.
     #[crate::boxed]
     pub async fn is_absent(&self, account: &AccountId) -> bool {
         !self.absent_among(vec![account.clone()]).await.is_empty()

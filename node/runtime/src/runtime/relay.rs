@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tim_core::id::{NodeName, SessionId};
 
 impl Runtime {
-    /// Sends a transient frame to the sessions in `to`, except those in `without`, with one copy per node. Delivery is
-    /// best effort.
+    /// Sends a transient frame to the sessions in `to`, except those in `without`, with one copy per node.
+    /// Delivery is best effort.
     pub fn relay(&self, to: &SessionLocations, without: &[SessionId], relayed: &Arc<Relayed>) {
         self.relay_outgoing(to, without, &Outgoing::prompt(Arc::clone(relayed)));
     }
@@ -31,7 +31,8 @@ impl Runtime {
         }
     }
 
-    /// Sends a transient frame to the [`NODE_INBOX`] of every node in every data centre. Delivery is best effort.
+    /// Sends a transient frame to the [`NODE_INBOX`] of every node in every data centre. Delivery is best
+    /// effort.
     pub fn broadcast(&self, relayed: &Arc<Relayed>) {
         self.broadcast_locally(relayed);
         let dropped = self.foreign_sessions.broadcast(relayed);
@@ -81,8 +82,8 @@ impl Runtime {
         }
     }
 
-    /// Posts a transient frame to sessions on this node, and returns those that have ended. On a busy node, a [`Hint`] may wait for other
-    /// frames to share their write.
+    /// Posts a transient frame to sessions on this node, and returns those that have ended. On a busy node, a
+    /// [`Hint`] may wait for other frames to share their write.
     pub(super) fn post_relayed(
         &self,
         sessions: impl Iterator<Item = SessionId>,

@@ -1,6 +1,7 @@
 //! Passes a large room's transient frames to its members on this node, in order.
 //!
-//! A session may not know of its removal yet, so membership is checked in the database, for the local accounts only.
+//! A session may not know of its removal yet, so membership is checked in the database, for the local
+//! accounts only.
 
 use super::Runtime;
 use crate::backlog::Backlog;

@@ -1,4 +1,5 @@
-//! The tenants of accounts and rooms, the check of pushed entries, and the news that an account's tenant has changed.
+//! The tenants of accounts and rooms, the check of pushed entries, and the news that an account's tenant has
+//! changed.
 
 use super::Runtime;
 use crate::session::{CloseReason, Envelope, Input, Mailbox, Relayed};
@@ -58,7 +59,8 @@ impl Counterpart {
 }
 
 impl Runtime {
-    /// Returns an account's tenant, or `None` if it never existed. With tenants off, every ID has the default tenant.
+    /// Returns an account's tenant, or `None` if it never existed. With tenants off, every ID has the default
+    /// tenant.
     #[crate::boxed]
     pub async fn tenant_of(&self, account: &AccountId) -> Result<Option<Tenant>, Report> {
         if self.config.tenants.enabled {
@@ -68,7 +70,8 @@ impl Runtime {
         }
     }
 
-    /// Returns the tenant of a room's founder, like [`Self::tenant_of`]. A room that was cancelled by its founder's deletion has none.
+    /// Returns the tenant of a room's founder, like [`Self::tenant_of`]. A room that was cancelled by its
+    /// founder's deletion has none.
     #[crate::boxed]
     pub async fn tenant_of_room(&self, room: &RoomId) -> Result<Option<Tenant>, Report> {
         if !self.config.tenants.enabled {
@@ -78,8 +81,8 @@ impl Runtime {
         self.databases.recorded_room_tenant(&conversation).await
     }
 
-    /// Returns an [`Event::Pushed`] if its session may handle it now. If a tenant must be read first, the event is posted to
-    /// the session afterwards. One for a suspended conversation is dropped.
+    /// Returns an [`Event::Pushed`] if its session may handle it now. If a tenant must be read first, the
+    /// event is posted to the session afterwards. One for a suspended conversation is dropped.
     pub fn admit_push(
         &self,
         (account, tenant): (&AccountId, &Tenant),
@@ -152,7 +155,8 @@ impl Runtime {
         }
     }
 
-    /// Makes the nodes of this data centre evict an account's tenant, and its sessions log in again. It is best effort.
+    /// Makes the nodes of this data centre evict an account's tenant, and its sessions log in again. It is
+    /// best effort.
     pub fn tenant_changed(&self, account: &AccountId) {
         if !self.config.tenants.enabled {
             return;

@@ -1,4 +1,5 @@
-//! A `typing`, `read`, `changed` or `pins` event for the sessions of this node, encoded once per form regardless of their number.
+//! A `typing`, `read`, `changed` or `pins` event for the sessions of this node, encoded once per form
+//! regardless of their number.
 
 use super::{Relayed, Typed};
 use bytes::Bytes;

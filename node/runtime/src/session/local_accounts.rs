@@ -9,8 +9,8 @@ use tim_core::rate::Meter;
 use tim_peer::online::OnlineAccount;
 use tim_wire::Tid;
 
-/// Shards of the table, so that logins seldom contend for a lock. It must be equal on all nodes, because it determines
-/// the order in which online accounts are listed.
+/// Shards of the table, so that logins seldom contend for a lock. It must be equal on all nodes, because it
+/// determines the order in which online accounts are listed.
 const PARTS: u64 = 64;
 
 /// The rate meter that the sessions of one account share.
@@ -22,8 +22,8 @@ struct Held {
     meter: SharedMeter,
 }
 
-/// Returns an account's shard. Accounts are listed by shard and then by ID, so that a page scans one shard instead of
-/// all accounts.
+/// Returns an account's shard. Accounts are listed by shard and then by ID, so that a page scans one shard
+/// instead of all accounts.
 pub fn part_of(account: &AccountId) -> u64 {
     tim_core::placement::hash(account.as_bytes()) % PARTS
 }

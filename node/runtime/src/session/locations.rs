@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use tim_core::id::{DataCenterNumber, NodeName, SessionId};
 use tim_core::presence::SessionEntry;
 
-/// The sessions in another data centre. They are sets because two gateways may have registered the same session.
+/// The sessions in another data centre. They are sets because two gateways may have registered the same
+/// session.
 pub type SessionsByNode = BTreeMap<NodeName, BTreeSet<SessionId>>;
 
 /// Sessions of any number of accounts.

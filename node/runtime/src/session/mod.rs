@@ -1,4 +1,5 @@
-//! The interface to this node's sessions: a table of mailboxes, and the [`Input`]s that other tasks post to them.
+//! The interface to this node's sessions: a table of mailboxes, and the [`Input`]s that other tasks post to
+//! them.
 //!
 //! A session runs in its connection's task. Posting never waits.
 
@@ -36,7 +37,8 @@ use tim_core::{session, submit};
 use tim_telemetry::TraceContext;
 use tokio::sync::oneshot;
 
-/// The guest that receives what is relayed to a node itself. Nodes of version 0.3 have none, and drop such a frame.
+/// The guest that receives what is relayed to a node itself. Nodes of version 0.3 have none, and drop such a
+/// frame.
 pub const NODE_INBOX: SessionId = SessionId(u64::MAX);
 
 /// The trace contexts of sampled messages. Nearly always empty.
@@ -76,10 +78,11 @@ pub enum Input {
     MayMove(oneshot::Sender<()>),
     /// Like [`Self::MayMove`], and then close the connection.
     Move(oneshot::Sender<()>),
-    /// End the session and instruct the client not to reconnect, because a newer login has replaced it or the account
-    /// is blocked.
+    /// End the session and instruct the client not to reconnect, because a newer login has replaced it or the
+    /// account is blocked.
     LogOut,
-    /// A message that an administrator sends as this session. The administrator is notified when it is accepted.
+    /// A message that an administrator sends as this session. The administrator is notified when it is
+    /// accepted.
     SendAs {
         frame: bytes::Bytes,
         taken: oneshot::Sender<()>,

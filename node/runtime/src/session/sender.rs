@@ -1,4 +1,5 @@
-//! The sender details that receivers see. They accompany every message of a session, so their size is limited.
+//! The sender details that receivers see. They accompany every message of a session, so their size is
+//! limited.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -80,7 +80,8 @@ impl SessionTable {
         }
     }
 
-    /// Like [`Self::post`], but the session takes the input with its next one, or after 100 ms. The order is kept.
+    /// Like [`Self::post`], but the session takes the input with its next one, or after 100 ms. The order is
+    /// kept.
     pub(crate) fn post_deferred(&self, session: SessionId, input: Input) -> Result<(), Input> {
         let Some(mailbox) = self.part(session).read().get(&session).cloned() else {
             return Err(input);
@@ -103,8 +104,8 @@ impl SessionTable {
         self.part(session).read().contains_key(&session)
     }
 
-    /// Returns whether a session is on this node. With a non-zero `answer_limit_ms`, also pings its client, and the
-    /// session ends unless the client responds in that time.
+    /// Returns whether a session is on this node. With a non-zero `answer_limit_ms`, also pings its client,
+    /// and the session ends unless the client responds in that time.
     pub fn is_there(&self, session: SessionId, answer_limit_ms: u64) -> bool {
         match answer_limit_ms {
             0 => self.contains(session),
@@ -184,7 +185,8 @@ mod tests {
         table.post_deferred(SessionId(session), numbered(number)).is_ok()
     }
 
-    /// Waits until the session is woken. Returns the numbers of its inputs, and the time since `began` in milliseconds.
+    /// Waits until the session is woken. Returns the numbers of its inputs, and the time since `began` in
+    /// milliseconds.
     async fn take(mailbox: &Mailbox, began: Instant) -> (Vec<u64>, u128) {
         let mut inputs = Vec::new();
         let woken = poll_fn(|context| mailbox.poll_take(context, &mut inputs));

@@ -1,4 +1,5 @@
-//! The key under which a relay holds a virtual room. It includes the tenant, so the ID names no room in any other.
+//! The key under which a relay holds a virtual room. It includes the tenant, so the ID names no room in any
+//! other.
 
 use sha2::{Digest as _, Sha256};
 use tim_core::id::VirtualRoomId;

@@ -29,8 +29,8 @@ pub struct Parts {
     pub config: Config,
 }
 
-/// Maximum bytes that a publisher may have in flight to the relay. At a typical rate this covers the few seconds of a
-/// relay failover.
+/// Maximum bytes that a publisher may have in flight to the relay. At a typical rate this covers the few
+/// seconds of a relay failover.
 const UNSETTLED_BYTES_MAX: usize = 1 << 20;
 
 /// Returns the state machine's settings.

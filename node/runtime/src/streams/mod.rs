@@ -1,8 +1,8 @@
 //! Live streams: runs the state machine of virtual rooms in its own task.
 //!
-//! It is separate from the engine, so that a room with many subscribers delays no message. Content that is queued for
-//! the task or for another node is limited in bytes, and the excess is dropped and counted. All other inputs are small,
-//! bounded by the number of sessions and rooms, and never dropped.
+//! It is separate from the engine, so that a room with many subscribers delays no message. Content that is
+//! queued for the task or for another node is limited in bytes, and the excess is dropped and counted. All
+//! other inputs are small, bounded by the number of sessions and rooms, and never dropped.
 
 mod key;
 mod machine;
@@ -82,8 +82,8 @@ pub fn channel(links: Links, limits: &tim_config::Limits) -> (Streams, Inputs) {
 }
 
 impl Streams {
-    /// Queues an input, and returns whether there was room. The task ends only with the process, so a failed send is
-    /// ignored.
+    /// Queues an input, and returns whether there was room. The task ends only with the process, so a failed
+    /// send is ignored.
     fn post(&self, input: Input) -> bool {
         let fits = self.waiting.take(input.content_bytes());
         if fits {

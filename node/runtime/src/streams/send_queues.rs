@@ -1,5 +1,5 @@
-//! Sends the streams' messages to other nodes. Each node has its own queue, so that a slow one delays no other, and one
-//! call at a time, so that messages arrive in order.
+//! Sends the streams' messages to other nodes. Each node has its own queue, so that a slow one delays no
+//! other, and one call at a time, so that messages arrive in order.
 
 use super::Input;
 use crate::backlog::Backlog;

@@ -68,7 +68,8 @@ pub(crate) struct Cached<T> {
 
 impl<T> Cached<T> {
     pub(crate) fn new(value: T, now: i64, seconds: i64) -> Self {
-        // A request that read the clock earlier can arrive later. A larger step back of the clock ends the reuse.
+        // A request that read the clock earlier can arrive later. A larger step back of the clock ends the
+        // reuse.
         let valid = now - 300..now + seconds;
         Self { value, valid }
     }

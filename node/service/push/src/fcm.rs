@@ -102,8 +102,8 @@ fn message(address: &str) -> Value {
     }})
 }
 
-/// Whether an `INVALID_ARGUMENT` error concerns the address. If FCM ever refuses the payload, it names that field, and
-/// registrations must survive.
+/// Whether an `INVALID_ARGUMENT` error concerns the address. If FCM ever refuses the payload, it names that
+/// field, and registrations must survive.
 fn blames_address(error: &Value) -> bool {
     let details = || error["details"].as_array().into_iter().flatten();
     let violations = details().filter_map(|detail| detail["fieldViolations"].as_array());

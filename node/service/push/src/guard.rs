@@ -1,6 +1,7 @@
 //! Protection against server-side request forgery (SSRF) through URLs that users supply.
 //!
-//! Check the URL with a [`Policy`]. Unless the target is exempt, connect through the `Resolver`. Follow no redirects.
+//! Check the URL with a [`Policy`]. Unless the target is exempt, connect through the `Resolver`. Follow no
+//! redirects.
 
 mod address;
 mod resolver;
@@ -139,7 +140,8 @@ fn https_domain(origin: &str) -> Result<&str, Forbidden> {
     if !host.split('.').all(is_label) {
         return Err(Forbidden::Malformed);
     }
-    // Resolvers also accept decimal, octal and hexadecimal IPv4 addresses. No top-level domain starts with a digit.
+    // Resolvers also accept decimal, octal and hexadecimal IPv4 addresses. No top-level domain starts with a
+    // digit.
     let last = host.rsplit('.').next().unwrap_or(host);
     if last.starts_with(|first: char| first.is_ascii_digit()) {
         Err(Forbidden::IpLiteral)

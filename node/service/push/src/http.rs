@@ -138,8 +138,8 @@ pub(crate) struct Response {
 }
 
 impl Response {
-    /// Describes the response for logs. Includes the provider's `reason` only if it is a short identifier, because
-    /// free text can quote the address.
+    /// Describes the response for logs. Includes the provider's `reason` only if it is a short identifier,
+    /// because free text can quote the address.
     pub(crate) fn cause(&self, reason: &str) -> String {
         let is_identifier = (1..=REASON_BYTES_MAX).contains(&reason.len())
             && reason

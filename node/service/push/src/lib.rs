@@ -1,7 +1,7 @@
 //! Clients for Web Push, APNs and FCM.
 //!
-//! A notification only wakes a device: its payload is constant. This crate makes one attempt and classifies the
-//! response. The caller stores registrations, schedules retries and limits concurrency.
+//! A notification only wakes a device: its payload is constant. This crate makes one attempt and classifies
+//! the response. The caller stores registrations, schedules retries and limits concurrency.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -143,8 +143,8 @@ impl Providers {
         }
     }
 
-    /// Returns the entry of `push.web.hosts` or `push.web.exempt_origins` that a Web Push address belongs to, and
-    /// otherwise the provider's name. Returns `None` for an address that is not allowed.
+    /// Returns the entry of `push.web.hosts` or `push.web.exempt_origins` that a Web Push address belongs to,
+    /// and otherwise the provider's name. Returns `None` for an address that is not allowed.
     #[must_use]
     pub fn service(&self, provider: &str, address: &str) -> Option<String> {
         match (provider, &self.web) {
@@ -172,8 +172,8 @@ impl Providers {
 
     /// Sends one notification, after checking the address against the current configuration.
     ///
-    /// `registered_at_millis` is the Unix time of the registration's last renewal. `attempt` counts the earlier
-    /// failures of this notification and determines the backoff.
+    /// `registered_at_millis` is the Unix time of the registration's last renewal. `attempt` counts the
+    /// earlier failures of this notification and determines the backoff.
     pub async fn send(
         &self,
         provider: &str,

@@ -28,7 +28,8 @@ pub enum Outcome {
         /// The response or error.
         cause: String,
     },
-    /// Like [`Self::Rejected`], but the provider refuses the node's credentials or settings, so every device is affected.
+    /// Like [`Self::Rejected`], but the provider refuses the node's credentials or settings, so every device
+    /// is affected.
     Denied {
         /// The response.
         cause: String,

@@ -14,7 +14,8 @@ use tim_test_support::push::{Push, PushReceiver};
 struct Fixture {
     receiver: PushReceiver,
     config: tim_config::Push,
-    /// For `127.0.0.1` and `push.test`, and the only one that the clients trust. Saved as `tls.crt` and `tls.key`.
+    /// For `127.0.0.1` and `push.test`, and the only one that the clients trust. Saved as `tls.crt` and
+    /// `tls.key`.
     certificate: CertifiedKey<rcgen::KeyPair>,
 }
 

@@ -21,7 +21,8 @@ const TOKEN_LIFETIME_SECONDS: i64 = 12 * 3_600;
 const TOKEN_REUSE_SECONDS: i64 = 6 * 3_600;
 /// Users choose the subdomain, and each origin needs its own token and lookup.
 const ORIGINS_MAX: usize = 1_024;
-/// Behind a proxy, the node may have no DNS server for public names, so it waits only briefly and caches the result.
+/// Behind a proxy, the node may have no DNS server for public names, so it waits only briefly and caches the
+/// result.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const LOOKUP_REUSE_SECONDS: i64 = 60;
 
@@ -105,7 +106,8 @@ impl Web {
         }
     }
 
-    /// A proxy resolves the host itself, so the guarded client's check would apply to the proxy. It runs here instead.
+    /// A proxy resolves the host itself, so the guarded client's check would apply to the proxy. It runs here
+    /// instead.
     async fn client(&self, target: &Target, now: i64) -> Result<&Client, Failure> {
         if target.is_exempt {
             return Ok(&self.trusted);

@@ -12,8 +12,8 @@ use tim_core::{conversation, placement};
 use tim_node_runtime::session::Envelope;
 
 impl AccessControl {
-    /// Verifies the basis of a direct message. Returns `false` if it is friendship, which the caller must leave to the
-    /// conversation's state.
+    /// Verifies the basis of a direct message. Returns `false` if it is friendship, which the caller must
+    /// leave to the conversation's state.
     pub(crate) async fn authorise(
         &self,
         from: &Principal,
@@ -52,7 +52,8 @@ impl AccessControl {
         Ok(true)
     }
 
-    /// Returns whether the configuration or the user source, instead of friendship, decides whom an account may message.
+    /// Returns whether the configuration or the user source, instead of friendship, decides whom an account
+    /// may message.
     pub(crate) async fn has_messaging_policy(&self, from: &Principal) -> Result<bool, Error> {
         let config = &self.runtime.config;
         let has_policy = self.accounts.users.decides_messaging() && !self.accounts.is_address(&from.account);

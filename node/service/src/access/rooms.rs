@@ -20,7 +20,8 @@ impl AccessControl {
         Ok(self.runtime.databases.room(room).await?.filter(|_| exists))
     }
 
-    /// Like [`Self::room`], for several rooms in any order. Of a private room, only members and invitees get more than the ID.
+    /// Like [`Self::room`], for several rooms in any order. Of a private room, only members and invitees get
+    /// more than the ID.
     #[crate::boxed]
     pub async fn rooms(
         &self,

@@ -1,5 +1,6 @@
-//! The boundary between tenants. Every account or room that a request names passes [`AccessControl::is_within`], for which a foreign
-//! ID and one that never existed are the same. The runtime's lists and deliveries omit relations that are older than the setting.
+//! The boundary between tenants. Every account or room that a request names passes
+//! [`AccessControl::is_within`], for which a foreign ID and one that never existed are the same. The
+//! runtime's lists and deliveries omit relations that are older than the setting.
 
 mod names;
 
@@ -73,8 +74,8 @@ impl AccessControl {
         Ok(rooms)
     }
 
-    /// Fails with `missing` if an account or room does not exist for the principal. An administrator without a tenant is told
-    /// instead that it belongs to another tenant than the account that it acts for.
+    /// Fails with `missing` if an account or room does not exist for the principal. An administrator without
+    /// a tenant is told instead that it belongs to another tenant than the account that it acts for.
     #[crate::boxed]
     pub(crate) async fn admit_id(&self, from: &Principal, named: &Chat, missing: Error) -> Result<(), Error> {
         if from.is_confined {
@@ -130,7 +131,8 @@ impl AccessControl {
         Ok(())
     }
 
-    /// Checks every ID in a request of command 98, except in the lists whose handlers omit what does not exist.
+    /// Checks every ID in a request of command 98, except in the lists whose handlers omit what does not
+    /// exist.
     #[crate::boxed]
     pub(crate) async fn admit_request(
         &self,

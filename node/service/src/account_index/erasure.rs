@@ -1,4 +1,5 @@
-//! Erases a tenant by deleting its accounts. A deleted account leaves its list, so the lists are the only progress to keep.
+//! Erases a tenant by deleting its accounts. A deleted account leaves its list, so the lists are the only
+//! progress to keep.
 
 use super::{AccountIndex, Selection};
 use crate::accounts::deletion;

@@ -1,4 +1,5 @@
-//! Completes the index: in the background on one node, and on any node whose request needs it. Steps may run concurrently.
+//! Completes the index: in the background on one node, and on any node whose request needs it. Steps may run
+//! concurrently.
 
 use super::AccountIndex;
 use crate::error::Error;

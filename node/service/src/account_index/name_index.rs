@@ -1,5 +1,5 @@
-//! Keeps the [name index](tim_store::account_index::names) current. Any node indexes flagged subjects before it searches. One node does so
-//! in the background, and scans all subjects after a change of the settings.
+//! Keeps the [name index](tim_store::account_index::names) current. Any node indexes flagged subjects before
+//! it searches. One node does so in the background, and scans all subjects after a change of the settings.
 
 use super::AccountIndex;
 use super::search::{Candidate, start_of};
@@ -65,7 +65,8 @@ impl AccountIndex {
         jobs::repeat(&self.runtime, &Indexing(&self), Schedule::per_cluster(interval)).await;
     }
 
-    /// Indexes recent changes, and returns whether the index then has every name. A database that takes no writes can still be searched.
+    /// Indexes recent changes, and returns whether the index then has every name. A database that takes no
+    /// writes can still be searched.
     #[crate::boxed]
     pub(super) async fn refresh_names(&self) -> bool {
         let (scan, changes) =
@@ -166,7 +167,8 @@ impl AccountIndex {
         Ok(())
     }
 
-    /// Indexes flagged subjects until it has had a full batch, and returns the start of that range. `None` means that none is left.
+    /// Indexes flagged subjects until it has had a full batch, and returns the start of that range. `None`
+    /// means that none is left.
     #[crate::boxed]
     async fn index_changes(&self) -> Result<Option<Slot>, Report> {
         let databases = &self.runtime.databases;

@@ -1,6 +1,7 @@
 //! Searches accounts and rooms by their shown names, for users and administrators.
 //!
-//! An index only proposes candidates. A subject's own rows decide its name, its tenant and whether it is shown.
+//! An index only proposes candidates. A subject's own rows decide its name, its tenant and whether it is
+//! shown.
 
 use super::{AccountIndex, ListedAccount, ListedRoom, Page, Selection};
 use crate::error::{Error, Limit};
@@ -136,7 +137,8 @@ impl AccountIndex {
         Ok((self.search(&search).await?, is_complete))
     }
 
-    /// Searches people or bots for an administrator. It reads through their list unless the name index has them all.
+    /// Searches people or bots for an administrator. It reads through their list unless the name index has
+    /// them all.
     #[crate::boxed]
     pub async fn search_accounts(
         &self,
@@ -210,7 +212,8 @@ impl AccountIndex {
         })
     }
 
-    /// Returns the tenant whose directory has a domain's names, unless that is off. Without tenants, all domains share one.
+    /// Returns the tenant whose directory has a domain's names, unless that is off. Without tenants, all
+    /// domains share one.
     pub(super) fn directory_tenant(&self, domain: Option<&Tenant>) -> Option<Tenant> {
         let tenant = if self.access.has_tenants() {
             domain?.clone()

@@ -1,6 +1,8 @@
-//! Ties a credential that a client holds, such as an attachment path, to the access under which it was issued.
+//! Ties a credential that a client holds, such as an attachment path, to the access under which it was
+//! issued.
 //!
-//! It is revoked by whatever revokes a login token: a higher security stamp, the removal of the device, or the account's deletion.
+//! It is revoked by whatever revokes a login token: a higher security stamp, the removal of the device, or
+//! the account's deletion.
 
 use super::{Accounts, revocation};
 use crate::error::Error;

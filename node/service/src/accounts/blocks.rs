@@ -1,11 +1,12 @@
 //! Blocked accounts: they cannot log in, and their sessions end on every node at once.
 //!
-//! The database row is authoritative. Every node is also notified, so that it acts at once; a node that misses the
-//! notification finds the row by polling. A login that was accepted just before the block is caught when its session
-//! starts: either the session sees the notification, or the notification's handler sees the session.
+//! The database row is authoritative. Every node is also notified, so that it acts at once; a node that
+//! misses the notification finds the row by polling. A login that was accepted just before the block is
+//! caught when its session starts: either the session sees the notification, or the notification's handler
+//! sees the session.
 //!
-//! A notification applies only to logins that were in progress when it arrived. Later logins query the database, which
-//! also reflects unblocks that this node has missed.
+//! A notification applies only to logins that were in progress when it arrived. Later logins query the
+//! database, which also reflects unblocks that this node has missed.
 
 use super::{deletion, revocation, users};
 use crate::accounts::Accounts;
@@ -74,8 +75,8 @@ impl BlockNotices {
     }
 }
 
-/// Blocks an account until `until_ms`, in Unix milliseconds. Returns the nodes that could not be notified, which find
-/// the block by polling.
+/// Blocks an account until `until_ms`, in Unix milliseconds. Returns the nodes that could not be notified,
+/// which find the block by polling.
 #[crate::boxed]
 pub async fn block(
     accounts: &Accounts,
@@ -128,8 +129,8 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
     let is_elsewhere = accounts.is_external_user(account).await;
     let is_elsewhere = is_elsewhere.map_err(BlockError::Users)?;
     if is_elsewhere && accounts.replicates() {
-        // A block is replicated with its account's row. Rows without a password cannot conflict, so a block need not wait for
-        // other data centres.
+        // A block is replicated with its account's row. Rows without a password cannot conflict, so a block
+        // need not wait for other data centres.
         let row = users::without_password(account);
         let created = accounts.runtime.databases.create_account(&row).await;
         created.map_err(BlockError::Database)?;
@@ -209,8 +210,8 @@ fn log_out(runtime: &Runtime, sessions: &[SessionId]) {
     }
 }
 
-/// Logs out the local sessions of an account that a poll found blocked. It queries the database again after listing the
-/// sessions, because the block may have been lifted and the account may have logged in since.
+/// Logs out the local sessions of an account that a poll found blocked. It queries the database again after
+/// listing the sessions, because the block may have been lifted and the account may have logged in since.
 async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
     let sessions = runtime.local_accounts.sessions_of(account);
     if sessions.is_empty() {

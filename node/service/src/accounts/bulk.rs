@@ -1,6 +1,7 @@
 //! The accounts of a bulk import, and how they follow their source when it is repeated.
 //!
-//! A stored profile has no use for its `createtime`. An imported one holds its own hash there, which shows a later change.
+//! A stored profile has no use for its `createtime`. An imported one holds its own hash there, which shows a
+//! later change.
 
 use super::{CREDENTIAL_BYTES_MAX, LoginName, imported, passwords};
 use bytes::Bytes;
@@ -58,7 +59,8 @@ pub(crate) fn with_domain(name: LoginName, domain: &str) -> Result<LoginName, St
     }
 }
 
-/// Returns a text that two clusters share only if they derive the same IDs. It reveals no more than any account's ID.
+/// Returns a text that two clusters share only if they derive the same IDs. It reveals no more than any
+/// account's ID.
 pub(crate) fn id_rule(ids: &IdScheme) -> String {
     ids.account_id("rule", "export")
 }

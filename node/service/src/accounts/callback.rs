@@ -1,7 +1,7 @@
 //! The login callback: an HTTP endpoint that may reject logins.
 //!
-//! It receives every name and password, whether for a login or for a login token, and every JWT. It is not called for
-//! the cluster's own login tokens, which were checked when they were issued.
+//! It receives every name and password, whether for a login or for a login token, and every JWT. It is not
+//! called for the cluster's own login tokens, which were checked when they were issued.
 
 use super::jwt::Identity;
 use super::{Accounts, Requester};
@@ -53,7 +53,8 @@ impl Callback {
         })
     }
 
-    /// Returns whether the endpoint accepts the login. Fails if it does not respond, or too many calls are pending.
+    /// Returns whether the endpoint accepts the login. Fails if it does not respond, or too many calls are
+    /// pending.
     async fn ask(&self, auth: &TimAuth) -> Result<bool, Error> {
         let place = self.places.try_acquire();
         let _place = place.map_err(|_| {
@@ -97,8 +98,8 @@ impl Callback {
 }
 
 impl Accounts {
-    /// Whether the callback, if there is one, approves a name and password. A token in the request is unverified, so it
-    /// is left out: the callback may rely on any token that it receives.
+    /// Whether the callback, if there is one, approves a name and password. A token in the request is
+    /// unverified, so it is left out: the callback may rely on any token that it receives.
     pub(super) async fn callback_agrees(&self, auth: &TimAuth, requester: Requester) -> Result<bool, Error> {
         let shown = || TimAuth {
             token: None,
@@ -107,7 +108,8 @@ impl Accounts {
         self.ask_callback(shown, requester).await
     }
 
-    /// Like [`Self::callback_agrees`], for a verified JWT. Its claims replace the name and domain that the client gave.
+    /// Like [`Self::callback_agrees`], for a verified JWT. Its claims replace the name and domain that the
+    /// client gave.
     pub(super) async fn callback_agrees_to_jwt(
         &self,
         (auth, identity): (&TimAuth, &Identity),

@@ -1,7 +1,8 @@
 //! IDs that got a second owner while an old copy stood in for their database.
 //!
-//! The repair cannot reserve a lost account that has left no trace in other databases. If its ID is given out again and the newer
-//! database returns, the first owner would inherit the second one's conversations. Such an account is blocked instead.
+//! The repair cannot reserve a lost account that has left no trace in other databases. If its ID is given out
+//! again and the newer database returns, the first owner would inherit the second one's conversations. Such
+//! an account is blocked instead.
 
 use super::{Accounts, blocks};
 use std::collections::BTreeSet;

@@ -1,4 +1,5 @@
-//! Chooses who must agree to a new account: a majority of the data centres, the registrar, or only this data centre.
+//! Chooses who must agree to a new account: a majority of the data centres, the registrar, or only this data
+//! centre.
 
 use super::{Accounts, contested};
 use crate::error::Error;
@@ -31,7 +32,8 @@ pub(super) fn account_of(record: &AccountRecord) -> Result<Account, Report> {
     })
 }
 
-/// Returns whether `record` stems from the request for `account`. The time and the salted hash identify a request.
+/// Returns whether `record` stems from the request for `account`. The time and the salted hash identify a
+/// request.
 pub(super) fn stems_from(record: &AccountRecord, account: &Account) -> bool {
     record.live().is_some_and(|found: &LiveAccount| {
         found.stamps.created_ns() == account.created_ns && found.password_hash == account.password_hash
@@ -44,7 +46,8 @@ pub(super) fn is_proposer(data_centers: &DataCenters) -> bool {
 }
 
 impl Accounts {
-    /// Creates an account, unless any data centre has given out its ID. The account that has the ID is stored here when this returns.
+    /// Creates an account, unless any data centre has given out its ID. The account that has the ID is stored
+    /// here when this returns.
     #[crate::boxed]
     pub(super) async fn create_account(&self, account: &Account) -> Result<Created, Error> {
         require_listed(
@@ -66,7 +69,8 @@ impl Accounts {
         })
     }
 
-    /// Creates the account of a user whom an issuer or an external user system has identified, even if this data centre is cut off.
+    /// Creates the account of a user whom an issuer or an external user system has identified, even if this
+    /// data centre is cut off.
     #[crate::boxed]
     pub(super) async fn create_proven(&self, account: &Account) -> Result<Created, Error> {
         let domain = account.domain.as_deref().unwrap_or_default();
@@ -76,7 +80,8 @@ impl Accounts {
         if !is_active || clients_register {
             return self.create_account(account).await;
         }
-        // An administrator, or another name with the same ID, may compete for it. A decision rules that out, so it is tried first.
+        // An administrator, or another name with the same ID, may compete for it. A decision rules that out,
+        // so it is tried first.
         if account.name.is_some() || !self.users.are_external() {
             let blocks_collisions = self
                 .runtime

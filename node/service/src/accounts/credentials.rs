@@ -1,7 +1,7 @@
 //! Long-lived credentials of named devices: a client's for logging in, and a bot's.
 //!
-//! A token holds a random secret, its account and its domain. The account's device list stores the token's hash; see
-//! [`tim_core::device::credential`].
+//! A token holds a random secret, its account and its domain. The account's device list stores the token's
+//! hash; see [`tim_core::device::credential`].
 
 use super::grants::Proof;
 use super::login::Authenticated;
@@ -106,7 +106,8 @@ impl Accounts {
             let detail = "extend[\"tim.device\"]: a credential needs a named device; set it in the login";
             return Err(Error::Invalid(detail.to_owned()));
         };
-        // Otherwise a credential could outlive the token that the session began with, or renew itself for ever.
+        // Otherwise a credential could outlive the token that the session began with, or renew itself for
+        // ever.
         if proof != Proof::Password {
             let detail = "only a session that logged in with its password gets a device credential: \
                           log in with the name and password";
@@ -181,7 +182,8 @@ impl Accounts {
     pub async fn verify_bot_credential(&self, token: &str, requester: Requester) -> Result<Holder, Error> {
         self.check_login_limit(requester)?;
         let databases = &self.runtime.databases;
-        // With data centres, the verification can fetch the account and its block, which is therefore read afterwards.
+        // With data centres, the verification can fetch the account and its block, which is therefore read
+        // afterwards.
         let claimed = claims(Purpose::Bot, token).filter(|_| !self.replicates());
         let block = OptionFuture::from(
             claimed
@@ -238,7 +240,8 @@ impl Accounts {
         })
     }
 
-    /// Authenticates the login of a bot account. The credential of an ordinary account's bot must not read its messages.
+    /// Authenticates the login of a bot account. The credential of an ordinary account's bot must not read
+    /// its messages.
     #[crate::boxed]
     pub(super) async fn by_bot_credential(
         &self,
@@ -304,8 +307,8 @@ impl Accounts {
         };
         let issue = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| list.issue(&credential);
         let is_issued = Box::pin(databases.change_devices(account, &issue)).await? == Some(true);
-        // A revocation after the write revokes the credential. After an earlier revocation, the token must not be
-        // returned.
+        // A revocation after the write revokes the credential. After an earlier revocation, the token must
+        // not be returned.
         if !is_issued || revocation::current_stamp(&self.runtime, account).await? != Some(access.stamp) {
             return Err(match granted {
                 Some(_) => Error::WrongToken,
@@ -380,8 +383,8 @@ impl Accounts {
         Ok(Checked::Valid(holder, access.stamp, read))
     }
 
-    /// Returns when a credential expires in Unix milliseconds, or `None` if it has. A shorter configured lifetime also applies to
-    /// the login credentials that exist.
+    /// Returns when a credential expires in Unix milliseconds, or `None` if it has. A shorter configured
+    /// lifetime also applies to the login credentials that exist.
     pub fn credential_expiry_ms(&self, credential: &Credential) -> Option<i64> {
         let seconds = match credential.purpose {
             Purpose::Login => self.login_lifetime_seconds().ok()?,

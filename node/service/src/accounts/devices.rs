@@ -1,9 +1,9 @@
 //! Enforces the session limits at login, using the presence registry.
 //!
-//! The registry lags: it may list sessions that have ended, or whose node has died but is not yet marked as failed. So
-//! before a login is refused, the nodes of the conflicting sessions are queried, and a client that reconnects at once
-//! gets a moment for its old session to end. A client that has changed networks leaves a half-open session behind,
-//! which is pinged.
+//! The registry lags: it may list sessions that have ended, or whose node has died but is not yet marked as
+//! failed. So before a login is refused, the nodes of the conflicting sessions are queried, and a client that
+//! reconnects at once gets a moment for its old session to end. A client that has changed networks leaves a
+//! half-open session behind, which is pinged.
 
 use super::named_devices::LoginDevice;
 use crate::error::{Error, Limit};
@@ -103,7 +103,8 @@ pub(super) async fn log_out_classes(runtime: &Runtime, account: &AccountId, clas
         }
     }
     if !ended.is_empty() {
-        // Otherwise they could still count when the next session registers, and another device would be evicted.
+        // Otherwise they could still count when the next session registers, and another device would be
+        // evicted.
         let forget = runtime.forget_sessions(account, ended);
         let _ = tokio::time::timeout(peer_timeout(runtime), forget).await;
     }
@@ -143,9 +144,9 @@ pub(super) async fn known(runtime: &Runtime, account: &AccountId) -> Vec<Session
         .collect()
 }
 
-/// Returns the sessions that their nodes do not know or whose nodes do not respond, and removes them from the registry.
-/// A node registers a live one again. With a nonzero `answer_limit_ms`, the other sessions are pinged and closed unless
-/// their clients respond in time.
+/// Returns the sessions that their nodes do not know or whose nodes do not respond, and removes them from the
+/// registry. A node registers a live one again. With a nonzero `answer_limit_ms`, the other sessions are
+/// pinged and closed unless their clients respond in time.
 async fn gone(
     runtime: &Runtime,
     account: &AccountId,

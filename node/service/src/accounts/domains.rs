@@ -7,7 +7,8 @@ use tim_core::tenant::Tenant;
 use tim_store::Account;
 
 impl Accounts {
-    /// Returns the tenant of an account that has just been authenticated. It bypasses the cache, because a session keeps it.
+    /// Returns the tenant of an account that has just been authenticated. It bypasses the cache, because a
+    /// session keeps it.
     #[crate::boxed]
     pub(super) async fn tenant_at_login(&self, account: &AccountId) -> Result<Option<Tenant>, Error> {
         if !self.runtime.config.tenants.enabled {
@@ -17,8 +18,8 @@ impl Accounts {
         found.ok_or(Error::WrongPassword).map(Some)
     }
 
-    /// Returns whether an account belongs to a tenant, even if another data centre has created it a moment ago. A foreign
-    /// account takes the same steps as a missing one, so that they also fail alike.
+    /// Returns whether an account belongs to a tenant, even if another data centre has created it a moment
+    /// ago. A foreign account takes the same steps as a missing one, so that they also fail alike.
     #[crate::boxed]
     pub(crate) async fn belongs_to(&self, tenant: &Tenant, account: &AccountId) -> Result<bool, Error> {
         let databases = &self.runtime.databases;
@@ -44,7 +45,8 @@ impl Accounts {
         Ok(has_domain)
     }
 
-    /// Records the domain in a valid device credential. Only a session that has proved it with a password gets one.
+    /// Records the domain in a valid device credential. Only a session that has proved it with a password
+    /// gets one.
     #[crate::boxed]
     pub(super) async fn record_credential_domain(
         &self,

@@ -63,8 +63,8 @@ impl Accounts {
         self.users.evict_permissions();
     }
 
-    /// Returns the deleted ones among `accounts`, with what becomes of their messages. An account that has not arrived from
-    /// another data centre yet is not deleted.
+    /// Returns the deleted ones among `accounts`, with what becomes of their messages. An account that has
+    /// not arrived from another data centre yet is not deleted.
     #[crate::boxed]
     pub async fn deleted_among(
         &self,

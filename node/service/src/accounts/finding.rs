@@ -12,7 +12,8 @@ fn unsupported(detail: &str) -> Error {
 }
 
 impl Accounts {
-    /// Returns the account that a name logs in to. Without a `domain`, the caller's applies. It binds no name.
+    /// Returns the account that a name logs in to. Without a `domain`, the caller's applies. It binds no
+    /// name.
     #[crate::boxed]
     pub(crate) async fn find_by_name(
         &self,

@@ -36,7 +36,8 @@ struct Entry {
     is_changing_password: bool,
     /// Whether its stamp has been compared since the login. A revocation can overtake a login.
     is_checked: bool,
-    /// Whether its stamp is newer than an unconfirmed rewind. In the newer database, the ID may have another owner.
+    /// Whether its stamp is newer than an unconfirmed rewind. In the newer database, the ID may have another
+    /// owner.
     is_provisional: bool,
     token: TokenUse,
     proof: Proof,
@@ -195,8 +196,8 @@ impl Grants {
         self.revocations.get(account).is_some_and(|noted| noted >= begun)
     }
 
-    /// Returns whether a session has a token that no other login may use. This starts before the session opens and lasts until
-    /// its logout is stored.
+    /// Returns whether a session has a token that no other login may use. This starts before the session
+    /// opens and lasts until its logout is stored.
     pub fn holds_token(&self, session: SessionId) -> bool {
         // In this order: a logout adds the release before it removes the entry.
         let token = self.entries.lock().get(&session).map(|entry| entry.token);
@@ -214,7 +215,8 @@ impl Grants {
         held.collect()
     }
 
-    /// Returns the logouts that are not stored yet. Drops those older than `lease`, whose rows have expired anyway.
+    /// Returns the logouts that are not stored yet. Drops those older than `lease`, whose rows have expired
+    /// anyway.
     pub(super) fn pending_releases(&self, lease: Duration) -> Vec<(LoginToken, SessionId)> {
         let mut releases = self.releases.lock();
         releases.retain(|_, (_, since)| since.elapsed() <= lease);

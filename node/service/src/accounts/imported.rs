@@ -1,4 +1,5 @@
-//! Accounts imported with upstream tim's password hashes, which are replaced with argon2id at the first login.
+//! Accounts imported with upstream tim's password hashes, which are replaced with argon2id at the first
+//! login.
 
 use super::{Accounts, LoginName, Requester, passwords};
 use crate::error::Error;
@@ -8,8 +9,8 @@ use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, Created};
 use tim_wire::{StoredPassword, UnknownForm};
 
-/// Returns the prefix that upstream tim hashes before a password: the ID's eight bytes, the salt and, since 2.1, the
-/// domain.
+/// Returns the prefix that upstream tim hashes before a password: the ID's eight bytes, the salt and, since
+/// 2.1, the domain.
 pub(super) fn before_password(runtime: &Runtime, account: &AccountId, domain: &str, stored: &str) -> Vec<u8> {
     let domain = if passwords::is_of_2_0(stored) { "" } else { domain };
     let number = runtime.ids.number_of(account.as_str());
@@ -22,8 +23,8 @@ pub(super) fn before_password(runtime: &Runtime, account: &AccountId, domain: &s
     .concat()
 }
 
-/// Replaces an outdated hash after its password has been verified, unless it has changed meanwhile. Returns the
-/// resulting hash.
+/// Replaces an outdated hash after its password has been verified, unless it has changed meanwhile. Returns
+/// the resulting hash.
 pub(super) async fn renewed(
     accounts: &Accounts,
     account: &AccountId,

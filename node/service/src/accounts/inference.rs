@@ -1,7 +1,8 @@
 //! Infers the domain of an account that has none recorded, from the sender's address in its own entries.
 //!
-//! A login with a password or a JSON Web Token proved that domain, but one with a login token could claim any. So an inference
-//! runs only at an administrator's request, and a later login that proves another domain replaces it.
+//! A login with a password or a JSON Web Token proved that domain, but one with a login token could claim
+//! any. So an inference runs only at an administrator's request, and a later login that proves another domain
+//! replaces it.
 
 use super::Accounts;
 use crate::chat::Visibility;
@@ -18,7 +19,8 @@ const PAGE_ACCOUNTS_MAX: usize = 32;
 const CONVERSATIONS_MAX: usize = 8;
 const MESSAGES_MAX: u32 = 50;
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
-/// A direct conversation usually begins with a friend request and its acceptance, which are not in its history.
+/// A direct conversation usually begins with a friend request and its acceptance, which are not in its
+/// history.
 const FIRST_ENTRIES: [Seq; 2] = [Seq(1), Seq(2)];
 
 /// An account whose entries name a domain.
@@ -39,8 +41,8 @@ fn domain_in(entry: &Entry, account: &AccountId) -> Option<String> {
 }
 
 impl Accounts {
-    /// Infers the domains of the next accounts, and records them unless it is a dry run. Also returns the position to continue
-    /// from, unless they were the last.
+    /// Infers the domains of the next accounts, and records them unless it is a dry run. Also returns the
+    /// position to continue from, unless they were the last.
     #[crate::boxed]
     pub async fn infer_domains(
         &self,

@@ -83,8 +83,8 @@ pub struct LoggedIn {
     pub is_resumed: bool,
     /// Whether the session is limited to a bot's requests.
     pub is_bot: bool,
-    /// When the stamp was read, if the credential does not depend on it. Earlier revocations, such as the one that a JWT
-    /// login causes itself, do not concern this login.
+    /// When the stamp was read, if the credential does not depend on it. Earlier revocations, such as the one
+    /// that a JWT login causes itself, do not concern this login.
     pub stamp_read: Option<Instant>,
 }
 
@@ -133,8 +133,8 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
     admit(accounts, auth, Authenticated::verified(verified, auth)).await
 }
 
-/// Authenticates like [`log_in`], but registers no device and opens no session. It refuses a login token, which only a
-/// session can claim.
+/// Authenticates like [`log_in`], but registers no device and opens no session. It refuses a login token,
+/// which only a session can claim.
 #[crate::boxed]
 pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
     let requester = Requester::client(from);

@@ -12,8 +12,8 @@ use tim_node_runtime::{clock, random};
 use tim_wire::{LoginToken, Tid, TimAuth, Token};
 
 impl Accounts {
-    /// Issues a login token, and returns it with its expiry in Unix milliseconds. The login takes its domain and
-    /// `extend` from `owner`.
+    /// Issues a login token, and returns it with its expiry in Unix milliseconds. The login takes its domain
+    /// and `extend` from `owner`.
     #[crate::boxed]
     pub async fn make_token(&self, verified: &Verified, owner: Tid) -> Result<(LoginToken, i64), Error> {
         // An account whose password was checked is no bot.
@@ -44,7 +44,8 @@ impl Accounts {
     /// Authenticates a login by its token. Returns `None` for an unknown or expired token.
     ///
     /// # Errors
-    /// The token's account may not log in or is not the one that the login names, or a dependency is unavailable.
+    /// The token's account may not log in or is not the one that the login names, or a dependency is
+    /// unavailable.
     #[crate::boxed]
     pub(super) async fn by_token(
         &self,
@@ -152,7 +153,8 @@ impl Accounts {
         }
         let current = revocation::current_stamp(&self.runtime, &account).await?;
         let current = current.ok_or(Error::WrongToken)?;
-        // The token's domain and `extend` were checked when it was issued. The login supplies only the missing ones.
+        // The token's domain and `extend` were checked when it was issued. The login supplies only the
+        // missing ones.
         Ok(Some(Authenticated {
             account,
             domain: owner.domain.or_else(|| auth.domain.clone()),
@@ -171,8 +173,8 @@ impl Accounts {
         }))
     }
 
-    /// Returns whether a login names the token's owner or no user at all. One generation of clients sends the name that
-    /// the token was requested with, which is the account ID if a backend requested it by ID.
+    /// Returns whether a login names the token's owner or no user at all. One generation of clients sends the
+    /// name that the token was requested with, which is the account ID if a backend requested it by ID.
     async fn names_owner(&self, auth: &TimAuth, owner: &Tid) -> Result<bool, Error> {
         let given = |text: &&str| !text.is_empty();
         let Some(name) = auth.name.as_deref().filter(given) else {

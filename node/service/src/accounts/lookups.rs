@@ -1,4 +1,5 @@
-//! Reads accounts from other data centres, so that no request is refused for good because replication is behind.
+//! Reads accounts from other data centres, so that no request is refused for good because replication is
+//! behind.
 
 use super::{Accounts, creation, registrar, replication};
 use crate::error::Error;
@@ -61,8 +62,8 @@ impl Accounts {
         }
     }
 
-    /// Fetches an account that is missing here from the other data centres, and stores it. Fails if too few of them respond to
-    /// confirm that the account does not exist.
+    /// Fetches an account that is missing here from the other data centres, and stores it. Fails if too few
+    /// of them respond to confirm that the account does not exist.
     #[crate::boxed]
     pub(super) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
         let Some(data_centers) = self.replicating() else {
@@ -126,8 +127,8 @@ impl Accounts {
         })
     }
 
-    /// Merges the account's records from all reachable data centres. Fails if one of them does not respond, or none is reachable:
-    /// the local record may then be outdated.
+    /// Merges the account's records from all reachable data centres. Fails if one of them does not respond,
+    /// or none is reachable: the local record may then be outdated.
     #[crate::boxed]
     pub(super) async fn refresh(&self, id: &AccountId) -> Result<(), Error> {
         let Some(data_centers) = self.replicating() else {
@@ -156,7 +157,8 @@ impl Accounts {
         })
     }
 
-    /// Returns whether another data centre has an account that is missing here, and stores it. Fails unless all of them respond.
+    /// Returns whether another data centre has an account that is missing here, and stores it. Fails unless
+    /// all of them respond.
     #[crate::boxed]
     pub(super) async fn exists_elsewhere(&self, id: &AccountId) -> Result<bool, Report> {
         let Some(data_centers) = self.replicating() else {

@@ -82,7 +82,8 @@ pub struct Accounts {
     pub block_notices: BlockNotices,
     /// The stamps and login tokens of this node's sessions.
     pub grants: Arc<grants::Grants>,
-    /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out no password login.
+    /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out
+    /// no password login.
     token_guesses: AddressRate,
     address_rates: AddressRates,
     find_rates: KeyedLimiter<AccountId>,

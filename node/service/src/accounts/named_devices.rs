@@ -100,7 +100,8 @@ impl LoginDevice {
         Some(LocalStore::new(class, list.cursor_stamp(class), is_tracked))
     }
 
-    /// Records the login and returns the device's class. A credential does not bring back a device that was removed meanwhile.
+    /// Records the login and returns the device's class. A credential does not bring back a device that was
+    /// removed meanwhile.
     #[crate::boxed]
     pub(super) async fn register(
         &self,

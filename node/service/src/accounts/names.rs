@@ -1,7 +1,7 @@
 //! Turns login names into accounts.
 //!
-//! A derived ID is a CRC of the name, so anyone can compute other names with the same ID. Each account is therefore bound to one
-//! name, at its creation or at its first login, and does not exist for the others.
+//! A derived ID is a CRC of the name, so anyone can compute other names with the same ID. Each account is
+//! therefore bound to one name, at its creation or at its first login, and does not exist for the others.
 
 use super::{Accounts, online};
 use crate::error::Error;
@@ -102,8 +102,8 @@ impl Accounts {
         Ok(found.is_some_and(|account| !name.matches(&account)))
     }
 
-    /// Binds an account that has no name yet, records its domain, and returns whether it belongs to this name. The caller has
-    /// authenticated the name.
+    /// Binds an account that has no name yet, records its domain, and returns whether it belongs to this
+    /// name. The caller has authenticated the name.
     #[crate::boxed]
     pub(super) async fn claim(&self, name: &LoginName, account: &Account) -> Result<bool, Error> {
         let Some(binding) = name.binding() else {
@@ -114,12 +114,14 @@ impl Accounts {
             return Ok(name.matches(account));
         }
         if account.name.is_none() {
-            // Another data centre may have bound it. If that one is unreachable, its earlier binding wins the later merge.
+            // Another data centre may have bound it. If that one is unreachable, its earlier binding wins the
+            // later merge.
             _ = self.refresh(&name.id).await;
         }
         let bind = |account: &mut Account| {
             let is_unbound = account.name.is_none();
-            // Every domain has names with this ID, so such a name must not take the account out of its tenant.
+            // Every domain has names with this ID, so such a name must not take the account out of its
+            // tenant.
             if is_unbound && has_tenants && account.domain.is_some() && !name.has_domain_of(account) {
                 return false;
             }
@@ -138,7 +140,8 @@ impl Accounts {
         Ok(is_owner)
     }
 
-    /// Returns false if the name's ID belongs to another name. If the account is bound to this one, that proves its domain.
+    /// Returns false if the name's ID belongs to another name. If the account is bound to this one, that
+    /// proves its domain.
     pub(super) async fn confirm_name(&self, name: &LoginName) -> Result<bool, Error> {
         if name.digest.is_none() {
             return Ok(true);
@@ -149,7 +152,8 @@ impl Accounts {
         }
     }
 
-    /// Returns the ID for a name that an administrator has supplied, and binds the name to its account if that exists.
+    /// Returns the ID for a name that an administrator has supplied, and binds the name to its account if
+    /// that exists.
     #[crate::boxed]
     pub async fn resolve(&self, name: LoginName) -> Result<AccountId, Error> {
         if name.digest.is_none() {
@@ -162,7 +166,8 @@ impl Accounts {
         }
     }
 
-    /// Binds an account to a name and its domain. If it was bound to another, its sessions, login tokens and links are revoked.
+    /// Binds an account to a name and its domain. If it was bound to another, its sessions, login tokens and
+    /// links are revoked.
     #[crate::boxed]
     pub async fn assign_name(&self, name: &LoginName) -> Result<(), Error> {
         let before = self.find(&name.id).await?.ok_or(Error::NoSuchAccount)?;

@@ -1,5 +1,5 @@
-//! Lists, pings and logs out sessions across the cluster. Every node is queried, because each is authoritative for its
-//! own sessions.
+//! Lists, pings and logs out sessions across the cluster. Every node is queried, because each is
+//! authoritative for its own sessions.
 
 use crate::accounts::Accounts;
 use bytes::Bytes;
@@ -53,7 +53,8 @@ pub fn log_out_here(accounts: &Accounts, account: &AccountId, kept: Option<Sessi
     sessions.len()
 }
 
-/// Ends the sessions of an account on every node, except `kept` on this one, and those of its address. It may log in again at once.
+/// Ends the sessions of an account on every node, except `kept` on this one, and those of its address. It may
+/// log in again at once.
 pub(super) async fn log_out(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> LoggedOut {
     let ended = end_sessions(accounts, account, kept).await;
     accounts.revoke_address(account).await;

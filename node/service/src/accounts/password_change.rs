@@ -1,5 +1,5 @@
-//! Password changes by the user, and resets by an administrator. The same write revokes the account's sessions and
-//! login tokens.
+//! Password changes by the user, and resets by an administrator. The same write revokes the account's
+//! sessions and login tokens.
 
 use super::passwords::{Stored, flags};
 use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, imported, online, parameters};
@@ -93,8 +93,8 @@ impl Accounts {
         Ok(exists)
     }
 
-    /// Changes a password after verifying the old one. A wrong one counts as a failed login. Cached verifications of
-    /// the old password stop matching, because they include the stored hash.
+    /// Changes a password after verifying the old one. A wrong one counts as a failed login. Cached
+    /// verifications of the old password stop matching, because they include the stored hash.
     #[crate::boxed]
     pub async fn change_password(
         &self,
@@ -151,8 +151,8 @@ impl Accounts {
     }
 }
 
-/// Stores the `fresh` hash and logs out every session except `kept`. Returns false, and changes nothing, if the account does
-/// not exist or no longer has the `expected` hash.
+/// Stores the `fresh` hash and logs out every session except `kept`. Returns false, and changes nothing, if
+/// the account does not exist or no longer has the `expected` hash.
 #[crate::boxed]
 async fn replace_hash(
     accounts: &Accounts,

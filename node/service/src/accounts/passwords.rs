@@ -1,7 +1,7 @@
 //! Password hashing on dedicated threads, so that a login storm cannot occupy the I/O threads.
 //!
-//! The number of workers also bounds the memory, since argon2id uses 19 MiB per hash by design. [`queue`] schedules the
-//! waiting jobs.
+//! The number of workers also bounds the memory, since argon2id uses 19 MiB per hash by design. [`queue`]
+//! schedules the waiting jobs.
 
 mod fair_queue;
 pub(super) mod flags;

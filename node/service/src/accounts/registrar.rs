@@ -1,4 +1,5 @@
-//! Creates accounts through the registrar, in a data centre that has completed no [handover](tim_core::border::registration).
+//! Creates accounts through the registrar, in a data centre that has completed no
+//! [handover](tim_core::border::registration).
 
 use super::{Accounts, creation, replication};
 use std::error::Error as _;
@@ -53,8 +54,8 @@ impl Accounts {
         })
     }
 
-    /// Creates an account for another data centre. Returns whether this request or an earlier attempt of it did, and the
-    /// account that has the name.
+    /// Creates an account for another data centre. Returns whether this request or an earlier attempt of it
+    /// did, and the account that has the name.
     #[crate::boxed]
     pub async fn create_for_peer(&self, wanted: &AccountRecord) -> Result<(bool, AccountRecord), Report> {
         let data_centers = self.runtime.data_centers.as_deref();

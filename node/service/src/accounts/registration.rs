@@ -41,7 +41,8 @@ impl Accounts {
         }
     }
 
-    /// Returns whether a client needs an invitation code to register in a domain. Fails if clients cannot register there.
+    /// Returns whether a client needs an invitation code to register in a domain. Fails if clients cannot
+    /// register there.
     pub fn needs_invitation_code(&self, domain: &str) -> Result<bool, Error> {
         let config = &self.runtime.config;
         self.users.refuse_changes()?;
@@ -69,7 +70,8 @@ impl Accounts {
         }
     }
 
-    /// Creates an account for a client. Every other path is the decision of an administrator or an external user system.
+    /// Creates an account for a client. Every other path is the decision of an administrator or an external
+    /// user system.
     #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
         let domain = auth.domain.as_deref().unwrap_or_default();
@@ -98,7 +100,8 @@ impl Accounts {
         self.create_with(auth, requester, None, Vec::new()).await
     }
 
-    /// [`Self::create`] for an administrator. The display name is written with the account, so a failure leaves neither.
+    /// [`Self::create`] for an administrator. The display name is written with the account, so a failure
+    /// leaves neither.
     #[crate::boxed]
     pub async fn create_named(
         &self,

@@ -1,7 +1,8 @@
 //! Gives an account's encrypted conversations new key epochs after its keys have begun a new generation.
 //!
-//! The transaction that stores the keys also marks the account as pending, and the mark is cleared only after every conversation has
-//! its new epoch. Any node may repeat a pass: an extra epoch only makes the senders start new sessions.
+//! The transaction that stores the keys also marks the account as pending, and the mark is cleared only after
+//! every conversation has its new epoch. Any node may repeat a pass: an extra epoch only makes the senders
+//! start new sessions.
 
 use crate::draft::Draft;
 use crate::error::Error;
@@ -58,7 +59,8 @@ pub(crate) async fn rekey(
             return Ok(false);
         }
     }
-    // A conversation that is listed, joined or encrypted after these reads gets its epoch after the keys were stored.
+    // A conversation that is listed, joined or encrypted after these reads gets its epoch after the keys were
+    // stored.
     let list = databases
         .inbox_list(Changes::default(), account)
         .await?
@@ -103,7 +105,8 @@ fn draft(principal: &Principal, listed: ListedConversation) -> Draft {
 async fn submit(runtime: &Runtime, signer: Option<&dyn Originate>, mut draft: Draft) -> Result<(), Error> {
     if let Some(signer) = signer {
         draft = match signer.originate(draft).await {
-            // The conversation is being copied. The other host gives it a new epoch, or else the end of the copy does.
+            // The conversation is being copied. The other host gives it a new epoch, or else the end of the
+            // copy does.
             Err(Error::Unavailable(cause, _)) if cause.code == ADDRESS_MOVING.code => return Ok(()),
             finished => finished?,
         };

@@ -34,8 +34,9 @@ impl Accounts {
         Ok(until_ms == Some(DUPLICATE_BLOCKED_UNTIL_MS))
     }
 
-    /// Merges a record from another data centre and gives its changes the effects of local ones. If this is interrupted after
-    /// the commit, the nodes find the changes in the database as they do after a missed notification.
+    /// Merges a record from another data centre and gives its changes the effects of local ones. If this is
+    /// interrupted after the commit, the nodes find the changes in the database as they do after a missed
+    /// notification.
     #[crate::boxed]
     pub async fn merge(&self, record: &AccountRecord, from: DataCenterNumber) -> Result<(), Report> {
         if let Some(live) = record.live() {

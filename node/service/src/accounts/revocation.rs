@@ -1,8 +1,8 @@
 //! Revocation of an account's sessions and login tokens.
 //!
-//! A password change, a forced logout and a block all raise the account's [`SecurityStamp`] and then notify every node. Tokens
-//! are checked against the stamp when they are presented. For nodes that missed the notification, a session is checked
-//! after its login and after the journal has invalidated its account.
+//! A password change, a forced logout and a block all raise the account's [`SecurityStamp`] and then notify
+//! every node. Tokens are checked against the stamp when they are presented. For nodes that missed the
+//! notification, a session is checked after its login and after the journal has invalidated its account.
 
 use super::grants::Grant;
 use super::online::{self, LoggedOut};
@@ -24,7 +24,8 @@ use tim_store::{Account, SecurityStamp};
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// The longest pause between two checks, and thus how long a session outlasts a missed notification.
 pub(super) const DEADLINE: Duration = Duration::from_secs(45);
-/// Every this many checks, about daily, all sessions are covered. That finds rows that were edited outside the cluster.
+/// Every this many checks, about daily, all sessions are covered. That finds rows that were edited outside
+/// the cluster.
 const FULL_CHECK_EVERY: u64 = 2_880;
 /// Mean wait before a failed check after a rewind is repeated.
 const REWOUND_RETRY: Duration = Duration::from_secs(2);
@@ -43,8 +44,8 @@ pub(super) async fn current_stamp(
     Ok(stamps?.pop().flatten())
 }
 
-/// Makes an account's earlier authentications at a provider or issuer worthless. It precedes the rise of the stamp, so that a
-/// concurrent sign-on is either refused or revoked.
+/// Makes an account's earlier authentications at a provider or issuer worthless. It precedes the rise of the
+/// stamp, so that a concurrent sign-on is either refused or revoked.
 #[crate::boxed]
 pub(super) async fn require_authentication(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
     if runtime.config.revokes_authentications() && super::sign_on::is_enabled(runtime) {
@@ -67,8 +68,8 @@ pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Resul
     Ok(())
 }
 
-/// Revokes an account's tokens and invitations, and closes its sessions on all nodes. If the database fails, the sessions are
-/// closed all the same.
+/// Revokes an account's tokens and invitations, and closes its sessions on all nodes. If the database fails,
+/// the sessions are closed all the same.
 #[crate::boxed]
 pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedOut, Report> {
     let raised = raise_stamp(&accounts.runtime, account).await;
@@ -78,7 +79,8 @@ pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedO
     Ok(ended)
 }
 
-/// Makes the next rewind close a session without a query, which a delivery to the ID's first owner could overtake.
+/// Makes the next rewind close a session without a query, which a delivery to the ID's first owner could
+/// overtake.
 pub(super) fn mark_if_provisional(
     accounts: &Accounts,
     account: &AccountId,
@@ -91,7 +93,8 @@ pub(super) fn mark_if_provisional(
     }
 }
 
-/// Closes sessions whose revocation this node missed, or whose account or device a rewind has lost, until the process ends.
+/// Closes sessions whose revocation this node missed, or whose account or device a rewind has lost, until the
+/// process ends.
 #[crate::boxed]
 pub(crate) async fn follow(accounts: &Accounts) {
     let checks = Checks {
@@ -135,7 +138,8 @@ impl Checks {
         let mut sessions = accounts
             .grants
             .take_due(|account| invalidated.contains(account.as_bytes()) || accounts.is_address(account));
-        // In slot order a batch rarely spans databases, so an outage of one delays few sessions of the others.
+        // In slot order a batch rarely spans databases, so an outage of one delays few sessions of the
+        // others.
         sessions.sort_by_cached_key(|(_, account)| tim_core::placement::slot(account.as_bytes()));
         let mut result = Ok(());
         for batch in sessions.chunks(CHECK_BATCH) {
@@ -158,7 +162,8 @@ impl Checks {
     }
 }
 
-/// Makes a device whose registration is lost log in again. Its class would otherwise go to the next new device.
+/// Makes a device whose registration is lost log in again. Its class would otherwise go to the next new
+/// device.
 #[crate::boxed]
 async fn close_lost_devices(accounts: &Accounts, sessions: &[(SessionId, AccountId)]) -> Result<(), Report> {
     let ids: Vec<AccountId> = sessions.iter().map(|(_, account)| account.clone()).collect();

@@ -1,4 +1,5 @@
-//! Repairs accounts after a rewind, which can take an account's database further back than those of its conversations.
+//! Repairs accounts after a rewind, which can take an account's database further back than those of its
+//! conversations.
 //!
 //! One node scans the conversations that changed since then. The first stage adds each to the lists of its
 //! accounts. If one of them no longer exists, a second stage reserves its ID. Accounts cannot be created
@@ -239,8 +240,8 @@ async fn list(runtime: &Runtime, found: Vec<ChangedConversation>) -> Result<(), 
     Ok(())
 }
 
-/// Returns the accounts that no longer exist, and whose IDs could pass to another person. An issuer or an external user system
-/// gives an ID to the same person again, and an address belongs to its key.
+/// Returns the accounts that no longer exist, and whose IDs could pass to another person. An issuer or an
+/// external user system gives an ID to the same person again, and an address belongs to its key.
 async fn lost_among(accounts: &Accounts, found: &[ChangedConversation]) -> Result<Vec<AccountId>, Report> {
     if accounts.refuse_registration().is_err() {
         return Ok(Vec::new());

@@ -1,4 +1,5 @@
-//! Deletion of an account by its own user, who confirms it with a password, a JSON Web Token or a recent sign-on.
+//! Deletion of an account by its own user, who confirms it with a password, a JSON Web Token or a recent
+//! sign-on.
 
 use super::credentials::SIGN_ON_PREFIX;
 use super::passwords::Stored;
@@ -11,10 +12,11 @@ use tim_core::id::AccountId;
 use tim_wire::TimAuth;
 
 impl Accounts {
-    /// Records the deletion of the caller's account and its messages. `name` is the login name, which only external users need.
+    /// Records the deletion of the caller's account and its messages. `name` is the login name, which only
+    /// external users need.
     ///
-    /// The sessions stay open, so that the adapter can respond before it calls [`super::blocks::notify_deleted`]. If it never does, the
-    /// nodes find the deletion in the database.
+    /// The sessions stay open, so that the adapter can respond before it calls
+    /// [`super::blocks::notify_deleted`]. If it never does, the nodes find the deletion in the database.
     pub(crate) async fn delete_own(
         &self,
         principal: &Principal,

@@ -121,7 +121,8 @@ async fn remove(runtime: &Runtime, run: &mut Run<'_>, account: &AccountId) -> Re
     let mut is_complete = true;
     for page in conversations.chunks(PAGE_CONVERSATIONS) {
         let removals = databases.remove_cursors(page, account, &classes).await;
-        // A device that has got one of the classes meanwhile would otherwise receive these conversations from their start.
+        // A device that has got one of the classes meanwhile would otherwise receive these conversations from
+        // their start.
         let removed = databases.device_list(account).await?.removed_classes();
         for class in Vec::from_iter(classes.extract_if(.., |class| !removed.contains(class))) {
             databases.reset_cursors(account, class).await?;

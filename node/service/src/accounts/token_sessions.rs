@@ -1,8 +1,9 @@
 //! Resumption of sessions that logged in with a token.
 //!
-//! Client libraries reconnect by repeating their login, used token included. The first login therefore makes its session the
-//! token's *holder* and turns the row's expiry into a lease, which the holder's node renews. While the lease lasts, the same
-//! device can take the token over from a holder that is gone. A logout ends the lease.
+//! Client libraries reconnect by repeating their login, used token included. The first login therefore makes
+//! its session the token's *holder* and turns the row's expiry into a lease, which the holder's node renews.
+//! While the lease lasts, the same device can take the token over from a holder that is gone. A logout ends
+//! the lease.
 
 use super::grants::{Grant, TokenUse};
 use super::named_devices::LoginDevice;
@@ -25,7 +26,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a login waits for the holder's connection to end, and how often it checks.
 const HOLDER_WAIT: Duration = Duration::from_millis(1_500);
 const HOLDER_POLL: Duration = Duration::from_millis(100);
-/// A younger holder is not probed unless its device is named: a second login so soon is a replay, not a change of network.
+/// A younger holder is not probed unless its device is named: a second login so soon is a replay, not a
+/// change of network.
 const PROBE_AGE_MIN_MS: i64 = 10_000;
 /// Renewals per lease period.
 const RENEWALS_PER_LEASE: u32 = 3;
@@ -47,8 +49,8 @@ pub(super) struct Presented {
 impl Accounts {
     /// Returns the record of a used token if this device may resume its session.
     ///
-    /// Used tokens live too long for 52 bits to stop unlimited guessing. An address over its limit gets the response for an
-    /// unknown token, so that it learns nothing.
+    /// Used tokens live too long for 52 bits to stop unlimited guessing. An address over its limit gets the
+    /// response for an unknown token, so that it learns nothing.
     #[crate::boxed]
     pub(super) async fn find_resumable(
         &self,
@@ -86,7 +88,8 @@ impl Presented {
         let Some(holder) = &self.previous else {
             return Ok(());
         };
-        // After a change of network the old connection looks open until its client fails to respond to a ping.
+        // After a change of network the old connection looks open until its client fails to respond to a
+        // ping.
         let mut probe_ms = match clock::wall_ms() - holder.since_ms {
             ..PROBE_AGE_MIN_MS if !device.is_explicit() => 0,
             _ => accounts.runtime.config.sessions.login_probe_timeout_millis,
@@ -152,7 +155,8 @@ impl Presented {
     }
 }
 
-/// Returns whether the holder's node reports it as open. With `probe_ms`, its client must respond in that time or is disconnected.
+/// Returns whether the holder's node reports it as open. With `probe_ms`, its client must respond in that
+/// time or is disconnected.
 #[crate::boxed]
 async fn is_open(accounts: &Accounts, holder: &Holder, probe_ms: u32) -> bool {
     let session = holder.session;
@@ -268,7 +272,8 @@ fn batches(mut leases: Vec<(LoginToken, SessionId)>) -> Vec<Vec<(LoginToken, Ses
     leases.chunks(LEASE_BATCH).map(<[_]>::to_vec).collect()
 }
 
-/// Applies `change` to each token whose holder is still the session listed with it. Returns the rows afterwards.
+/// Applies `change` to each token whose holder is still the session listed with it. Returns the rows
+/// afterwards.
 #[crate::boxed]
 async fn change_leases(
     runtime: &Runtime,

@@ -14,10 +14,11 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub struct Verified {
     pub account: AccountId,
-    /// The stamp that was read together with the password hash, so that a password change during the check revokes the result.
-    /// `None` if no password of this cluster was checked; the current stamp applies then.
+    /// The stamp that was read together with the password hash, so that a password change during the check
+    /// revokes the result. `None` if no password of this cluster was checked; the current stamp applies then.
     pub stamp: Option<SecurityStamp>,
-    /// When the account was read again, after a newer record had been merged. That merge's revocation came before the check.
+    /// When the account was read again, after a newer record had been merged. That merge's revocation came
+    /// before the check.
     pub reread: Option<Instant>,
 }
 
@@ -47,8 +48,8 @@ impl Accounts {
         Ok(self.workers.verify(requester, password, stored).await?)
     }
 
-    /// Verifies a name and password against the user source, after calling the login callback. An unknown name takes as
-    /// long as a wrong password.
+    /// Verifies a name and password against the user source, after calling the login callback. An unknown
+    /// name takes as long as a wrong password.
     #[crate::boxed]
     pub async fn verify(&self, auth: &TimAuth, requester: Requester) -> Result<Option<Verified>, Error> {
         if !self.callback_agrees(auth, requester).await? {
@@ -120,8 +121,8 @@ impl Accounts {
             return Ok(None);
         };
         let is_owner = match self.claim(name, &account).await {
-            // The password is proof enough, so a database that takes no writes leaves the binding to a later login, unless
-            // the session would be in the wrong tenant.
+            // The password is proof enough, so a database that takes no writes leaves the binding to a later
+            // login, unless the session would be in the wrong tenant.
             Err(_) if !self.runtime.config.tenants.enabled || name.has_domain_of(&account) => true,
             is_owner => is_owner?,
         };
@@ -145,8 +146,9 @@ impl Accounts {
         let tag = self
             .password_cache
             .tag(id, stored.as_deref().unwrap_or_default(), password);
-        // A locally cached password is accepted even from a rate-limited address, which many clients may share. Other
-        // nodes are not queried for such an address, because that would make guessing cheaper than a hash.
+        // A locally cached password is accepted even from a rate-limited address, which many clients may
+        // share. Other nodes are not queried for such an address, because that would make guessing cheaper
+        // than a hash.
         let within_limit = self.check_login_limit(requester);
         let is_tried = within_limit.is_ok() || self.password_cache.take_attempt(id);
         if is_tried && self.password_cache.contains(id, &tag) {

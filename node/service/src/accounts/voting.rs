@@ -1,4 +1,5 @@
-//! Runs [proposals](tim_core::border::registration) for account IDs, and votes on those of other data centres.
+//! Runs [proposals](tim_core::border::registration) for account IDs, and votes on those of other data
+//! centres.
 
 use super::{Accounts, contested, creation, registrar, replication};
 use futures::StreamExt as _;
@@ -17,7 +18,8 @@ use tim_proto::border::v1::VoteRequest;
 use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
 
-/// The delay before another ballot. It grows beyond two round trips, so that one of several proposers finishes.
+/// The delay before another ballot. It grows beyond two round trips, so that one of several proposers
+/// finishes.
 const RETRY_DELAY: Backoff = Backoff::from_millis(100, 1_600);
 
 fn no_majority(observed: &str) -> Report {
@@ -25,7 +27,8 @@ fn no_majority(observed: &str) -> Report {
 }
 
 impl Accounts {
-    /// Decides who owns an ID, and stores the owner's account here. Without `wanted`, it only completes an earlier decision.
+    /// Decides who owns an ID, and stores the owner's account here. Without `wanted`, it only completes an
+    /// earlier decision.
     #[crate::boxed]
     pub(super) async fn decide(
         &self,
@@ -78,7 +81,8 @@ impl Accounts {
         }
     }
 
-    /// Sends the current request. This data centre votes first, so that it knows every claim that it has sent out.
+    /// Sends the current request. This data centre votes first, so that it knows every claim that it has sent
+    /// out.
     #[crate::boxed]
     async fn poll_voters(
         &self,

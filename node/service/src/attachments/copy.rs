@@ -9,7 +9,8 @@ use std::sync::{Arc, OnceLock};
 use tim_store::attachment::Attachment;
 
 impl Attachments {
-    /// Streams `source` into a reserved attachment. A failure deletes the reservation, even if the future has been dropped.
+    /// Streams `source` into a reserved attachment. A failure deletes the reservation, even if the future has
+    /// been dropped.
     #[crate::boxed]
     pub(crate) async fn fill_from(
         self: &Arc<Self>,

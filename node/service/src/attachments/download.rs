@@ -178,8 +178,8 @@ impl Attachments {
         Err(error)
     }
 
-    /// Finds an attachment in this cluster by its ID, if its message is in the conversation and has not been erased. A message's
-    /// key differs between clusters, so it does not lead to the attachment.
+    /// Finds an attachment in this cluster by its ID, if its message is in the conversation and has not been
+    /// erased. A message's key differs between clusters, so it does not lead to the attachment.
     #[crate::boxed]
     pub async fn locate_sent(
         &self,

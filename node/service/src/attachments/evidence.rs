@@ -1,7 +1,7 @@
 //! Copies of reported files. A copy exists while its report is open, whatever happens to the message.
 //!
-//! Its record belongs to a placeholder account for each reporter. No user's quota changes, so the author cannot notice the
-//! report, and no reporter can use up the space of another.
+//! Its record belongs to a placeholder account for each reporter. No user's quota changes, so the author
+//! cannot notice the report, and no reporter can use up the space of another.
 
 use super::records::{FILES_PER_ACCOUNT_MAX, conflict};
 use super::{Attachments, Download, attachment_id};

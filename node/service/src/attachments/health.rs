@@ -11,7 +11,8 @@ use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::periodic::Periodic;
 use tim_telemetry::{names, observe_u64};
 
-/// The interval while the store works. It is long because requests are billed, and a versioned bucket keeps each probe.
+/// The interval while the store works. It is long because requests are billed, and a versioned bucket keeps
+/// each probe.
 const INTERVAL: Duration = Duration::from_secs(300);
 /// The wait after a failed probe. Its minimum is also the shortest interval.
 const BACKOFF: Backoff = Backoff::from_millis(2_000, 16_000);

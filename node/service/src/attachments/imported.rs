@@ -24,7 +24,8 @@ pub(crate) struct ImportedFile {
 }
 
 impl Attachments {
-    /// Stores a file in place of any earlier attempt, whatever the sender's quota. Does nothing if its message is stored.
+    /// Stores a file in place of any earlier attempt, whatever the sender's quota. Does nothing if its
+    /// message is stored.
     #[crate::boxed]
     pub(crate) async fn receive_imported(
         &self,

@@ -36,7 +36,8 @@ impl Attachments {
         Ok((self.sent_among(records).await?, next))
     }
 
-    /// Returns a page of one sender's files by the `mid` of their messages, and the value of `after` for the next one.
+    /// Returns a page of one sender's files by the `mid` of their messages, and the value of `after` for the
+    /// next one.
     #[crate::boxed]
     pub async fn list_sent_by(
         &self,

@@ -1,7 +1,8 @@
 //! Reserves an attachment, binds it to its message, and deletes it.
 //!
-//! A message is submitted under a key that derives from its attachment's ID. Clients cannot choose keys, so the key alone
-//! leads from a stored message to its attachment, and the commit of a message needs no knowledge of attachments.
+//! A message is submitted under a key that derives from its attachment's ID. Clients cannot choose keys, so
+//! the key alone leads from a stored message to its attachment, and the commit of a message needs no
+//! knowledge of attachments.
 
 use super::{Attachments, object_name};
 use crate::error::{AttachmentError, Error};
@@ -27,7 +28,8 @@ pub(crate) fn attachment_id(mut message: MessageKey) -> MessageKey {
     message
 }
 
-/// Returns the ID of the copy of an address's attachment. Another cluster has chosen `id`, which must not name a local file.
+/// Returns the ID of the copy of an address's attachment. Another cluster has chosen `id`, which must not
+/// name a local file.
 pub(super) fn copy_id(sender: &AccountId, conversation: ConversationId, id: MessageKey) -> MessageKey {
     let hash = Sha256::digest([&conversation.0[..], &id.0, sender.as_bytes()].concat());
     attachment_id(MessageKey(std::array::from_fn(|index| hash[index])))
@@ -154,8 +156,9 @@ impl Attachments {
         Ok(found.ok_or(AttachmentError::NoSuchUpload)?)
     }
 
-    /// Records that a message is about to be submitted with an attachment, and returns the key to submit it under. Until one of
-    /// them is stored, different messages get different keys, because two entries must never share one.
+    /// Records that a message is about to be submitted with an attachment, and returns the key to submit it
+    /// under. Until one of them is stored, different messages get different keys, because two entries must
+    /// never share one.
     #[crate::boxed]
     pub(crate) async fn bind(
         &self,
@@ -183,8 +186,8 @@ impl Attachments {
         Err(conflict())
     }
 
-    /// Once its message is stored, an attachment accepts only retries of it. The home recognises those by the client's ID, and the
-    /// session echoes them only if they have a new key.
+    /// Once its message is stored, an attachment accepts only retries of it. The home recognises those by the
+    /// client's ID, and the session echoes them only if they have a new key.
     async fn key_of_retry(
         &self,
         attachment: &Attachment,
@@ -203,7 +206,8 @@ impl Attachments {
         }
     }
 
-    /// Returns the highest state of any message that was submitted with an attachment. Those of a cancelled room count as erased.
+    /// Returns the highest state of any message that was submitted with an attachment. Those of a cancelled
+    /// room count as erased.
     pub(super) async fn message_state(&self, attachment: &Attachment) -> Result<MessageState, Error> {
         let mut state = MessageState::Absent;
         for carrier in attachment.carriers() {
@@ -237,8 +241,8 @@ impl Attachments {
         Err(conflict())
     }
 
-    /// Releases a record, then deletes the content and the record. Returns `false`, and does nothing, if the record has changed
-    /// since it was read.
+    /// Releases a record, then deletes the content and the record. Returns `false`, and does nothing, if the
+    /// record has changed since it was read.
     #[crate::boxed]
     pub(super) async fn delete(&self, mut attachment: Attachment) -> Result<bool, Error> {
         let databases = &self.runtime.databases;

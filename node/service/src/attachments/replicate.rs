@@ -1,7 +1,7 @@
 //! Copies attachments from other data centres, and from an address's other host.
 //!
-//! The queue is in memory, and the border refills it by comparing lists. A copy's progress is in its record, so any node can
-//! continue it.
+//! The queue is in memory, and the border refills it by comparing lists. A copy's progress is in its record,
+//! so any node can continue it.
 
 mod queue;
 mod transfer;
@@ -134,7 +134,8 @@ impl Attachments {
         if self.locate_here(&file.sender, file.message).await?.is_some() {
             return Ok(Standing::Held);
         }
-        // This comes first, so that a message which arrives between the two queries does not count as expired.
+        // This comes first, so that a message which arrives between the two queries does not count as
+        // expired.
         if !self.has_arrived(&file).await? {
             return Ok(Standing::NoMessage);
         }
@@ -147,7 +148,8 @@ impl Attachments {
         })
     }
 
-    /// Returns whether replication has nothing more to deliver of a file's message, although retention may have removed it since.
+    /// Returns whether replication has nothing more to deliver of a file's message, although retention may
+    /// have removed it since.
     async fn has_arrived(&self, file: &SentFile) -> Result<bool, Error> {
         // A message from before replication comes only with the initial copy.
         if file.mid.as_seq().is_some() {
@@ -159,7 +161,8 @@ impl Attachments {
         Ok(self.runtime.databases.has_events(&wanted).await? == [true])
     }
 
-    /// Queues the copy of a message's attachment. The caller has checked that this cluster and `host` both host its sender.
+    /// Queues the copy of a message's attachment. The caller has checked that this cluster and `host` both
+    /// host its sender.
     #[crate::boxed]
     pub async fn want_from_host(
         &self,

@@ -1,10 +1,11 @@
 //! Deletes attachments whose message is gone, and uploads that have expired.
 //!
-//! `is_garbage` is the only rule, for uploads and copies alike. A periodic scan applies it to every record, and the other tasks
-//! apply it sooner. The exception is the copy of a reported file, which has no message and follows its report.
+//! `is_garbage` is the only rule, for uploads and copies alike. A periodic scan applies it to every record,
+//! and the other tasks apply it sooner. The exception is the copy of a reported file, which has no message
+//! and follows its report.
 //!
-//! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the attachment stays.
-//! It also stays if the message is absent while a rewind is unconfirmed.
+//! A message is looked up behind its range's fence. If that fails, as during an outage or a cutover, the
+//! attachment stays. It also stays if the message is absent while a rewind is unconfirmed.
 
 use super::{Attachments, attachment_id};
 use crate::chat::PAGE_MESSAGES_MAX;
@@ -117,7 +118,8 @@ impl Attachments {
         }
     }
 
-    /// Drops the records that a live message still needs, with one lookup for the page. After an error, each is looked up alone.
+    /// Drops the records that a live message still needs, with one lookup for the page. After an error, each
+    /// is looked up alone.
     async fn without_needed(&self, mut page: Vec<Attachment>) -> Vec<Attachment> {
         let mut carriers = Vec::new();
         for attachment in &page {
@@ -162,7 +164,8 @@ impl Attachments {
         }
     }
 
-    /// The key of a message from another host does not lead to its copy, so this adds such a message to `of_addresses`.
+    /// The key of a message from another host does not lead to its copy, so this adds such a message to
+    /// `of_addresses`.
     #[crate::boxed]
     async fn sweep_erased(
         &self,
@@ -249,7 +252,8 @@ impl Attachments {
         Ok(true)
     }
 
-    /// After a failure, [`Self::retry_unswept`] takes over, so that an outage of the store holds up no other erasure.
+    /// After a failure, [`Self::retry_unswept`] takes over, so that an outage of the store holds up no other
+    /// erasure.
     #[crate::boxed]
     async fn sweep_or_queue(&self, attachment: Attachment, now_ms: i64) {
         let key = (attachment.owner.clone(), attachment.id);

@@ -20,8 +20,8 @@ use tokio::time::{Instant, timeout};
 pub type UploadBody = BoxStream<'static, std::io::Result<Bytes>>;
 
 impl Attachments {
-    /// Stores the content, whose length the request may have `declared`. Once it has been read from, a failure deletes the
-    /// reservation. The future must not be dropped, or the remains wait for the sweep.
+    /// Stores the content, whose length the request may have `declared`. Once it has been read from, a
+    /// failure deletes the reservation. The future must not be dropped, or the remains wait for the sweep.
     #[crate::boxed]
     pub(crate) async fn receive(
         &self,
@@ -35,7 +35,8 @@ impl Attachments {
         self.store_content(attachment, declared, body).await.map(drop)
     }
 
-    /// [`Self::receive`] for a record that the caller has just passed to a reservation. Returns the final record.
+    /// [`Self::receive`] for a record that the caller has just passed to a reservation. Returns the final
+    /// record.
     #[crate::boxed]
     pub(super) async fn receive_reserved(
         &self,
@@ -93,7 +94,8 @@ impl Attachments {
             Err(error) => error,
         };
         writer.abort().await;
-        // If the database is down, the record is left to the sweep. If it was cancelled meanwhile, the file has no record.
+        // If the database is down, the record is left to the sweep. If it was cancelled meanwhile, the file
+        // has no record.
         if self.cancel(&attachment.owner, id).await.is_ok()
             && let Err(error) = Box::pin(blobs.delete(&name, None)).await
         {

@@ -1,7 +1,7 @@
 //! The fields that each operation carries from its sender to its recipients.
 //!
-//! Whatever is built from a sender's input names every field, so a new wire field does not compile until it has a rule.
-//! Other clusters' events must pass the stricter check of [`tim_peer::federation`].
+//! Whatever is built from a sender's input names every field, so a new wire field does not compile until it
+//! has a rule. Other clusters' events must pass the stricter check of [`tim_peer::federation`].
 
 use super::edit::{RESERVED_PREFIX, with_content};
 use crate::command::Body;
@@ -35,7 +35,8 @@ const KEY_EPOCH_BYTES_MAX: usize = 20;
 /// What recipients learn about the sender's session.
 #[derive(Clone, Copy)]
 enum Device {
-    /// The login's domain, `resource` and `extend` too. They are free text, so they go only where the sender's text goes.
+    /// The login's domain, `resource` and `extend` too. They are free text, so they go only where the
+    /// sender's text goes.
     Described,
     /// Its `termtyp`.
     Class,
@@ -58,7 +59,8 @@ struct Allowed {
 }
 
 impl Allowed {
-    /// Erasures and notices without a text. An account that is muted or blocked can send them, and the send hook does not see them.
+    /// Erasures and notices without a text. An account that is muted or blocked can send them, and the send
+    /// hook does not see them.
     const NOTHING: Self = Self {
         text: false,
         data: false,
@@ -165,7 +167,8 @@ impl Allowed {
     }
 }
 
-/// A plain conversation's home refuses a message with both a key epoch and the placeholder, so this needs no lookup.
+/// A plain conversation's home refuses a message with both a key epoch and the placeholder, so this needs no
+/// lookup.
 pub(crate) fn is_encrypted(message: &TimMessage) -> bool {
     let epoch = message.extend.as_ref().and_then(|extend| extend.get(KEY_EPOCH));
     message.data_string.as_deref() == Some(ENCRYPTED_PLACEHOLDER)
@@ -181,7 +184,8 @@ fn outlasts_replacement(key: &str, value: &str) -> bool {
 }
 
 impl Body {
-    /// Keeps the fields that the message's operation allows. The caller must verify `room`, because an ID can be any name.
+    /// Keeps the fields that the message's operation allows. The caller must verify `room`, because an ID can
+    /// be any name.
     pub(crate) fn new(given: TimMessage, room: Option<&RoomId>) -> Self {
         let room = room.map(|room| Tid::of(room.as_str()));
         Self(Box::new(Allowed::of(&given).select(given, room)))
@@ -198,7 +202,8 @@ impl Body {
         Self::new(notice, room)
     }
 
-    /// Encodes the message with its addresses and a bot's mark. `target` is the message that it erases, edits or reacts to.
+    /// Encodes the message with its addresses and a bot's mark. `target` is the message that it erases, edits
+    /// or reacts to.
     pub(crate) fn seal(
         self,
         from: &Principal,
@@ -247,8 +252,8 @@ pub(crate) fn replaced(ids: &IdScheme, mut original: TimMessage, content: TimMes
     Envelope::seal(with_content(kept, content), &sender, to, target).0
 }
 
-/// Returns an edit as other accounts receive it. In a room with hidden history it has no content, because members who cannot read
-/// the original receive it too.
+/// Returns an edit as other accounts receive it. In a room with hidden history it has no content, because
+/// members who cannot read the original receive it too.
 pub fn edit_for_others(edit: TimMessage) -> TimMessage {
     let extend = edit.extend.as_ref();
     if !extend.is_some_and(|extend| extend.contains_key(CONTENT_WITHHELD)) {

@@ -49,7 +49,8 @@ pub(crate) fn is_mention(entry: &Entry, account: &AccountId) -> bool {
     Mentioned::by(entry).is_some_and(|mentioned| mentioned.includes(account))
 }
 
-/// Removes the mentions by accounts that the list's owner has blocked. An outage of a block's database does not fail the list.
+/// Removes the mentions by accounts that the list's owner has blocked. An outage of a block's database does
+/// not fail the list.
 #[crate::boxed]
 pub(crate) async fn drop_blocked(
     databases: &Databases,

@@ -15,15 +15,16 @@ impl Error {
         Outcome::Failed(self.cause().unwrap_or(&storage::DAMAGED_ROW))
     }
 
-    /// Returns whether the cluster, or a service that it is configured to use, failed a request that may be valid.
-    /// These errors count against a canary.
+    /// Returns whether the cluster, or a service that it is configured to use, failed a request that may be
+    /// valid. These errors count against a canary.
     pub fn is_server_error(&self) -> bool {
         // No wildcard arm, so that a new variant has to be classified.
         match self {
             // The node waits on purpose while it checks a database after a failover.
             Self::Database(cause) => cause.code != storage::SERVER_CHANGED.code,
             Self::DamagedCredential => true,
-            // A new cause counts unless it is listed: these are planned, another cluster's, or an account's own doing.
+            // A new cause counts unless it is listed: these are planned, another cluster's, or an account's
+            // own doing.
             Self::Unavailable(cause, _) => ![
                 storage::REWOUND.code,
                 node::DRAINING.code,

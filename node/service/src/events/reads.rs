@@ -25,7 +25,8 @@ pub(super) struct Position {
 }
 
 impl Events {
-    /// Queues a `read` event for those who may see the position. `changes` are those of the request that has moved it.
+    /// Queues a `read` event for those who may see the position. `changes` are those of the request that has
+    /// moved it.
     #[crate::boxed]
     pub async fn notify_read(&self, changes: Changes<'_>, reader: &AccountId, chat: &Chat, mid: Mid) {
         let metrics = &self.runtime.metrics;

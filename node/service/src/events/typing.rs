@@ -36,8 +36,8 @@ impl Events {
         Ok(())
     }
 
-    /// Notifies this cluster's sessions. In a direct conversation, the caller has checked that `me` may write. Returns false if a message
-    /// or a repeat has overtaken the client's `request`.
+    /// Notifies this cluster's sessions. In a direct conversation, the caller has checked that `me` may
+    /// write. Returns false if a message or a repeat has overtaken the client's `request`.
     pub(crate) async fn show_typing(
         &self,
         me: &AccountId,

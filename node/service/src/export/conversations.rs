@@ -1,4 +1,5 @@
-//! Reads the relations and messages of accounts and rooms. Each method returns where it has stopped if the page is full.
+//! Reads the relations and messages of accounts and rooms. Each method returns where it has stopped if the
+//! page is full.
 
 use super::cursor::Resume;
 use super::output::{Output, PAGE_BYTES, Party};
@@ -213,7 +214,8 @@ impl Output<'_> {
         Ok(Some(at))
     }
 
-    /// An administrator reads a direct conversation as one of its accounts, and so not what both have cleared.
+    /// An administrator reads a direct conversation as one of its accounts, and so not what both have
+    /// cleared.
     async fn views(&self, between: Between<'_>) -> Result<Vec<Visibility>, Error> {
         let Between::Accounts(one, other) = between else {
             return Ok(vec![Visibility::all()]);

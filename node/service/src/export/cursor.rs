@@ -1,4 +1,5 @@
-//! Where an export continues. It only selects among the rows that the tenant's lists lead to, so it needs no signature.
+//! Where an export continues. It only selects among the rows that the tenant's lists lead to, so it needs no
+//! signature.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

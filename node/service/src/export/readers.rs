@@ -88,7 +88,8 @@ impl Output<'_> {
         Ok(())
     }
 
-    /// Adds a room's members in the order of their hashes, from the hash `from` on. Returns the next if the page is full.
+    /// Adds a room's members in the order of their hashes, from the hash `from` on. Returns the next if the
+    /// page is full.
     #[crate::boxed]
     pub(super) async fn room_readers(&mut self, room: &Room, from: u64) -> Result<Option<u64>, Error> {
         let databases = &self.service.runtime.databases;
@@ -182,7 +183,8 @@ impl Output<'_> {
         Ok(ranges)
     }
 
-    /// Returns the record without its conversation, unless the account has read everything and cleared nothing.
+    /// Returns the record without its conversation, unless the account has read everything and cleared
+    /// nothing.
     async fn read_position(
         &mut self,
         reader: &Reader<'_>,
@@ -199,7 +201,8 @@ impl Output<'_> {
             .runs
             .skip_forward(joined.unwrap_or(Seq(0)), state.unread_import);
         let (received, head) = self.count_waiting(conversation, reader.account, start).await?;
-        // Clients of upstream tim set no read position. Without one, a message counts as read once it is received.
+        // Clients of upstream tim set no read position. Without one, a message counts as read once it is
+        // received.
         let after = if state.read == Mid(0) {
             received
         } else {
@@ -235,8 +238,8 @@ impl Output<'_> {
         }))
     }
 
-    /// Warns of the messages after `start` that are not part of history, and that no device of the account has received.
-    /// Returns the last entry that one has received, and the newest.
+    /// Warns of the messages after `start` that are not part of history, and that no device of the account
+    /// has received. Returns the last entry that one has received, and the newest.
     #[crate::boxed]
     pub(super) async fn count_waiting(
         &mut self,
@@ -296,8 +299,8 @@ impl Output<'_> {
 
     /// Returns the first message in the direction of `range` that the export has.
     ///
-    /// A backward search that gives up returns a message that is left out. An import then refuses the record, and does not
-    /// show what should be hidden.
+    /// A backward search that gives up returns a message that is left out. An import then refuses the record,
+    /// and does not show what should be hidden.
     #[crate::boxed]
     async fn first_exported(
         &mut self,

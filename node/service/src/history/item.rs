@@ -46,7 +46,8 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
     })
 }
 
-/// Oldest first. Removed reactions are included, so that a client can discard an older one that is delivered later.
+/// Oldest first. Removed reactions are included, so that a client can discard an older one that is delivered
+/// later.
 fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
     let decoded = annotations.reactions.iter().filter_map(|(account, reaction)| {
         let message = Envelope::open(&reaction.body).ok()?.message().ok()?;

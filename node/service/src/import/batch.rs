@@ -34,9 +34,11 @@ use tim_store::{Account, Block, Keep, Listed, ListedConversation, Listing};
 #[derive(Default)]
 struct Group {
     changes: Vec<Change>,
-    /// The index of each change's line. `None` is a hold, or the stand-in for a room that is assumed to exist.
+    /// The index of each change's line. `None` is a hold, or the stand-in for a room that is assumed to
+    /// exist.
     lines: Vec<Option<usize>>,
-    /// The accounts whose lists need the conversation. A deletion finds an account's messages through its list.
+    /// The accounts whose lists need the conversation. A deletion finds an account's messages through its
+    /// list.
     listed: BTreeMap<AccountId, Listed>,
     has_stand_in: bool,
 }
@@ -530,7 +532,8 @@ fn list_entries(groups: &BTreeMap<ConversationId, Group>) -> Vec<ListEntry> {
     entries
 }
 
-/// Refuses accounts that would need a creation record, because an imported creation time cannot tell two owners apart.
+/// Refuses accounts that would need a creation record, because an imported creation time cannot tell two
+/// owners apart.
 async fn create_accounts(databases: &Databases, new: &[Account], blocks: &[Block]) -> Result<(), Report> {
     if new.iter().any(|account| databases.needs_creation_record(account)) {
         return Err(Report::new(

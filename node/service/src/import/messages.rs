@@ -129,7 +129,8 @@ impl Addressed {
         }
     }
 
-    /// Returns the body of each author's reaction. Those of accounts that were deleted in this cluster are left out.
+    /// Returns the body of each author's reaction. Those of accounts that were deleted in this cluster are
+    /// left out.
     pub(super) fn reactions(
         &self,
         resolver: &Resolver,

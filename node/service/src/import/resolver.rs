@@ -304,7 +304,8 @@ impl Resolver {
         self.deleted.contains(id) || self.departed.contains_key(id)
     }
 
-    /// Returns a message's recipient. Senders keep their messages to a deleted one, unless a new owner of its ID could read them.
+    /// Returns a message's recipient. Senders keep their messages to a deleted one, unless a new owner of its
+    /// ID could read them.
     pub(super) fn recipient(&self, references: &mut References, id: &Id) -> Result<AccountId, Stop> {
         match self.author(references, "to", id) {
             Err(Stop::Skipped(_)) if !self.reuses_ids => Ok(resolved(&self.names, "to", id)?.id.clone()),
@@ -312,7 +313,8 @@ impl Resolver {
         }
     }
 
-    /// Returns a room's founder. A deleted one is succeeded by the present founder, or else by a member in the batch.
+    /// Returns a room's founder. A deleted one is succeeded by the present founder, or else by a member in
+    /// the batch.
     pub(super) fn founder(
         &self,
         references: &mut References,

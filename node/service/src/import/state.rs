@@ -19,7 +19,8 @@ pub(super) struct State {
     listed: Mutex<Listed>,
 }
 
-/// Hashes of the entries that recent batches have added to accounts' lists. Only a deletion or a rewind removes such an entry.
+/// Hashes of the entries that recent batches have added to accounts' lists. Only a deletion or a rewind
+/// removes such an entry.
 #[derive(Debug)]
 struct Listed {
     entries: HashSet<u64>,

@@ -1,7 +1,7 @@
 //! Rate limits per client IP address, on failed logins and registrations.
 //!
-//! The address is the socket's peer, or the client that a trusted proxy reports. Many clients may share one behind NAT,
-//! so only requests that are rare among honest clients are limited this way.
+//! The address is the socket's peer, or the client that a trusted proxy reports. Many clients may share one
+//! behind NAT, so only requests that are rare among honest clients are limited this way.
 
 use super::KeyedLimiter;
 use super::keyed::KEYS_MAX;
@@ -29,7 +29,8 @@ pub struct AddressRates {
     pub registrations: AddressRate,
 }
 
-/// Returns the key that an address is limited by: its /64 prefix for IPv6, because one user controls all of it.
+/// Returns the key that an address is limited by: its /64 prefix for IPv6, because one user controls all of
+/// it.
 pub fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {

@@ -23,7 +23,8 @@ const TENANT_KEY: &str = "tenants.list.quotas.stored_bytes_per_account_max";
 /// The most accounts whose credit a node keeps.
 const ACCOUNTS_MAX: u64 = 200_000;
 const CREDIT_LIFETIME: Duration = Duration::from_hours(1);
-/// The most counts that one request waits for. The account's other requests can take the space that a count finds.
+/// The most counts that one request waits for. The account's other requests can take the space that a count
+/// finds.
 const COUNTS_MAX: usize = 3;
 /// An estimate of a notice without its text.
 const NOTICE_BYTES: usize = 256;
@@ -63,7 +64,8 @@ fn is_empty(Body(message): &Body) -> bool {
     message.data_string.as_ref().is_none_or(String::is_empty) && message.data_binary.is_none()
 }
 
-/// Returns whether a direct message declines, cancels or hangs up a call. Any encrypted application message may.
+/// Returns whether a direct message declines, cancels or hangs up a call. Any encrypted application message
+/// may.
 fn may_end_call(operation: Operation, Body(message): &Body) -> bool {
     let Some(extend) = &message.extend else {
         return false;
@@ -108,7 +110,8 @@ impl Budgets {
         })
     }
 
-    /// Charges a command that writes to conversation lists before it has a draft, so that a refused one stores nothing.
+    /// Charges a command that writes to conversation lists before it has a draft, so that a refused one
+    /// stores nothing.
     pub(crate) async fn admit_command(
         &self,
         sender: &AccountId,
@@ -147,7 +150,8 @@ impl Budgets {
         Ok(prepaid)
     }
 
-    /// Charges a submission to its sender. The future is ready at once while the node has credit for the account.
+    /// Charges a submission to its sender. The future is ready at once while the node has credit for the
+    /// account.
     pub(crate) async fn admit(&self, submission: &Submission, prepaid: Prepaid) -> Result<(), Error> {
         if !self.applies_to(&submission.sender) {
             return Ok(());
@@ -160,7 +164,8 @@ impl Budgets {
         self.pay(&submission.sender, charge, Some(submission)).await
     }
 
-    /// Charges a new key epoch in each of an account's conversations. Once its keys are stored, none of them may be refused.
+    /// Charges a new key epoch in each of an account's conversations. Once its keys are stored, none of them
+    /// may be refused.
     #[crate::boxed]
     pub(crate) async fn admit_rekey(&self, account: &AccountId) -> Result<(), Error> {
         if !self.applies_to(account) {

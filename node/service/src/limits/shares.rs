@@ -14,7 +14,8 @@ pub struct Shares(Arc<Mutex<HashMap<Tenant, usize>>>);
 pub struct Share(Option<(Shares, Tenant)>);
 
 impl Shares {
-    /// Takes one of `limit` places, unless the tenant has its share. A request without a tenant always passes.
+    /// Takes one of `limit` places, unless the tenant has its share. A request without a tenant always
+    /// passes.
     pub fn take(&self, tenant: Option<&Tenant>, limit: usize) -> Option<Share> {
         let Some(tenant) = tenant else {
             return Some(Share(None));

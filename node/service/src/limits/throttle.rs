@@ -44,7 +44,8 @@ impl Throttle {
         }
     }
 
-    /// Counts one request, or returns the first limit that it exceeds. A refused request counts against no limit.
+    /// Counts one request, or returns the first limit that it exceeds. A refused request counts against no
+    /// limit.
     pub fn take(
         &self,
         session: &mut Meter,

@@ -38,8 +38,8 @@ impl Page {
         })
     }
 
-    /// Adds those of `loaded` that sort before `next`, the first item whose details have not been read, until the page has `limit`
-    /// conversations. Returns `false` if one does not fit.
+    /// Adds those of `loaded` that sort before `next`, the first item whose details have not been read, until
+    /// the page has `limit` conversations. Returns `false` if one does not fit.
     pub(super) fn add_in_order(
         &mut self,
         loaded: &mut VecDeque<(Item, Option<TimConversation>)>,
@@ -59,7 +59,8 @@ impl Page {
         true
     }
 
-    /// Adds a conversation, or with `None` one that is not listed in its present state. Returns `false` if it does not fit.
+    /// Adds a conversation, or with `None` one that is not listed in its present state. Returns `false` if it
+    /// does not fit.
     fn add(&mut self, item: &Item, mut conversation: Option<TimConversation>) -> bool {
         if let Some(conversation) = &mut conversation {
             conversation.key = BASE64.encode(item.key.0);

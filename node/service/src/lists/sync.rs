@@ -312,8 +312,9 @@ impl ListSync<'_> {
         }
     }
 
-    /// Reads the summaries of one database's conversations. With a `token`, the details of those that it does not cover follow at once.
-    /// The syncs of a cycle then stay in one batch, whichever other databases they wait for.
+    /// Reads the summaries of one database's conversations. With a `token`, the details of those that it does
+    /// not cover follow at once. The syncs of a cycle then stay in one batch, whichever other databases they
+    /// wait for.
     async fn read<'c>(
         &self,
         database: &DatabaseName,

@@ -1,4 +1,5 @@
-//! The sync tokens that this node has recently issued, so that the next sync reads only what has changed since.
+//! The sync tokens that this node has recently issued, so that the next sync reads only what has changed
+//! since.
 
 use std::sync::Arc;
 use tim_core::id::AccountId;
@@ -38,7 +39,8 @@ pub(super) struct SyncPoint {
     pub(super) expires: Moment,
 }
 
-/// Returns [`SyncPoint::expires`] after a full sync. It varies, so that clients that logged in together do not read together.
+/// Returns [`SyncPoint::expires`] after a full sync. It varies, so that clients that logged in together do
+/// not read together.
 pub(super) fn next_full_check() -> Moment {
     clock::now().plus_ms(FULL_CHECK_MS - random::number() % (FULL_CHECK_MS / 4))
 }
@@ -131,7 +133,8 @@ impl SyncPoints {
         (clock::now() < point.expires).then(|| point.clone())
     }
 
-    /// Adds the point of a response's token. That of the request goes if it was only a step towards the whole list.
+    /// Adds the point of a response's token. That of the request goes if it was only a step towards the whole
+    /// list.
     pub(super) fn insert(&self, owner: Owner, [request, response]: [&str; 2], point: SyncPoint) {
         let [request, response] = [request, response].map(|token| placement::hash(token.as_bytes()));
         let mut points = self.0.get(&owner).unwrap_or_default().to_vec();

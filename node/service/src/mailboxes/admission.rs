@@ -96,7 +96,8 @@ impl Place {
         })
     }
 
-    /// Reserves a turn for one request, which counts `cost` times for the address and the node. Returns how long it must wait.
+    /// Reserves a turn for one request, which counts `cost` times for the address and the node. Returns how
+    /// long it must wait.
     pub(super) fn reserve(&mut self, cost: u32) -> Duration {
         let runtime = &self.mailboxes.runtime;
         let admission = &self.mailboxes.admission;
@@ -135,7 +136,8 @@ impl Place {
     }
 }
 
-/// Takes the next `count` turns, even future ones, so that waiting connections need not compete again. Returns the wait for the last.
+/// Takes the next `count` turns, even future ones, so that waiting connections need not compete again.
+/// Returns the wait for the last.
 fn reserve(meter: &mut Meter, per_second: u32, count: u32, now: Moment) -> u64 {
     let Some(rate) = Rate::per_second(per_second) else {
         return 0;

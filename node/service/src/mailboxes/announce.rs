@@ -1,6 +1,8 @@
-//! Announces changed mailboxes to the nodes of their subscribers, which register with each mailbox's owner node.
+//! Announces changed mailboxes to the nodes of their subscribers, which register with each mailbox's owner
+//! node.
 //!
-//! Anything here may be lost, because the journal reveals the change too. Below feature level 4, every node gets every change.
+//! Anything here may be lost, because the journal reveals the change too. Below feature level 4, every node
+//! gets every change.
 
 use super::Mailboxes;
 use bytes::Bytes;

@@ -1,6 +1,7 @@
 //! One connection without a login: its running requests and its subscriptions.
 //!
-//! Requests start in order and finish in any order. One that must wait for a limit is held, and the adapter reads no further one.
+//! Requests start in order and finish in any order. One that must wait for a limit is held, and the adapter
+//! reads no further one.
 
 use super::admission::Place;
 use super::errors::{flatten, refused};
@@ -67,7 +68,8 @@ pub struct Client<T> {
     /// A subscription's read counts as a request, and the next one waits for this.
     read_turn: Option<Pin<Box<Sleep>>>,
     running: FuturesUnordered<BoxFuture<'static, Done<T>>>,
-    /// How many more reads may start. Their pages must fit in the half of the send queue that `may_read` keeps free.
+    /// How many more reads may start. Their pages must fit in the half of the send queue that `may_read`
+    /// keeps free.
     free_reads: usize,
 }
 
@@ -331,7 +333,8 @@ impl Mailboxes {
             if page.mailbox.is_deleted() {
                 return Err(refused(Refusal::Deleted));
             }
-            // The database has lost entries that the reader has seen, and may number new ones below its position.
+            // The database has lost entries that the reader has seen, and may number new ones below its
+            // position.
             if page.end.get(context.origin) > page.mailbox.heads().get(context.origin) {
                 page = flatten(databases.read_mailbox((id, Position::default())).await)?;
             }

@@ -1,4 +1,5 @@
-//! Deletes old entries, unused mailboxes and old tombstones. One node per database scans it, and writes only what has expired.
+//! Deletes old entries, unused mailboxes and old tombstones. One node per database scans it, and writes only
+//! what has expired.
 
 use super::Mailboxes;
 use futures::TryFutureExt as _;

@@ -1,4 +1,5 @@
-//! The nodes that have subscribers for the mailboxes that this node owns. A missing entry only delays an event.
+//! The nodes that have subscribers for the mailboxes that this node owns. A missing entry only delays an
+//! event.
 
 use std::collections::BTreeMap;
 use tim_core::id::NodeName;

@@ -104,8 +104,8 @@ impl Subscribers {
         true
     }
 
-    /// Wakes the subscribers of all invalidated mailboxes: an announcement may have been that of another change. After a reset they wait
-    /// for their next check, which spreads the reads.
+    /// Wakes the subscribers of all invalidated mailboxes: an announcement may have been that of another
+    /// change. After a reset they wait for their next check, which spreads the reads.
     pub(super) fn repair(&self, update: &Update) {
         // Several commits may have the same invalidation.
         for hashes in invalidated(update, Kind::Mailbox).collect::<HashSet<_>>() {

@@ -1,4 +1,5 @@
-//! The subscriptions of one connection. Each is a position, from which the connection reads whenever the mailbox may have changed.
+//! The subscriptions of one connection. Each is a position, from which the connection reads whenever the
+//! mailbox may have changed.
 
 use super::Mailboxes;
 use super::subscribers::{Inbox, Registration};
@@ -17,7 +18,8 @@ use tokio::time::{Instant, Sleep};
 
 /// The most subscriptions of a connection.
 pub(super) const SUBSCRIPTIONS_MAX: usize = 4_096;
-/// The mean time between checks, which read the mailboxes whose announcement may have been lost: all of them without the journal.
+/// The mean time between checks, which read the mailboxes whose announcement may have been lost: all of them
+/// without the journal.
 const CHECK_MS: u64 = 50_000;
 /// The mean time until that check after a failed read.
 const RETRY_MS: u64 = 3_000;

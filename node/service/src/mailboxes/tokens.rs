@@ -1,7 +1,7 @@
 //! Blind tokens (RFC 9497), which limit how many mailboxes an account creates without revealing which.
 //!
-//! A token is the pseudorandom function of a mailbox's ID under its period's key. It can create only that mailbox, whose row or
-//! tombstone outlives the token, so spent tokens need no table.
+//! A token is the pseudorandom function of a mailbox's ID under its period's key. It can create only that
+//! mailbox, whose row or tombstone outlives the token, so spent tokens need no table.
 
 use super::Mailboxes;
 use super::errors::invalid;

@@ -130,7 +130,8 @@ struct Ticket {
     expires_ms: i64,
     account: AccountId,
     grant: Grant,
-    /// Follows the other fields, where version 0.2 ignores it. Its tickets and administrators' downloads have none.
+    /// Follows the other fields, where version 0.2 ignores it. Its tickets and administrators' downloads have
+    /// none.
     #[serde(skip)]
     access: Option<Access>,
     /// The conversation of a user's upload. Follows `access`, where version 0.3 ignores it.
@@ -250,8 +251,8 @@ impl Service {
         Ok((upload, attachment))
     }
 
-    /// Returns a finished upload for `target` with the content of a message's attachment. An administrator has only the
-    /// account's permissions.
+    /// Returns a finished upload for `target` with the content of a message's attachment. An administrator
+    /// has only the account's permissions.
     #[crate::boxed]
     pub async fn copy_attachment(
         &self,
@@ -271,7 +272,8 @@ impl Service {
         Ok(upload)
     }
 
-    /// Stores the content of an upload. The future must not be dropped, or a failed upload is left to the sweep.
+    /// Stores the content of an upload. The future must not be dropped, or a failed upload is left to the
+    /// sweep.
     #[crate::boxed]
     pub async fn receive_upload(
         &self,
@@ -291,7 +293,8 @@ impl Service {
         self.confirm_upload(&ticket, id).await
     }
 
-    /// Deletes an upload that has not been sent. An expired ticket suffices, because an upload can outlast it.
+    /// Deletes an upload that has not been sent. An expired ticket suffices, because an upload can outlast
+    /// it.
     #[crate::boxed]
     pub async fn cancel_upload(&self, ticket: &str) -> Result<(), Error> {
         let ticket = self.decode(ticket)?;
@@ -342,7 +345,8 @@ impl Service {
         })
     }
 
-    /// Returns a ticket's attachment if its holder may still read the message. The permit also limits these queries.
+    /// Returns a ticket's attachment if its holder may still read the message. The permit also limits these
+    /// queries.
     #[crate::boxed]
     pub async fn open_download(&self, ticket: &str) -> Result<(Permit, Download), Error> {
         let ticket = self.decode(ticket)?;

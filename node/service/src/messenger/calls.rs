@@ -64,7 +64,8 @@ impl Handler for Request {
     }
 }
 
-/// coturn applies its quota per user to the part after the colon, and logs it. So that part is stable, but not the ID.
+/// coturn applies its quota per user to the part after the colon, and logs it. So that part is stable, but
+/// not the ID.
 fn username(secret: &[u8], account: &str, expiry_seconds: i64) -> String {
     let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), account.as_bytes());
     let pseudonym = BASE64_URL_SAFE_NO_PAD.encode(&tag.as_ref()[..PSEUDONYM_BYTES]);
@@ -81,7 +82,8 @@ fn password(secret: &[u8], username: &str) -> String {
 mod tests {
     use super::*;
 
-    /// The values are from `printf TEXT | openssl dgst -sha256 -hmac secret -binary`, and the same with `-sha1`.
+    /// The values are from `printf TEXT | openssl dgst -sha256 -hmac secret
+    /// -binary`, and the same with `-sha1`.
     #[test]
     fn turn_credential_matches_openssl_hmac() {
         let name = username(b"secret", "alice", 1_700_000_000);

@@ -1,4 +1,5 @@
-//! End-to-end encryption: the key directory, and the keys of conversations. Nodes store key material without parsing it.
+//! End-to-end encryption: the key directory, and the keys of conversations. Nodes store key material without
+//! parsing it.
 
 mod input;
 
@@ -109,7 +110,8 @@ impl Handler for Request {
 }
 
 impl Service {
-    /// Stores the caller's keys and returns their token, once every conversation that needs a new key epoch has one.
+    /// Stores the caller's keys and returns their token, once every conversation that needs a new key epoch
+    /// has one.
     async fn put_keys(&self, account: &AccountId, update: &KeysUpdate) -> Result<String, Error> {
         if update.rekey {
             self.budgets.admit_rekey(account).await?;
@@ -206,7 +208,8 @@ impl Service {
                 }
                 response.founder = room.map(|room| room.founder.to_string());
                 response.member_list = databases.member_list(&conversation).await?.map(|list| list.list);
-                // Clients drop any account that is missing here from the signed list, so an invitee could not read after accepting.
+                // Clients drop any account that is missing here from the signed list, so an invitee could not
+                // read after accepting.
                 databases
                     .room_accounts(id, &[Standing::MEMBER, Standing::INVITED])
                     .await?
@@ -225,7 +228,8 @@ impl Service {
 
     /// Returns the caller's grants in order, as far as they fit, with the records of their senders.
     ///
-    /// It needs no membership: a grant is addressed to the caller, and a removed member may still have messages to receive.
+    /// It needs no membership: a grant is addressed to the caller, and a removed member may still have
+    /// messages to receive.
     async fn grants(
         &self,
         account: &AccountId,

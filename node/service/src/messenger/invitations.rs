@@ -1,8 +1,9 @@
 //! The list of invitations, answers to them, and invitation links.
 //!
-//! A link is an encrypted ticket, so creating one stores nothing. It names the room's link epoch, which a revocation replaces.
-//! It also names the moment in the room's log and its creator's security stamp, so it ends with the creator's permissions.
-//! With data centres it is encrypted under their link key, and otherwise under the storage key.
+//! A link is an encrypted ticket, so creating one stores nothing. It names the room's link epoch, which a
+//! revocation replaces. It also names the moment in the room's log and its creator's security stamp, so it
+//! ends with the creator's permissions. With data centres it is encrypted under their link key, and otherwise
+//! under the storage key.
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
@@ -34,7 +35,8 @@ use tim_wire::complete::{TimInvitation, TimLinkPreview, TimResponse, op};
 
 /// The longest validity of a link: 30 days.
 const LINK_SECONDS_MAX: i64 = 30 * 86_400;
-/// The most invitations in a page, and the most bytes that one takes in both forms, if JSON escapes every byte of its IDs.
+/// The most invitations in a page, and the most bytes that one takes in both forms, if JSON escapes every
+/// byte of its IDs.
 const PAGE_MAX: usize = 1_000;
 const INVITATION_BYTES_MAX: usize = 192 + 4 * 6 * MAX_NAME_BYTES;
 /// A preview has as much of the topic as the conversation list.
@@ -380,7 +382,8 @@ impl Service {
         claims.or_else(|| attachment::open_ticket(self.runtime.databases.store(), ticket))
     }
 
-    /// Returns the accounts with an open invitation to a room, for administrators. It includes the suspended ones.
+    /// Returns the accounts with an open invitation to a room, for administrators. It includes the suspended
+    /// ones.
     #[crate::boxed]
     pub async fn invitees(&self, room: &RoomId) -> Result<Vec<AccountId>, Error> {
         self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;

@@ -100,7 +100,8 @@ impl Handler for Request {
 }
 
 impl Service {
-    /// Stops a member from sending for `seconds`; 0 ends the mute. The principal is a manager or [`Principal::system`].
+    /// Stops a member from sending for `seconds`; 0 ends the mute. The principal is a manager or
+    /// [`Principal::system`].
     #[crate::boxed]
     pub async fn mute_member(
         &self,
@@ -148,7 +149,8 @@ impl Service {
             .await
     }
 
-    /// Removes a reaction, as if its author had done so. The principal outranks the author, or is [`Principal::system`].
+    /// Removes a reaction, as if its author had done so. The principal outranks the author, or is
+    /// [`Principal::system`].
     #[crate::boxed]
     pub async fn remove_reaction(
         &self,
@@ -205,7 +207,8 @@ impl Service {
         self.send_path.commit(draft.with_key(key)).await.map(drop)
     }
 
-    /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of a [`Chat::Peer`].
+    /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of
+    /// a [`Chat::Peer`].
     #[crate::boxed]
     pub async fn delete_message(&self, account: &AccountId, chat: &Chat, mid: Mid) -> Result<(), Error> {
         self.access.require_messenger()?;
@@ -237,7 +240,8 @@ impl Service {
         self.send_path.commit(draft).await.map(drop)
     }
 
-    /// Closes a room, removes its members and cancels it. After a failure, another call continues with the remaining members.
+    /// Closes a room, removes its members and cancels it. After a failure, another call continues with the
+    /// remaining members.
     #[crate::boxed]
     pub async fn delete_room(&self, room: &RoomId) -> Result<(), Error> {
         self.accounts.users.refuse_room_changes()?;

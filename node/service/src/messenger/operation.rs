@@ -14,13 +14,15 @@ pub(super) type Reply = Result<TimResponse, Error>;
 type Guard = fn(&Service, &Principal) -> Result<(), Error>;
 type Decode<T> = fn(&Fields<'_>) -> Result<T, Error>;
 
-/// The validated request of one feature: an enum with a variant per operation, or a struct if there is only one.
+/// The validated request of one feature: an enum with a variant per operation, or a struct if there is only
+/// one.
 pub(super) trait Handler: Sized + 'static {
     const OPERATIONS: &'static [Declaration<Self>];
 
     /// Runs the request. A page ends before its response exceeds `bytes_max`.
     ///
-    /// Permissions, limits and feature levels belong in the methods that this calls, which the admin API shares.
+    /// Permissions, limits and feature levels belong in the methods that this calls, which the admin API
+    /// shares.
     fn run(
         self,
         service: &Service,
@@ -58,7 +60,8 @@ pub(super) const fn declare(
 }
 
 impl Unrouted {
-    /// Runs it in [`Handler::run`]. The first invalid field is reported, so clients can observe the order of the checks.
+    /// Runs it in [`Handler::run`]. The first invalid field is reported, so clients can observe the order of
+    /// the checks.
     pub(super) const fn decode<T>(self, decode: Decode<T>) -> Declaration<T> {
         self.guarded(|_, _| Ok(()), decode)
     }

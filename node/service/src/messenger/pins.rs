@@ -43,7 +43,8 @@ impl Handler for Request {
 }
 
 impl Service {
-    /// Pins or unpins a message for all members. In a room, the principal is a manager or [`Principal::system`].
+    /// Pins or unpins a message for all members. In a room, the principal is a manager or
+    /// [`Principal::system`].
     #[crate::boxed]
     pub async fn pin_message(
         &self,
@@ -115,7 +116,8 @@ impl Service {
         Ok(response(page.await?, viewer, pins.len(), bytes_max))
     }
 
-    /// Returns the `mid`s of all pinned messages, for an administrator. `account` is the other side of a [`Chat::Peer`].
+    /// Returns the `mid`s of all pinned messages, for an administrator. `account` is the other side of a
+    /// [`Chat::Peer`].
     #[crate::boxed]
     pub async fn pinned_mids(&self, account: &AccountId, chat: &Chat) -> Result<Vec<Mid>, Error> {
         if let Chat::Room(room) = chat {

@@ -1,4 +1,5 @@
-//! An account's own state in a conversation: its read position and receipts, preferences, hiding and clearing.
+//! An account's own state in a conversation: its read position and receipts, preferences, hiding and
+//! clearing.
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::access::Pace;
@@ -136,7 +137,8 @@ impl Service {
         self.change_view(principal, chat, change).await
     }
 
-    /// Takes a conversation off the account's list until it has a message after `mid`, by default after its newest one.
+    /// Takes a conversation off the account's list until it has a message after `mid`, by default after its
+    /// newest one.
     #[crate::boxed]
     pub async fn hide(&self, principal: &Principal, chat: &Chat, mid: Option<Mid>) -> Result<(), Error> {
         self.access.require_feature(Feature::PersonalViews)?;

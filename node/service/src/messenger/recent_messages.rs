@@ -23,7 +23,8 @@ const STEP_PAGES: usize = 50;
 const STEP_BYTES: usize = 1 << 20;
 const STEP_TIME: Duration = Duration::from_secs(2);
 
-/// Where an erasure continues. Conversations are visited in the order of their IDs, and each from its newest message.
+/// Where an erasure continues. Conversations are visited in the order of their IDs, and each from its newest
+/// message.
 #[derive(Debug, Clone, Copy)]
 pub struct Position {
     /// When the first step began, in Unix milliseconds.
@@ -67,8 +68,9 @@ impl fmt::Display for Position {
     }
 }
 
-/// Returns an account's recent messages in a page of history, and where the next page begins. Messages from different data
-/// centres are not in the order of their times, so only a page without any recent message is the last.
+/// Returns an account's recent messages in a page of history, and where the next page begins. Messages from
+/// different data centres are not in the order of their times, so only a page without any recent message is
+/// the last.
 fn select(page: Vec<Entry>, account: &AccountId, since_ms: i64) -> (Vec<Mid>, Option<Mid>) {
     let oldest = page.last().map_or(0, |entry| entry.mid().0);
     let recent = Vec::from_iter(
@@ -81,8 +83,8 @@ fn select(page: Vec<Entry>, account: &AccountId, since_ms: i64) -> (Vec<Mid>, Op
 }
 
 impl Service {
-    /// Erases some of the messages that an account has sent to others since `seconds` before the first step. Returns their
-    /// number, and the position of the next step. Safe to repeat.
+    /// Erases some of the messages that an account has sent to others since `seconds` before the first step.
+    /// Returns their number, and the position of the next step. Safe to repeat.
     #[crate::boxed]
     pub async fn erase_recent_messages(
         &self,
@@ -132,7 +134,8 @@ impl Service {
         Ok((erased, None))
     }
 
-    /// Deletes messages unless they are notes to self or belong to another tenant, and returns how many it deleted.
+    /// Deletes messages unless they are notes to self or belong to another tenant, and returns how many it
+    /// deleted.
     #[crate::boxed]
     async fn erase_listed(
         &self,

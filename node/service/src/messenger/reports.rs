@@ -1,4 +1,5 @@
-//! Reports of abuse. Filing one writes to no conversation and sends no event, so no other account can observe it.
+//! Reports of abuse. Filing one writes to no conversation and sends no event, so no other account can observe
+//! it.
 
 mod evidence;
 mod subject;
@@ -138,8 +139,8 @@ impl Service {
         Ok(resolved)
     }
 
-    /// Returns a report, and its message if that has a file to keep. An account or a room needs no relation to the reporter, who
-    /// may have been blocked, removed or only invited.
+    /// Returns a report, and its message if that has a file to keep. An account or a room needs no relation
+    /// to the reporter, who may have been blocked, removed or only invited.
     #[crate::boxed]
     async fn compose_report(
         &self,

@@ -8,8 +8,8 @@ use tim_peer::shipments::Signal;
 use tim_wire::{Tid, TimPresence};
 
 impl Service {
-    /// Passes a signal to this cluster's sessions, if its sender may write to the conversation. The caller has checked that it
-    /// comes from a host of the sender.
+    /// Passes a signal to this cluster's sessions, if its sender may write to the conversation. The caller
+    /// has checked that it comes from a host of the sender.
     #[crate::boxed]
     pub async fn receive_signal(&self, signal: Signal) -> Result<(), Error> {
         let sender = signal.sender.account();

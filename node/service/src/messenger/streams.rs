@@ -1,4 +1,5 @@
-//! The operations of streamed messages. Only `stopMessage` runs here: those of a writer belong to its connection.
+//! The operations of streamed messages. Only `stopMessage` runs here: those of a writer belong to its
+//! connection.
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;

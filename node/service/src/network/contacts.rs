@@ -7,19 +7,22 @@ use tim_core::id::AccountId;
 use tim_federation::Address;
 
 impl Addresses {
-    /// Resolves the target of a friend request or a block, and gives it an account. A known address needs no lookup.
+    /// Resolves the target of a friend request or a block, and gives it an account. A known address needs no
+    /// lookup.
     pub(crate) async fn resolve_contact(&self, contact: Address, operation: Operation) -> Result<(), Error> {
         let record = self.require_network()?.resolve(&contact, None).await?;
         record.ok_or(NetworkError::NoSuchAddress)?;
         self.runtime.databases.create_address_accounts(&[contact]).await?;
         if operation == Operation::AddFriend {
-            // With the key record in the cache, the contact's messages can be verified while its hosts are down.
+            // With the key record in the cache, the contact's messages can be verified while its hosts are
+            // down.
             self.refresh(&[contact.account()], Part::KeyRecord).await?;
         }
         Ok(())
     }
 
-    /// Fails unless a founder's invitee is a friend. The friendship is the invitee's consent, and its host checks it too.
+    /// Fails unless a founder's invitee is a friend. The friendship is the invitee's consent, and its host
+    /// checks it too.
     pub(crate) async fn require_consent(
         &self,
         founder: &AccountId,

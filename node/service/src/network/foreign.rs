@@ -1,4 +1,5 @@
-//! The key records and profiles of addresses: fetching them from their hosts, and serving those of hosted addresses.
+//! The key records and profiles of addresses: fetching them from their hosts, and serving those of hosted
+//! addresses.
 
 use super::Addresses;
 use crate::error::Error;
@@ -41,7 +42,8 @@ impl Part {
 }
 
 impl Addresses {
-    /// Returns a part of each address for another cluster, or `None` unless this cluster hosts the address and has that part.
+    /// Returns a part of each address for another cluster, or `None` unless this cluster hosts the address
+    /// and has that part.
     #[crate::boxed]
     pub async fn hosted_parts(&self, addresses: &[Address], part: Part) -> Result<Vec<Option<Bytes>>, Error> {
         let hosts = self.runtime.databases.hosts(addresses).await?;
@@ -57,7 +59,8 @@ impl Addresses {
         Ok(values.collect())
     }
 
-    /// Updates the cached part of the foreign addresses among `accounts`. The cache stays as it is where no host responds in time.
+    /// Updates the cached part of the foreign addresses among `accounts`. The cache stays as it is where no
+    /// host responds in time.
     ///
     /// Returns the addresses for which that was the case.
     #[crate::boxed]
@@ -84,7 +87,8 @@ impl Addresses {
             if cached.as_ref() == Some(&value) {
                 continue;
             }
-            // A key record is charged at its maximum size and always replaced, so that a removed device stops reading.
+            // A key record is charged at its maximum size and always replaced, so that a removed device stops
+            // reading.
             let (record, bytes) = match part {
                 Part::KeyRecord => (RemoteRecord::KeyRecord(address), RECORD_BYTES_MAX),
                 Part::Profile => (RemoteRecord::Profile(address), value.len()),
@@ -108,7 +112,8 @@ impl Addresses {
         Ok(failed.iter().map(Address::account).collect())
     }
 
-    /// Returns the records of the addresses that are not hosted here, as far as they are stored or can be found in time.
+    /// Returns the records of the addresses that are not hosted here, as far as they are stored or can be
+    /// found in time.
     async fn foreign_records(
         &self,
         network: &Network,
@@ -154,7 +159,8 @@ impl Addresses {
     }
 }
 
-/// Requests a part from all hosts at once. Of two responses, that of the record's first host counts. Returns each with its host.
+/// Requests a part from all hosts at once. Of two responses, that of the record's first host counts. Returns
+/// each with its host.
 async fn fetch(
     network: &Network,
     records: &[Signed<HostRecord>],

@@ -1,6 +1,7 @@
 //! The life of a hosted address after its first join: standby hosts, moves and the end of hosting.
 //!
-//! A request changes the address's row and queues [`tim_store::hosting_task`]s in one transaction. The border runs them.
+//! A request changes the address's row and queues [`tim_store::hosting_task`]s in one transaction. The border
+//! runs them.
 
 mod account;
 mod erase;
@@ -29,8 +30,8 @@ impl Addresses {
         Ok(host.filter(|host| self.hosting_state(host).is_some()))
     }
 
-    /// Returns `None` unless this cluster hosts the address and its newest record agrees. Anyone can sign a record that names
-    /// this cluster, so the address must also have a local owner.
+    /// Returns `None` unless this cluster hosts the address and its newest record agrees. Anyone can sign a
+    /// record that names this cluster, so the address must also have a local owner.
     pub fn hosting_state(&self, host: &Host) -> Option<HostingState> {
         let hosting = host.hosting.as_ref();
         hosting
@@ -44,8 +45,9 @@ impl Addresses {
         host.record.hosts.iter().copied().find(|cluster| *cluster != own)
     }
 
-    /// Checks that this cluster may sign the address's operations in a conversation. A new host must have copied the log first,
-    /// because its first event logs the new record, after which the former hosts' events are void.
+    /// Checks that this cluster may sign the address's operations in a conversation. A new host must have
+    /// copied the log first, because its first event logs the new record, after which the former hosts'
+    /// events are void.
     #[crate::boxed]
     pub async fn acts_for(&self, host: &Host, scope: Scope) -> Result<(), Error> {
         let address = host.record.address;
@@ -69,7 +71,8 @@ impl Addresses {
         }
     }
 
-    /// Returns how many conversations the address has, and how many of them are not waiting to be copied or handed over.
+    /// Returns how many conversations the address has, and how many of them are not waiting to be copied or
+    /// handed over.
     pub(super) async fn transfer_progress(&self, host: &Host) -> Result<Option<(u32, u32)>, Error> {
         let address = host.record.address;
         if host.hosting.is_none() {

@@ -10,8 +10,8 @@ use tim_store::{Host, Hosting, HostingState};
 use tim_wire::Tid;
 
 impl Addresses {
-    /// Makes this cluster a host of the record's address, owned by a local account. `contacts` and `rooms` name the conversations
-    /// to restore if no other host remains. Repeating it is safe.
+    /// Makes this cluster a host of the record's address, owned by a local account. `contacts` and `rooms`
+    /// name the conversations to restore if no other host remains. Repeating it is safe.
     #[crate::boxed]
     pub(crate) async fn join_network(
         &self,
@@ -79,7 +79,8 @@ impl Addresses {
         Ok(record)
     }
 
-    /// Hosts an address that has nothing to copy. Returns `false` if the address has become known in the meantime.
+    /// Hosts an address that has nothing to copy. Returns `false` if the address has become known in the
+    /// meantime.
     async fn join_first(&self, owner: &AccountId, record: &Signed<HostRecord>) -> Result<bool, Error> {
         let network = self.require_network()?;
         let hosted = Host {

@@ -18,7 +18,8 @@ const QUEUED_MAX: usize = 1_024;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 10;
 
-/// One queue per cluster, so that a user's presences arrive in order. A queue exists while a task is sending it.
+/// One queue per cluster, so that a user's presences arrive in order. A queue exists while a task is sending
+/// it.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Signals(Arc<Mutex<HashMap<ClusterId, VecDeque<Signal>>>>);
 

@@ -12,7 +12,8 @@ use tim_wire::TimPresence;
 const ROOM_CLUSTERS_MAX: usize = 6;
 
 impl Addresses {
-    /// Notifies the other hosts of a conversation that an address is typing. It does nothing for a local account.
+    /// Notifies the other hosts of a conversation that an address is typing. It does nothing for a local
+    /// account.
     #[crate::boxed]
     pub(crate) async fn signal_typing(&self, typist: &AccountId, chat: &Chat) -> Result<(), Error> {
         let (Some(network), Some(sender)) = (&self.network, Address::of(typist)) else {

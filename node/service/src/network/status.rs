@@ -44,7 +44,8 @@ impl Addresses {
         })
     }
 
-    /// For the address that an account is or owns, returns how many of its files the other host has, and why it lacks some.
+    /// For the address that an account is or owns, returns how many of its files the other host has, and why
+    /// it lacks some.
     #[crate::boxed]
     pub async fn file_progress(
         &self,

@@ -10,7 +10,8 @@ use tim_node_runtime::health::HealthRegistry;
 /// Maximum size of a secret.
 const SECRET_BYTES_MAX: usize = 4_096;
 
-/// Returns the headers with which a receiver verifies a body's origin and time. See `docs/how-to/webhooks.md`.
+/// Returns the headers with which a receiver verifies a body's origin and time. See
+/// `docs/how-to/webhooks.md`.
 pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&'static str, String)> {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
     let mut context = hmac::Context::with_key(&key);

@@ -1,8 +1,8 @@
 //! A cluster-wide feed of presence changes for watchers: admin API connections on any node.
 //!
-//! Each node publishes the changes that it detects ([`crate::presence_notifier`]), but only while it has a subscriber.
-//! A node with watchers subscribes to itself and, over one stream each, to every other node. Missed events are not
-//! replayed: a watcher that lags gets an error and ends.
+//! Each node publishes the changes that it detects ([`crate::presence_notifier`]), but only while it has a
+//! subscriber. A node with watchers subscribes to itself and, over one stream each, to every other node.
+//! Missed events are not replayed: a watcher that lags gets an error and ends.
 
 use std::collections::HashMap;
 use std::sync::Arc;

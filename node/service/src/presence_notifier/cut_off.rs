@@ -49,7 +49,8 @@ impl Watched {
     }
 }
 
-/// Watches an account whose data centre is unreachable. Presence owners recognise only the same session, and only for minutes.
+/// Watches an account whose data centre is unreachable. Presence owners recognise only the same session, and
+/// only for minutes.
 pub(super) fn watch_if_cut_off(notifier: &PresenceNotifier, departure: &Departure) {
     let Some(data_centers) = &notifier.runtime.data_centers else {
         return;
@@ -85,7 +86,8 @@ pub(super) async fn run(notifier: Arc<PresenceNotifier>) {
     }
 }
 
-/// Returns the accounts to look up now, and drops those that have used their attempts or whose data centre is retired.
+/// Returns the accounts to look up now, and drops those that have used their attempts or whose data centre is
+/// retired.
 fn due(notifier: &PresenceNotifier) -> Vec<AccountId> {
     let data_centers = notifier.runtime.data_centers.as_deref();
     let peers = data_centers.iter().flat_map(|all| {

@@ -15,7 +15,8 @@ const AT_ONCE: usize = 200;
 const FRIENDS_AT_ONCE: usize = 4;
 /// Maximum accounts tracked as [`PartlyReported`]. Watchers get duplicate events for further ones.
 const PARTLY_REPORTED_MAX: usize = 100_000;
-/// Attempts to notify the friends, about ten seconds apart. A friend that is missed sees the state at its next login.
+/// Attempts to notify the friends, about ten seconds apart. A friend that is missed sees the state at its
+/// next login.
 const FRIENDS_ATTEMPTS_MAX: u32 = 30;
 
 /// A departure that has been reported to webhooks and watchers, but not yet to friends.
@@ -98,9 +99,9 @@ async fn notify_friends(notifier: &PresenceNotifier, gone: &[Departure]) -> Vec<
 
 /// Keeps the departures whose sessions have really ended, according to their nodes.
 ///
-/// An expired session may be alive on a node that was unreachable for a while, or on a draining node if the shard owner
-/// runs the previous release. A node that has left the cluster has no sessions. If a node does not respond, its
-/// departures are postponed.
+/// An expired session may be alive on a node that was unreachable for a while, or on a draining node if the
+/// shard owner runs the previous release. A node that has left the cluster has no sessions. If a node does
+/// not respond, its departures are postponed.
 async fn confirm_departures(notifier: &PresenceNotifier, mut departures: Vec<Departure>) -> Vec<Departure> {
     let mut by_node: BTreeMap<&NodeName, Vec<SessionId>> = BTreeMap::new();
     let entries = departures.iter().flat_map(|departure| &departure.sessions);

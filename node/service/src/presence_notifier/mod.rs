@@ -1,12 +1,12 @@
 //! Reports accounts going online and offline to webhook endpoints, watching administrators and friends.
 //!
-//! The node that accepts a login reports the account as online. The owners of its presence shard detect that it is
-//! offline, even if its node fails, and repeat the departure until it has been reported. If the owners fail too,
-//! `stale` finds the accounts that the outboxes still record as online.
+//! The node that accepts a login reports the account as online. The owners of its presence shard detect that
+//! it is offline, even if its node fails, and repeat the departure until it has been reported. If the owners
+//! fail too, `stale` finds the accounts that the outboxes still record as online.
 //!
-//! Sessions in other data centres count as online, so every data centre detects the end of an account's last session
-//! and notifies only its own clients. Webhooks receive local logins only, and an offline event follows only an online
-//! event.
+//! Sessions in other data centres count as online, so every data centre detects the end of an account's last
+//! session and notifies only its own clients. Webhooks receive local logins only, and an offline event
+//! follows only an online event.
 
 mod arrivals;
 mod cut_off;
@@ -38,8 +38,8 @@ const IMPORTED_LOGIN_AGE_MAX_MS: u64 = 30_000;
 #[derive(Debug)]
 struct Arrival {
     account: AccountId,
-    /// The login time and session; of concurrent logins, only the first is reported. `None` reports the account
-    /// regardless of other sessions, because it was reported offline.
+    /// The login time and session; of concurrent logins, only the first is reported. `None` reports the
+    /// account regardless of other sessions, because it was reported offline.
     login: Option<(u64, SessionId)>,
     /// False for a session in another data centre, which is reported to watchers only.
     is_local: bool,
@@ -185,7 +185,8 @@ impl Departures for PresenceNotifier {
     }
 }
 
-/// Writes an outbox event for each account whose recorded presence differs. Returns the accounts for which that failed.
+/// Writes an outbox event for each account whose recorded presence differs. Returns the accounts for which
+/// that failed.
 #[crate::boxed]
 async fn record(notifier: &PresenceNotifier, accounts: Vec<AccountId>, online: bool) -> Vec<AccountId> {
     if !notifier.webhooks.wants_presence() {

@@ -1,7 +1,7 @@
 //! Finds accounts that webhook endpoints still consider online although no node has their sessions.
 //!
-//! That happens when every node that knew of them has failed, or the whole cluster was stopped. One node per database
-//! scans for them periodically.
+//! That happens when every node that knew of them has failed, or the whole cluster was stopped. One node per
+//! database scans for them periodically.
 
 use super::PresenceNotifier;
 use std::sync::Arc;
@@ -23,7 +23,8 @@ const POLL_INTERVAL_MS: u64 = 20_000;
 const PAGE: u32 = 1_000;
 /// Pause between pages, so that a scan does not delay other work.
 const PAUSE: Duration = Duration::from_millis(100);
-/// An account must be absent in two lookups this far apart, so that a reconnecting one is not reported offline.
+/// An account must be absent in two lookups this far apart, so that a reconnecting one is not reported
+/// offline.
 const ABSENCE: Duration = Duration::from_secs(10);
 
 /// Runs until the process ends.

@@ -1,4 +1,5 @@
-//! Sends the `profile` event, which is best effort. Each data centre notifies its own sessions once it has the new profile.
+//! Sends the `profile` event, which is best effort. Each data centre notifies its own sessions once it has
+//! the new profile.
 
 use crate::error::Error;
 use crate::service::Service;

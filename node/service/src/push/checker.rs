@@ -54,7 +54,8 @@ async fn step(
     Ok(())
 }
 
-/// Returns whether more notices may be due. Failures shrink `limit`, until a notice that always fails is alone and is postponed.
+/// Returns whether more notices may be due. Failures shrink `limit`, until a notice that always fails is
+/// alone and is postponed.
 #[crate::boxed]
 async fn check_page(
     push: &Push,
@@ -219,7 +220,8 @@ async fn calls_among(
     ringing::among(runtime, deferred).await
 }
 
-/// Returns the changes for the devices that have missed their message. It omits those that would have no effect.
+/// Returns the changes for the devices that have missed their message. It omits those that would have no
+/// effect.
 #[crate::boxed]
 async fn changes_for(
     runtime: &Runtime,

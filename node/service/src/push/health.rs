@@ -11,7 +11,8 @@ use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_push::Outcome;
 use tokio::time::Instant;
 
-/// Users choose their addresses, so a service counts as failing only after failures for this many accounts in a row.
+/// Users choose their addresses, so a service counts as failing only after failures for this many accounts in
+/// a row.
 const ACCOUNTS_MIN: usize = 3;
 /// Failures expire after this long without another, because a different node may have taken over.
 const QUIET: Duration = Duration::from_secs(15 * 60);

@@ -1,4 +1,5 @@
-//! Finds the wakes that would bring a device nothing: their messages have been erased, or their account cannot log in.
+//! Finds the wakes that would bring a device nothing: their messages have been erased, or their account
+//! cannot log in.
 
 use super::positions::Positions;
 use crate::chat::PAGE_MESSAGES_MAX;
@@ -11,8 +12,8 @@ use tim_federation::Address;
 use tim_node_runtime::Runtime;
 use tim_store::push::DeviceId;
 
-/// Drops the notices of erased messages. One that also stands for the messages after a checked position moves to the newest of
-/// those that is left.
+/// Drops the notices of erased messages. One that also stands for the messages after a checked position moves
+/// to the newest of those that is left.
 #[crate::boxed]
 pub(super) async fn live_notices(
     runtime: &Runtime,
@@ -42,7 +43,8 @@ pub(super) async fn live_notices(
     Ok(live)
 }
 
-/// Returns the devices whose wake is for an erased message, and that have missed no other in its conversation.
+/// Returns the devices whose wake is for an erased message, and that have missed no other in its
+/// conversation.
 #[crate::boxed]
 pub(super) async fn erased(
     runtime: &Runtime,

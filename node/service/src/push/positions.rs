@@ -31,7 +31,8 @@ impl<'a> Positions<'a> {
         Ok(Self { runtime, found })
     }
 
-    /// Returns whether the device has confirmed the message or is not going to receive it. `false` if that is unknown.
+    /// Returns whether the device has confirmed the message or is not going to receive it. `false` if that is
+    /// unknown.
     pub(super) fn has_passed(&self, device: &DeviceId, message: MessageRef) -> bool {
         self.found.get(&member(device, message)).is_some_and(|position| {
             let class = self.runtime.session_cursors.of(device.class);

@@ -15,7 +15,8 @@ const INVITATION_BYTES_MAX: usize = 4_096;
 
 pub(super) type Message = (ConversationId, Seq);
 
-/// Returns those of `messages` that still ring. The caller's edit removes the mark once the call is answered or over.
+/// Returns those of `messages` that still ring. The caller's edit removes the mark once the call is answered
+/// or over.
 pub(super) async fn among(
     runtime: &Runtime,
     messages: BTreeSet<Message>,

@@ -166,7 +166,8 @@ impl Sender {
     }
 }
 
-/// Returns the devices of delayed wakes that have caught up, muted or cleared in the meantime, or whose messages are erased.
+/// Returns the devices of delayed wakes that have caught up, muted or cleared in the meantime, or whose
+/// messages are erased.
 async fn needless(
     runtime: &Runtime,
     due: &[(DeviceId, Registration)],

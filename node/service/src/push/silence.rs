@@ -1,4 +1,5 @@
-//! Decides which missed messages may wake an account that has muted their conversation or cleared its history.
+//! Decides which missed messages may wake an account that has muted their conversation or cleared its
+//! history.
 
 use super::positions::{self, Positions, member};
 use crate::content::mentions::Mentioned;
@@ -103,9 +104,9 @@ impl Blocks {
     }
 }
 
-/// Returns for each wake the message that justifies it: one that is not cleared and, in a muted conversation, mentions the account
-/// and is not from an account that it has blocked.
-/// Messages are read only for an account that has muted or cleared, and once per conversation.
+/// Returns for each wake the message that justifies it: one that is not cleared and, in a muted conversation,
+/// mentions the account and is not from an account that it has blocked. Messages are read only for an account
+/// that has muted or cleared, and once per conversation.
 #[crate::boxed]
 pub(super) async fn reasons(
     runtime: &Runtime,

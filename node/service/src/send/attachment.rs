@@ -17,7 +17,8 @@ fn has_key(message: &TimMessage, key: &str) -> bool {
 }
 
 impl SendPath {
-    /// If a message names an attachment, stamps its details and returns the key that the message must be stored under.
+    /// If a message names an attachment, stamps its details and returns the key that the message must be
+    /// stored under.
     pub(super) async fn attachment_key(
         &self,
         from: &Principal,
@@ -31,7 +32,8 @@ impl SendPath {
         self.attach(from, &chat(), &mut body.0).await.map(Some)
     }
 
-    /// Describes a message's attachment in its `extend`, and returns the key under which it must be submitted.
+    /// Describes a message's attachment in its `extend`, and returns the key under which it must be
+    /// submitted.
     #[crate::boxed]
     async fn attach(
         &self,

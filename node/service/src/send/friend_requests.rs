@@ -1,7 +1,7 @@
 //! The limit on an account's open friend requests.
 //!
-//! Counting reads all of an account's contacts. So a node estimates while the account is far from the limit, and otherwise
-//! counts once for all requests that are waiting. Only a fresh count refuses a request.
+//! Counting reads all of an account's contacts. So a node estimates while the account is far from the limit,
+//! and otherwise counts once for all requests that are waiting. Only a fresh count refuses a request.
 
 use crate::error::{Error, Limit};
 use std::sync::Arc;
@@ -37,7 +37,8 @@ impl Default for OpenRequests {
 }
 
 impl OpenRequests {
-    /// Checks that `addressee`, which must exist, has room for a friend request of `sender`. A blocked sender gets the same result as any other.
+    /// Checks that `addressee`, which must exist, has room for a friend request of `sender`. A blocked sender
+    /// gets the same result as any other.
     #[crate::boxed]
     pub(super) async fn admit(
         &self,

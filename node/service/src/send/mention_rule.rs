@@ -1,6 +1,7 @@
 //! Who may mention everyone in a room.
 //!
-//! The setting is a key in the `extend` of the room's details, which every version stores, replicates and returns.
+//! The setting is a key in the `extend` of the room's details, which every version stores, replicates and
+//! returns.
 
 use super::SendPath;
 use crate::command::Command;

@@ -78,7 +78,8 @@ impl SendPath {
         Ok(vouched)
     }
 
-    /// Returns the room of a private message within a room. An erasure needs no membership, so the room that it names is unverified.
+    /// Returns the room of a private message within a room. An erasure needs no membership, so the room that
+    /// it names is unverified.
     #[crate::boxed]
     async fn room_of_message(&self, from: &AccountId, to: &AccountId, mid: Mid) -> Option<Tid> {
         let conversation = placement::direct_conversation(from, to);

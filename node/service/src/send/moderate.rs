@@ -1,6 +1,7 @@
 //! Decides which commands the send hook sees, and applies its verdicts.
 //!
-//! A replaced message keeps the content hash of what its sender wrote, so its home recognises a retry whatever the hook returns.
+//! A replaced message keeps the content hash of what its sender wrote, so its home recognises a retry
+//! whatever the hook returns.
 
 use super::SendPath;
 use crate::chat::Chat;
@@ -142,7 +143,8 @@ impl SendPath {
         Ok(self.send_hooks.of(tenant.as_ref()).is_some())
     }
 
-    /// Calls the send hook and returns the draft to submit. Calls may overlap, so the caller must restore their order.
+    /// Calls the send hook and returns the draft to submit. Calls may overlap, so the caller must restore
+    /// their order.
     #[crate::boxed]
     pub async fn call_send_hook(
         &self,
@@ -213,7 +215,8 @@ impl SendPath {
         }
     }
 
-    /// If a draft is the retry of a stored entry, returns that entry's body. A home of 0.3 delivers a retry's own body.
+    /// If a draft is the retry of a stored entry, returns that entry's body. A home of 0.3 delivers a retry's
+    /// own body.
     #[crate::boxed]
     async fn stored_body(&self, Draft { submission, .. }: &Draft) -> Result<Option<Bytes>, Error> {
         Ok(match self.runtime.databases.repeated_entry(submission).await? {

@@ -87,7 +87,8 @@ impl SendPath {
         Ok(first.unwrap_or_else(|| Sent::of(&entry, true, false)))
     }
 
-    /// The bot of an ordinary account reads only what it has sent itself, although the account may use the same ID elsewhere.
+    /// The bot of an ordinary account reads only what it has sent itself, although the account may use the
+    /// same ID elsewhere.
     #[crate::boxed]
     async fn sent_earlier(&self, principal: &Principal, chat: &Chat, id: i64) -> Result<Option<Sent>, Error> {
         let sender = &principal.account;

@@ -1,7 +1,8 @@
 //! An author can always remove its own reaction.
 //!
-//! A home cannot tell a removal from another reaction, because it does not decode bodies. The sender's node therefore marks the
-//! removal's key with the reaction that it removes. That allows exactly one entry, however many requests are in flight.
+//! A home cannot tell a removal from another reaction, because it does not decode bodies. The sender's node
+//! therefore marks the removal's key with the reaction that it removes. That allows exactly one entry,
+//! however many requests are in flight.
 
 use super::SendPath;
 use crate::chat::Chat;
@@ -44,7 +45,8 @@ pub(crate) async fn reaction_of(
 }
 
 impl SendPath {
-    /// Returns the key for a reaction to `mid` that removes its author's present one, and `None` for any other reaction.
+    /// Returns the key for a reaction to `mid` that removes its author's present one, and `None` for any
+    /// other reaction.
     #[crate::boxed]
     pub(super) async fn removal_key(
         &self,

@@ -1,5 +1,5 @@
-//! Rooms and their members. The room's home decides whether an operation is allowed; this module checks only what lies outside the
-//! room: that accounts exist, and blocks between them.
+//! Rooms and their members. The room's home decides whether an operation is allowed; this module checks only
+//! what lies outside the room: that accounts exist, and blocks between them.
 
 use super::SendPath;
 use crate::command::Body;
@@ -146,8 +146,8 @@ impl SendPath {
         Ok(Draft::in_room(from, (room, target), operation, sealed).marked_for(from))
     }
 
-    /// Checks a change that lists the room or carries a text, and removes a text that must not be delivered. Returns whether the
-    /// change must be an invitation.
+    /// Checks a change that lists the room or carries a text, and removes a text that must not be delivered.
+    /// Returns whether the change must be an invitation.
     #[crate::boxed]
     async fn check_membership(
         &self,
@@ -202,8 +202,8 @@ impl SendPath {
         Ok(invites)
     }
 
-    /// Lists a room for an account that an operation records in it without making it a member. An account's deletion visits
-    /// only the conversations in its list.
+    /// Lists a room for an account that an operation records in it without making it a member. An account's
+    /// deletion visits only the conversations in its list.
     async fn list_outsider(
         &self,
         room: &Room,
@@ -214,7 +214,8 @@ impl SendPath {
         let leads = room.rank(sender) >= Rank::Manager;
         match operation {
             RoomOperation::Pull if !leads => list_room(databases, sender, &room.id).await,
-            // For an address, the entry would count as an invitation. No limit applies, or a full list would prevent the ban.
+            // For an address, the entry would count as an invitation. No limit applies, or a full list would
+            // prevent the ban.
             RoomOperation::Ban if leads && !self.accounts.is_address(target) => {
                 let listed = ListedConversation {
                     conversation: placement::room_conversation(&room.id),
@@ -229,9 +230,9 @@ impl SendPath {
         }
     }
 
-    /// Whether any recipient of the operation's notice has blocked the sender. An invitation or join request fails if all have.
-    /// Otherwise a block only removes the sender's text: a member cannot avoid removal by blocking a manager, and one manager's block
-    /// does not close the room.
+    /// Whether any recipient of the operation's notice has blocked the sender. An invitation or join request
+    /// fails if all have. Otherwise a block only removes the sender's text: a member cannot avoid removal by
+    /// blocking a manager, and one manager's block does not close the room.
     async fn is_blocked(
         &self,
         sender: &AccountId,

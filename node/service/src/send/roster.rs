@@ -93,7 +93,8 @@ impl SendPath {
         }
     }
 
-    /// Returns whether a block or its removal must stay out of the blocked account's conversation list. A block is never refused.
+    /// Returns whether a block or its removal must stay out of the blocked account's conversation list. A
+    /// block is never refused.
     #[crate::boxed]
     async fn exceeds_block_limit(&self, blocker: &AccountId, blocked: &AccountId) -> Result<bool, Error> {
         let limit = self.runtime.config.limits.blocks_from_non_friends_max;

@@ -55,8 +55,9 @@ impl SendPath {
         }
     }
 
-    /// The first half of [`Self::submit`], for adapters that pipeline drafts through a session's own ordered queue.
-    /// For a message between local friends or to a local room, the future is ready when it is first polled.
+    /// The first half of [`Self::submit`], for adapters that pipeline drafts through a session's own ordered
+    /// queue. For a message between local friends or to a local room, the future is ready when it is first
+    /// polled.
     #[crate::boxed]
     pub async fn prepare(&self, principal: &Principal, command: Command) -> Result<Prepared, Error> {
         self.addresses.check_command(principal, &command)?;
@@ -169,7 +170,8 @@ impl SendPath {
         })
     }
 
-    /// Returns the entry and whether an earlier submission has stored it, or `None` if the draft changes nothing.
+    /// Returns the entry and whether an earlier submission has stored it, or `None` if the draft changes
+    /// nothing.
     pub(super) async fn store(&self, draft: Draft) -> Result<Option<(Arc<Entry>, bool)>, Error> {
         draft.check_size()?;
         let Draft { submission, .. } = self.addresses.finish(self.if_available(draft)?).await?;

@@ -1,6 +1,7 @@
 //! Messages that are not stored and go straight to the recipients' open sessions.
 //!
-//! A [`Route`] is valid for one second, so a stream costs one check per second, and the end of a friendship takes effect within it.
+//! A [`Route`] is valid for one second, so a stream costs one check per second, and the end of a friendship
+//! takes effect within it.
 
 use super::SendPath;
 use super::audience::{Audience, SMALL_ROOM_MEMBERS_MAX};
@@ -16,7 +17,8 @@ use tim_node_runtime::session::{Destination, Outgoing, ROUTE_TTL, Receiver, Reci
 use tim_node_runtime::{clock, random};
 use tim_wire::frame::BigData;
 
-/// Each of the first messages along a route has its own lookup, so that a call signal finds a session that has just logged in.
+/// Each of the first messages along a route has its own lookup, so that a call signal finds a session that
+/// has just logged in.
 const LOOKUPS_PER_ROUTE_MAX: u32 = 20;
 
 /// Transient content that still needs a route.
@@ -64,7 +66,8 @@ impl SendPath {
         Ok(Relay { to, vouched, content })
     }
 
-    /// Applies the checks that a home makes for stored messages, unless `cached` has passed them, and finds the recipients.
+    /// Applies the checks that a home makes for stored messages, unless `cached` has passed them, and finds
+    /// the recipients.
     #[crate::boxed]
     pub async fn route(
         &self,

@@ -22,8 +22,8 @@ const UNJOINED_ROOMS_MAX: usize = 16;
 const FROM_NON_FRIENDS: &str = "limits.rooms_from_non_friends_max";
 
 impl SendPath {
-    /// Applies the limits on size, rate and count to a command that needs no friendship or membership. Administrators are
-    /// bound only by the size.
+    /// Applies the limits on size, rate and count to a command that needs no friendship or membership.
+    /// Administrators are bound only by the size.
     pub(crate) async fn limit_unsolicited(&self, from: &Principal, command: &Command) -> Result<(), Error> {
         let (addressee, text) = match command {
             // Each of these undoes a change that was counted.
@@ -139,8 +139,8 @@ impl SendPath {
             .take(&self.runtime, viewer, Counted::LinkPreview(room))
     }
 
-    /// Checks that `sender` may put one more room into the conversation list of `owner`. The owner's limits count only the
-    /// rooms that it sees and can leave.
+    /// Checks that `sender` may put one more room into the conversation list of `owner`. The owner's limits
+    /// count only the rooms that it sees and can leave.
     #[crate::boxed]
     async fn limit_rooms(
         &self,
@@ -206,7 +206,8 @@ impl SendPath {
         if own.is_some() || unjoined.len() < UNJOINED_ROOMS_MAX {
             return Ok(());
         }
-        // A list keeps every room, and every sync reads it. Each non-friend has its own allowance for lengthening it.
+        // A list keeps every room, and every sync reads it. Each non-friend has its own allowance for
+        // lengthening it.
         let shared = self.listed_rooms(sender).await?;
         if unjoined.iter().filter(|id| shared.contains(*id)).count() < UNJOINED_ROOMS_MAX {
             return Ok(());

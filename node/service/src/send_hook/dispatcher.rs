@@ -18,7 +18,8 @@ use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
-/// The least time between two requests, unless a batch is full. A request costs more CPU time than storing a message.
+/// The least time between two requests, unless a batch is full. A request costs more CPU time than storing a
+/// message.
 const INTERVAL: Duration = Duration::from_millis(1);
 /// A request takes no further message once it has this size.
 const BATCH_BYTES: usize = 256 << 10;

@@ -43,7 +43,8 @@ impl SendHook {
         })
     }
 
-    /// Starts the task that calls the endpoint, if one is configured. The task ends when the result is dropped.
+    /// Starts the task that calls the endpoint, if one is configured. The task ends when the result is
+    /// dropped.
     fn start(runtime: &Arc<Runtime>, config: &tim_config::SendHook, tenant: Option<&Tenant>) -> Option<Self> {
         if config.url.is_empty() {
             return None;

@@ -147,7 +147,8 @@ impl TryFrom<Content> for Replacement {
     }
 }
 
-/// Decodes the response to a request with `count` items. The error quotes nothing, because the response may hold users' text.
+/// Decodes the response to a request with `count` items. The error quotes nothing, because the response may
+/// hold users' text.
 pub fn verdicts(response: &[u8], count: usize) -> Result<Vec<Verdict>, String> {
     #[derive(Deserialize)]
     struct Response {

@@ -14,7 +14,8 @@ use tim_core::presence::SessionEntry;
 use tim_core::time::Moment;
 use tim_node_runtime::{clock, random};
 
-/// An unchanged conversation is checked in full this often, because an external user database can change its rules too.
+/// An unchanged conversation is checked in full this often, because an external user database can change its
+/// rules too.
 const FULL_CHECK_MS: u64 = 5_000;
 
 #[derive(Debug, Clone)]

@@ -1,7 +1,7 @@
 //! Validates the requests for a streamed message.
 //!
-//! The adapter looks the stream up by its [`message_id`] first, because a missing or duplicate stream takes precedence
-//! over the other fields.
+//! The adapter looks the stream up by its [`message_id`] first, because a missing or duplicate stream takes
+//! precedence over the other fields.
 
 use crate::chat::Chat;
 use crate::error::Error;

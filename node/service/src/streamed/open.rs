@@ -1,4 +1,5 @@
-//! The state that a node's streamed messages share: their count, their names, and the batches in which they are checked.
+//! The state that a node's streamed messages share: their count, their names, and the batches in which they
+//! are checked.
 
 use super::registry::Registry;
 use crate::error::Error;
@@ -119,8 +120,8 @@ impl OpenStreams {
         self.ended.add(1, &[attribute(&names::STREAMED_OUTCOME, outcome)]);
     }
 
-    /// Returns a conversation's version and the sessions of at least `accounts`, with queries that many streams share.
-    /// Returns `None` if any database of the batch has failed.
+    /// Returns a conversation's version and the sessions of at least `accounts`, with queries that many
+    /// streams share. Returns `None` if any database of the batch has failed.
     pub(super) async fn poll(
         self: &Arc<Self>,
         runtime: &Arc<Runtime>,

@@ -17,7 +17,8 @@ pub(super) struct Name {
 
 /// An open stream, as its readers see it.
 pub(super) trait Stoppable: Send + Sync {
-    /// Stops the stream if the reader is privileged or wrote the message that it replies to. Returns whether it did.
+    /// Stops the stream if the reader is privileged or wrote the message that it replies to. Returns whether
+    /// it did.
     fn stop(&self, reader: &AccountId, is_privileged: bool) -> bool;
 }
 

@@ -1,4 +1,5 @@
-//! A stream whose ID already names a message. It relays and stores nothing, so that replaced text does not come back.
+//! A stream whose ID already names a message. It relays and stores nothing, so that replaced text does not
+//! come back.
 
 use super::{Start, Streams};
 use crate::command::Command;
@@ -41,7 +42,8 @@ impl Repeated {
         Ok(Some(Self { mid, content }))
     }
 
-    /// Returns the stored message's `mid`, if the stream has produced the same content or the first request wins.
+    /// Returns the stored message's `mid`, if the stream has produced the same content or the first request
+    /// wins.
     pub(super) fn confirm(self, command: Command) -> Result<Mid, Error> {
         let content = match command {
             Command::SendDirect { body, .. } | Command::SendToRoom { body, .. } => {

@@ -1,4 +1,5 @@
-//! The state that a stream's writer and task share. Events are relayed under its lock, which keeps them in order.
+//! The state that a stream's writer and task share. Events are relayed under its lock, which keeps them in
+//! order.
 
 use super::Start;
 use super::audience::{Recipient, Recipients};
@@ -21,7 +22,8 @@ use tokio::sync::Notify;
 
 type Machine = Stream<Recipient>;
 type Effects = Vec<Effect<Recipient>>;
-/// The sessions of the other accounts, and those of the writer's account. They know a direct conversation by different names.
+/// The sessions of the other accounts, and those of the writer's account. They know a direct conversation by
+/// different names.
 type Route = [SessionLocations; 2];
 
 struct State {

@@ -1,4 +1,5 @@
-//! A reader stops a stream. Only the writer's node knows where the stream is, so the request and its answer go to every node.
+//! A reader stops a stream. Only the writer's node knows where the stream is, so the request and its answer
+//! go to every node.
 
 use super::registry::{Name, Registry};
 use super::{Start, Streams};
@@ -70,7 +71,8 @@ impl Drop for Pending<'_> {
 }
 
 impl Streams {
-    /// Ends the stream `id` of `writer`. It succeeds for a message that is already stored too, so it can be retried.
+    /// Ends the stream `id` of `writer`. It succeeds for a message that is already stored too, so it can be
+    /// retried.
     #[crate::boxed]
     pub(crate) async fn stop_message(
         &self,

@@ -82,7 +82,8 @@ impl Task {
         stored.and_then(|mid| if is_wanted { Ok(mid) } else { Err(interrupted) })
     }
 
-    /// Shows the send hook the whole text so far, so that it sees words that span pieces. Returns after it has ended the stream.
+    /// Shows the send hook the whole text so far, so that it sees words that span pieces. Returns after it
+    /// has ended the stream.
     #[crate::boxed]
     async fn moderate(&self) {
         let Some(interval) = self
@@ -166,7 +167,8 @@ impl Task {
         Ok(())
     }
 
-    /// The home recognises a retry only by the message's ID and content, and another attempt may have taken the ID meanwhile.
+    /// The home recognises a retry only by the message's ID and content, and another attempt may have taken
+    /// the ID meanwhile.
     #[crate::boxed]
     async fn store(&self, text: &str, is_incomplete: bool) -> Result<Mid, Error> {
         let _storing = self.storing.lock().await;
@@ -234,7 +236,8 @@ fn message(start: &Start, text: String) -> TimMessage {
     message
 }
 
-/// Validates the message like one from a client. That removes [`INCOMPLETE`], so the mark is added afterwards.
+/// Validates the message like one from a client. That removes [`INCOMPLETE`], so the mark is added
+/// afterwards.
 pub(super) fn command(
     streams: &Streams,
     start: &Start,

@@ -82,7 +82,8 @@ impl Crossing {
 }
 
 impl Tenants {
-    /// Returns the crossings of the next accounts, and the position to continue from unless they were the last.
+    /// Returns the crossings of the next accounts, and the position to continue from unless they were the
+    /// last.
     #[crate::boxed]
     pub async fn crossings(
         &self,

@@ -114,7 +114,8 @@ impl TenantLimits {
         })
     }
 
-    /// Returns a channel that completes at the turn of a request without a session. Its place is taken until it expires.
+    /// Returns a channel that completes at the turn of a request without a session. Its place is taken until
+    /// it expires.
     pub(crate) fn turn(&self, tenant: &Tenant) -> Option<oneshot::Receiver<Grant>> {
         Some(self.pacer.as_ref()?.request(tenant, 1))
     }

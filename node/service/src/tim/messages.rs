@@ -117,7 +117,8 @@ fn target(message: &TimMessage) -> Result<Mid, Error> {
     })
 }
 
-/// Validates the `odType` of a system message; 0 selects the default. The caller adds the field's name to the error.
+/// Validates the `odType` of a system message; 0 selects the default. The caller adds the field's name to the
+/// error.
 pub fn system_operation(given: i8) -> Result<i8, String> {
     match given {
         0 | operation::NORMAL => Ok(operation::NORMAL),

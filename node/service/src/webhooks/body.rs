@@ -109,7 +109,8 @@ fn room_change(room: &RoomId, change: &RoomEvent, by: &AccountId) -> Value {
     json
 }
 
-/// Returns the `message` of a `message.sent` event, with the fields that every endpoint gets. `key` is `to` or `room`.
+/// Returns the `message` of a `message.sent` event, with the fields that every endpoint gets. `key` is `to`
+/// or `room`.
 pub(super) fn sent(entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId) -> Value {
     let mut message = json!({
         // A string, because JavaScript rounds numbers of this size.

@@ -1,4 +1,5 @@
-//! The webhooks of bots. Each is served like one more device of its bot, from delivery cursors instead of the outbox.
+//! The webhooks of bots. Each is served like one more device of its bot, from delivery cursors instead of the
+//! outbox.
 //!
 //! Each bot has a task on its owner node, so an endpoint that fails delays no other.
 
@@ -71,8 +72,8 @@ impl Service {
         self.store_bot_webhook(bot, admitted).await
     }
 
-    /// Checks a webhook against the cluster's limit and its tenant's share, and gives it a secret. The bot need not exist yet.
-    /// Concurrent requests can exceed the limit.
+    /// Checks a webhook against the cluster's limit and its tenant's share, and gives it a secret. The bot
+    /// need not exist yet. Concurrent requests can exceed the limit.
     #[crate::boxed]
     pub async fn admit_bot_webhook(
         &self,

@@ -1,6 +1,7 @@
 //! Reads the content of message events from their conversations, just before a request is sent.
 //!
-//! Content that has been erased or replaced since the event was queued is therefore omitted, whatever removed it.
+//! Content that has been erased or replaced since the event was queued is therefore omitted, whatever removed
+//! it.
 
 use tim_catalogue::Report;
 use tim_core::conversation::{Annotations, Entry};

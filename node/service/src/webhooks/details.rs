@@ -1,4 +1,5 @@
-//! Adds details to stored events: their content, the recipients without a session, and the `termtyp` of named devices.
+//! Adds details to stored events: their content, the recipients without a session, and the `termtyp` of named
+//! devices.
 //!
 //! They are looked up when the request is sent, so a message's commit does no work per member.
 
@@ -60,8 +61,8 @@ impl Detailed {
     }
 }
 
-/// Fails if a database is temporarily unavailable. After a permanent error the lists are marked as truncated and content
-/// is omitted, so that one damaged row does not block the queue.
+/// Fails if a database is temporarily unavailable. After a permanent error the lists are marked as truncated
+/// and content is omitted, so that one damaged row does not block the queue.
 #[crate::boxed]
 pub(super) async fn add(
     runtime: &Runtime,
@@ -125,7 +126,8 @@ pub(super) async fn add(
     Ok(detailed)
 }
 
-/// Returns the tenant of an event's room, or else of its account. Without tenants, or if its row is damaged, it has none.
+/// Returns the tenant of an event's room, or else of its account. Without tenants, or if its row is damaged,
+/// it has none.
 pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option<Tenant>, Report> {
     let (room, account) = match &event.happened {
         _ if !runtime.config.tenants.enabled => return Ok(None),
@@ -232,8 +234,8 @@ async fn in_room(runtime: &Runtime, room: &RoomId) -> Result<Option<Offline>, Re
     }))
 }
 
-/// An account whose presence is unknown counts as offline: a needless push notification is better than a missing one.
-/// Addresses that this cluster does not host are omitted, because their sessions are never here.
+/// An account whose presence is unknown counts as offline: a needless push notification is better than a
+/// missing one. Addresses that this cluster does not host are omitted, because their sessions are never here.
 async fn without_session(runtime: &Runtime, accounts: Vec<AccountId>) -> Result<BTreeSet<AccountId>, Report> {
     let found = runtime.look_up_all(accounts).await.into_iter();
     let offline = found.filter(|(_, sessions)| sessions.is_empty());

@@ -143,8 +143,8 @@ impl Webhooks {
         format!("{} ({key})", shown_address(url))
     }
 
-    /// Records one database's backlog for an endpoint. Returns the endpoint's problem across all databases, if it has
-    /// one.
+    /// Records one database's backlog for an endpoint. Returns the endpoint's problem across all databases,
+    /// if it has one.
     fn note(&self, database: &DatabaseName, to: Recipient, now: Waiting) -> Option<Report> {
         let mut all = self.waiting.lock();
         all.insert((database.clone(), to), now);

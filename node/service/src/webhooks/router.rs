@@ -1,6 +1,7 @@
 //! Moves events from the queue that commits write to the queues of the endpoints that want them.
 //!
-//! It runs only if a tenant has a webhook. It calls no endpoint, so one that fails holds up only its own queue.
+//! It runs only if a tenant has a webhook. It calls no endpoint, so one that fails holds up only its own
+//! queue.
 
 use super::Webhooks;
 use super::details::tenant_of;

@@ -21,7 +21,8 @@ use tim_store::{Event, EventBody, Recipient};
 
 /// Concurrent requests to the login state endpoint, which takes one event per request.
 const STATES_AT_ONCE: usize = 8;
-/// A batch whose events name more offline recipients is split, which keeps their part of a request to about 500 kB.
+/// A batch whose events name more offline recipients is split, which keeps their part of a request to about
+/// 500 kB.
 const RECIPIENTS_PER_REQUEST_MAX: usize = 10_000;
 
 /// Returns a consumer for each configured endpoint.
@@ -158,7 +159,8 @@ fn request_length(events: &[Detailed]) -> usize {
 }
 
 impl Endpoint {
-    /// Returns the accepted events, and the requests' size or why one failed. Fails if no request could be made.
+    /// Returns the accepted events, and the requests' size or why one failed. Fails if no request could be
+    /// made.
     async fn send_batches(
         &self,
         mut events: Vec<Detailed>,
@@ -234,9 +236,9 @@ impl Endpoint {
         (accepted.concat(), answer.unwrap_or(Ok(0)))
     }
 
-    /// Returns whether the account's presence has changed back since the event. A backend for upstream tim 2.0 discards
-    /// a user's state on an offline event, and creates that state before the user's next login, so a late event would
-    /// discard the new state.
+    /// Returns whether the account's presence has changed back since the event. A backend for upstream tim
+    /// 2.0 discards a user's state on an offline event, and creates that state before the user's next login,
+    /// so a late event would discard the new state.
     async fn is_outdated(&self, event: &Event, kind: Kind) -> bool {
         let Some(EventBody::Presence { account, online }) = &event.happened else {
             return false;

@@ -22,7 +22,8 @@ pub fn encode(bytes: &[u8]) -> String {
     text
 }
 
-/// Decodes `N` bytes. It refuses padding bits that are set, so that a key has one spelling and therefore one account.
+/// Decodes `N` bytes. It refuses padding bits that are set, so that a key has one spelling and therefore one
+/// account.
 #[must_use]
 pub fn decode<const N: usize>(text: &str) -> Option<[u8; N]> {
     if text.len() != (N * 8).div_ceil(5) {

@@ -97,7 +97,8 @@ pub fn is_meant_as_address(text: &str) -> bool {
         && (is_invitation || address.len() >= MISTYPED_LENGTH_MIN)
 }
 
-/// Reads a field that names any account: a checksummed address becomes its account ID, and other text is unchanged.
+/// Reads a field that names any account: a checksummed address becomes its account ID, and other text is
+/// unchanged.
 ///
 /// # Errors
 /// The text is a mistyped checksummed address.

@@ -22,8 +22,8 @@ pub struct Cause {
     pub severity: Severity,
 }
 
-/// Declares one [`Cause`] static per entry, documented by its `what`, and `ALL`, which lists them in the order written.
-/// Keep the entries sorted by code.
+/// Declares one [`Cause`] static per entry, documented by its `what`, and `ALL`, which lists them in the
+/// order written. Keep the entries sorted by code.
 macro_rules! causes {
     ($(
         $constant:ident = $code:literal {

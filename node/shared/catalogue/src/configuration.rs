@@ -124,8 +124,8 @@ causes! {
     }
 }
 
-/// Returns advice if a syntax error on `line` (from 1) may come from a character that is pasted from web pages and
-/// looks like a valid one. Parsers often notice it only on the following line.
+/// Returns advice if a syntax error on `line` (from 1) may come from a character that is pasted from web
+/// pages and looks like a valid one. Parsers often notice it only on the following line.
 pub fn lookalike_remedy(text: &str, line: usize) -> Option<String> {
     let mut nearby = (1..).zip(text.lines()).take(line).skip(line.saturating_sub(2));
     nearby.find_map(|(number, content): (usize, &str)| {

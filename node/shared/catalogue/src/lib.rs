@@ -1,13 +1,13 @@
 //! The catalogue of error codes.
 //!
-//! Each cause of failure has one code: `TIM-`, a class letter and three digits. The same code appears in the terminal,
-//! conditions, Events, logs, HTTP problem bodies, error responses to clients and the documentation. `tim explain`
-//! prints these texts, and `docs/reference/errors.md` is generated from them. A [`Report`] adds the values observed at
-//! the time of a failure.
+//! Each cause of failure has one code: `TIM-`, a class letter and three digits. The same code appears in the
+//! terminal, conditions, Events, logs, HTTP problem bodies, error responses to clients and the documentation.
+//! `tim explain` prints these texts, and `docs/reference/errors.md` is generated from them. A [`Report`] adds
+//! the values observed at the time of a failure.
 //!
-//! Class letters: C configuration, S storage, N nodes and trust, R repartition, P client protocol, K Kubernetes, L
-//! command line, A administration. The letter distinguishes these codes from the four-digit codes of the wire protocol,
-//! which [`wire::explain`] covers.
+//! Class letters: C configuration, S storage, N nodes and trust, R repartition, P client protocol, K
+//! Kubernetes, L command line, A administration. The letter distinguishes these codes from the four-digit
+//! codes of the wire protocol, which [`wire::explain`] covers.
 
 #![allow(missing_docs, reason = "internal crate")]
 

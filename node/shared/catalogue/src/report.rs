@@ -5,8 +5,8 @@ use std::fmt;
 
 /// An error for users: the code, the observed details and a remedy.
 ///
-/// The text must not change while the cause persists (no counters or timestamps), so that a condition that carries it
-/// is not rewritten.
+/// The text must not change while the cause persists (no counters or timestamps), so that a condition that
+/// carries it is not rewritten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     cause: &'static Cause,
@@ -50,7 +50,8 @@ impl Report {
         Self::shorten(format!("{} {}", self.cause.code, self.observed))
     }
 
-    /// Limits a message to 400 characters. It drops the middle, because a chain of errors ends with its cause.
+    /// Limits a message to 400 characters. It drops the middle, because a chain of errors ends with its
+    /// cause.
     pub fn shorten(message: String) -> String {
         const HALF: usize = 200;
         let length = message.chars().count();

@@ -8,32 +8,32 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Accounts {
-    /// Salt for deriving account IDs. The default matches upstream tim, which preserves existing IDs. Treated as a
-    /// secret, but no salt hides IDs from an account holder: use `ids = "keyed"` for that.
+    /// Salt for deriving account IDs. The default matches upstream tim, which preserves existing IDs. Treated
+    /// as a secret, but no salt hides IDs from an account holder: use `ids = "keyed"` for that.
     pub salt: String,
     /// Text seed for the ID check byte (`maskseed` in tim 2.1). Empty selects the default seed.
     pub mask_seed: String,
-    /// Numeric seed for the ID check byte (`seed` in tim 2.0). 0 selects the default seed. Cannot be combined with
-    /// `mask_seed`.
+    /// Numeric seed for the ID check byte (`seed` in tim 2.0). 0 selects the default seed. Cannot be combined
+    /// with `mask_seed`.
     pub seed: i64,
-    /// Account ID format. `derived` computes IDs from name and domain, as upstream tim does. `keyed` hashes them
-    /// with a key from the storage key, so that clients cannot compute them. `names` uses the login name, for IDs
-    /// assigned by an external system. Do not change this once accounts exist.
+    /// Account ID format. `derived` computes IDs from name and domain, as upstream tim does. `keyed` hashes
+    /// them with a key from the storage key, so that clients cannot compute them. `names` uses the login
+    /// name, for IDs assigned by an external system. Do not change this once accounts exist.
     pub ids: AccountIds,
     /// Source of users: `own` (built-in accounts), `anyone` (NO password check) or `database` (external user
     /// database). The last two require `ids = "names"`.
     pub users: Users,
-    /// Registration by clients: `open`, `invitation` (needs an invitation code) or `closed`. The admin APIs, a JWT issuer
-    /// and an external user database create accounts in every mode.
+    /// Registration by clients: `open`, `invitation` (needs an invitation code) or `closed`. The admin APIs,
+    /// a JWT issuer and an external user database create accounts in every mode.
     pub registration: Registration,
-    /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream tim).
-    /// Blocks and room membership are still enforced. Alias: `strangers_may_write`.
+    /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream
+    /// tim). Blocks and room membership are still enforced. Alias: `strangers_may_write`.
     #[serde(rename = "allow_non_friend_messages", alias = "strangers_may_write")]
     pub strangers_may_write: bool,
     /// Allows users to delete their own accounts, after confirming their password.
     pub self_deletion: bool,
-    /// Lifetime of a device credential, with which a client stays logged in, in seconds. A lower value also applies to
-    /// existing credentials, and 0 disables them. Bot credentials are not affected.
+    /// Lifetime of a device credential, with which a client stays logged in, in seconds. A lower value also
+    /// applies to existing credentials, and 0 disables them. Bot credentials are not affected.
     pub device_credential_seconds: u64,
     /// Allows users to find an account by its exact login name.
     pub find_by_name: bool,
@@ -41,8 +41,8 @@ pub struct Accounts {
     pub database: UserDatabase,
     /// Login with JSON Web Tokens.
     pub jwt: JsonWebTokens,
-    /// OpenID Connect providers for single sign-on. Each has an `id`, an `issuer`, a `client_id` and a `redirect_url`.
-    /// The guide to single sign-on lists the optional keys.
+    /// OpenID Connect providers for single sign-on. Each has an `id`, an `issuer`, a `client_id` and a
+    /// `redirect_url`. The guide to single sign-on lists the optional keys.
     pub providers: Vec<Provider>,
     /// Login authorisation callback.
     pub callback: LoginCallback,
@@ -57,8 +57,8 @@ pub struct Accounts {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Deletion {
-    /// Delay before a deleted account's messages and data are erased, in seconds. Must exceed the lifetime of any
-    /// in-flight request. Logins and messages to the account are rejected during the delay.
+    /// Delay before a deleted account's messages and data are erased, in seconds. Must exceed the lifetime of
+    /// any in-flight request. Logins and messages to the account are rejected during the delay.
     pub settle_seconds: u64,
 }
 
@@ -118,15 +118,15 @@ pub struct Passwords {
     pub iterations: u32,
     /// Maximum concurrent hash computations.
     pub workers: u32,
-    /// Capacity of each of the two hashing queues: logins, and new passwords such as registrations. Workers alternate
-    /// between queues and between client addresses. A full queue evicts a request from the address with the most: a
-    /// login is asked to retry, and a registration fails with 5104.
+    /// Capacity of each of the two hashing queues: logins, and new passwords such as registrations. Workers
+    /// alternate between queues and between client addresses. A full queue evicts a request from the address
+    /// with the most: a login is asked to retry, and a registration fails with 5104.
     pub queue_max: u32,
-    /// Number of verified credentials cached as keyed hashes, so that reconnects skip password hashing. The node
-    /// caches twice as many again for clients that reconnect to other nodes. 0 disables the cache.
+    /// Number of verified credentials cached as keyed hashes, so that reconnects skip password hashing. The
+    /// node caches twice as many again for clients that reconnect to other nodes. 0 disables the cache.
     pub remembered_max: u32,
-    /// Lifetime of a cached credential, in seconds. Renewed while the account has a session on the node that verified
-    /// it. Alias: `remembered_seconds`.
+    /// Lifetime of a cached credential, in seconds. Renewed while the account has a session on the node that
+    /// verified it. Alias: `remembered_seconds`.
     #[serde(rename = "cache_ttl_seconds", alias = "remembered_seconds")]
     pub remembered_seconds: u64,
 }

@@ -50,7 +50,8 @@ pub struct AdminToken {
     pub role: Role,
     /// SHA-256 of the token, hexadecimal; `tim-node admin-token` prints it.
     pub sha256: String,
-    /// Confines the token to the accounts and rooms of this domain; `""` is the default tenant. Needs `tenants.enabled`.
+    /// Confines the token to the accounts and rooms of this domain; `""` is the default tenant. Needs
+    /// `tenants.enabled`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
 }
@@ -81,24 +82,25 @@ pub struct Administrators {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Admin {
-    /// File with the plaintext token generated at cluster creation. The token has the role `admin` and the caller
-    /// name `administrator`. Reloaded on change. A missing or empty file disables the token.
+    /// File with the plaintext token generated at cluster creation. The token has the role `admin` and the
+    /// caller name `administrator`. Reloaded on change. A missing or empty file disables the token.
     pub first_token_file: Inbound,
-    /// Optional TOML file with `[[tokens]]` and `[[users]]` in the format of `admin.tokens` and `admin.users`.
-    /// Reloaded on change. An unreadable or invalid file grants no access.
+    /// Optional TOML file with `[[tokens]]` and `[[users]]` in the format of `admin.tokens` and
+    /// `admin.users`. Reloaded on change. An unreadable or invalid file grants no access.
     pub tokens_file: Inbound,
     /// The access that a newer configuration has revoked.
     #[serde(skip)]
     pub revocations: Revocations,
     /// Enables the tim 2.0 HTTP admin API (`/timToken` and related routes).
     pub tim_2_0_api: bool,
-    /// Enables the tim 2.1 admin WebSocket `/tim`, where console users subscribe to presence events and publish to
-    /// virtual rooms.
+    /// Enables the tim 2.1 admin WebSocket `/tim`, where console users subscribe to presence events and
+    /// publish to virtual rooms.
     pub tim_2_1_websocket: bool,
     /// Maximum concurrent admin WebSocket connections. Further callers are asked to retry.
     pub websockets_max: u32,
-    /// Rate limit on failed authentications per IP address, per minute. Above it, passwords and user-chosen tokens
-    /// from that address are temporarily rejected; randomly generated tokens still work. 0 disables the limit.
+    /// Rate limit on failed authentications per IP address, per minute. Above it, passwords and user-chosen
+    /// tokens from that address are temporarily rejected; randomly generated tokens still work. 0 disables
+    /// the limit.
     pub failed_authentications_per_address_per_minute: u32,
     /// Maximum request body size, in bytes.
     pub body_bytes_max: u32,
@@ -106,11 +108,12 @@ pub struct Admin {
     pub requests_max: u32,
     /// Request timeout, in milliseconds.
     pub request_timeout_millis: u64,
-    /// Tokens for `/api/v1`, in addition to those in `tokens_file`. Each `[[admin.tokens]]` has a `name`, a `role`
-    /// (`read`, `operate`, `admin`), a `sha256` and optionally a `tenant`. Generate entries with `tim-node admin-token`.
+    /// Tokens for `/api/v1`, in addition to those in `tokens_file`. Each `[[admin.tokens]]` has a `name`, a
+    /// `role` (`read`, `operate`, `admin`), a `sha256` and optionally a `tenant`. Generate entries with
+    /// `tim-node admin-token`.
     pub tokens: Vec<AdminToken>,
-    /// Console users for the tim 2.0 API, in addition to those in `tokens_file`. Each `[[admin.users]]` has a `name`
-    /// and a `password_hash`. Generate entries with `tim-node admin-password`.
+    /// Console users for the tim 2.0 API, in addition to those in `tokens_file`. Each `[[admin.users]]` has a
+    /// `name` and a `password_hash`. Generate entries with `tim-node admin-password`.
     pub users: Vec<ConsoleUser>,
 }
 
@@ -199,8 +202,8 @@ impl Administrators {
     }
 }
 
-/// Returns whether `name` is valid for a token or console user. Names are logged, so they must be short and impossible
-/// to mistake for another field.
+/// Returns whether `name` is valid for a token or console user. Names are logged, so they must be short and
+/// impossible to mistake for another field.
 pub fn is_administrator_name(name: &str) -> bool {
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
     (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(fits)

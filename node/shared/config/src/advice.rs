@@ -107,8 +107,8 @@ static RULES: [Rule; 10] = [
 ];
 
 impl NodeConfig {
-    /// Returns the first sign that the node serves clients or clusters on other networks. A plain listener on all
-    /// addresses is none, because every pod has one.
+    /// Returns the first sign that the node serves clients or clusters on other networks. A plain listener on
+    /// all addresses is none, because every pod has one.
     pub fn exposed_by(&self) -> Option<&'static str> {
         let listeners = &self.listeners;
         let has_remote_tls = listeners.client.tls && !listeners.client.address.ip().is_loopback();

@@ -19,20 +19,24 @@ pub struct Attachments {
     pub s3: S3,
     /// Maximum size of one attachment, in bytes.
     pub file_bytes_max: u64,
-    /// Maximum total size of one account's attachments, including copies from other data centres or its other host, in bytes.
+    /// Maximum total size of one account's attachments, including copies from other data centres or its other
+    /// host, in bytes.
     pub quota_bytes: u64,
-    /// Maximum total size of all accounts' attachments, in bytes. Further uploads fail with 4111. 0 disables the limit.
+    /// Maximum total size of all accounts' attachments, in bytes. Further uploads fail with 4111. 0 disables
+    /// the limit.
     pub total_bytes_max: u64,
-    /// Maximum concurrent uploads per node. One account may use a quarter of them. With S3, each buffers up to 8 MiB.
+    /// Maximum concurrent uploads per node. One account may use a quarter of them. With S3, each buffers up
+    /// to 8 MiB.
     pub uploads_max: u32,
     /// Maximum concurrent downloads per node. One account may use a quarter of them.
     pub downloads_max: u32,
     /// A transfer is aborted when the client makes no progress for this long, in milliseconds.
     pub idle_timeout_millis: u64,
-    /// Time allowed for an upload, and again for sending its message, in seconds. After that, the upload is deleted.
+    /// Time allowed for an upload, and again for sending its message, in seconds. After that, the upload is
+    /// deleted.
     pub pending_seconds: u64,
-    /// Delay between scans for expired uploads and for attachments whose message is gone, and between comparisons with each other data
-    /// centre, in seconds.
+    /// Delay between scans for expired uploads and for attachments whose message is gone, and between
+    /// comparisons with each other data centre, in seconds.
     pub sweep_interval_seconds: u64,
 }
 
@@ -45,7 +49,8 @@ pub struct S3 {
     pub bucket: String,
     /// `https://` or `http://` URL of an S3-compatible server, without the bucket's name. Empty selects AWS.
     pub endpoint: String,
-    /// Address the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+    /// Address the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require
+    /// this.
     pub virtual_hosted_style: bool,
     /// Region of the bucket.
     pub region: String,
@@ -196,7 +201,8 @@ impl S3 {
         !self.bucket.is_empty()
     }
 
-    /// Returns the URL of a custom endpoint, with the bucket in its host name if `virtual_hosted_style` is set.
+    /// Returns the URL of a custom endpoint, with the bucket in its host name if `virtual_hosted_style` is
+    /// set.
     #[must_use]
     pub fn endpoint_url(&self) -> Option<String> {
         let (scheme, authority) = self.endpoint.trim_end_matches('/').split_once("://")?;

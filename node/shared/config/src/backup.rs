@@ -8,7 +8,8 @@ use std::path::PathBuf;
 /// The longest name of a Kubernetes object.
 const NAME_BYTES_MAX: usize = 253;
 
-/// Section `[backup]`. The node takes backups on request once `directory` or `s3.bucket` is set. Reloaded when it changes.
+/// Section `[backup]`. The node takes backups on request once `directory` or `s3.bucket` is set. Reloaded
+/// when it changes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -17,9 +18,11 @@ pub struct Backup {
     pub directory: PathBuf,
     /// An S3 bucket in place of the directory.
     pub s3: S3,
-    /// Copies only the changes since the latest backup. Such backups keep their data in `.shared` beside them, and need it for a restore.
+    /// Copies only the changes since the latest backup. Such backups keep their data in `.shared` beside
+    /// them, and need it for a restore.
     pub incremental: bool,
-    /// A backup copies data again instead of reusing an object that was uploaded this many days ago. 0 sets no limit. Set it with Object Lock.
+    /// A backup copies data again instead of reusing an object that was uploaded this many days ago. 0 sets
+    /// no limit. Set it with Object Lock.
     pub reuse_days_max: u32,
 }
 
@@ -30,7 +33,8 @@ impl Backup {
         !self.directory.as_os_str().is_empty() || self.s3.is_enabled()
     }
 
-    /// Returns the section that points at the backup `name` itself; `None` if it is not enabled or the name is invalid.
+    /// Returns the section that points at the backup `name` itself; `None` if it is not enabled or the name
+    /// is invalid.
     #[must_use]
     pub fn named(&self, name: &str) -> Option<Self> {
         let mut named = (self.is_enabled() && is_backup_name(name)).then(|| self.clone())?;
@@ -42,7 +46,8 @@ impl Backup {
         Some(named)
     }
 
-    /// Returns the section that points at `place`: a directory, or `s3://BUCKET/PREFIX` with this section's other S3 settings.
+    /// Returns the section that points at `place`: a directory, or `s3://BUCKET/PREFIX` with this section's
+    /// other S3 settings.
     ///
     /// # Errors
     /// The place is malformed, or the S3 settings are incomplete.

@@ -13,13 +13,14 @@ const URLS_MAX: usize = 8;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Calls {
-    /// STUN servers, such as `stun:stun.example.org:3478`. A TURN server that is reached over UDP also serves as one.
+    /// STUN servers, such as `stun:stun.example.org:3478`. A TURN server that is reached over UDP also serves
+    /// as one.
     pub stun_urls: Vec<String>,
-    /// TURN servers, such as `turn:turn.example.org:3478` or `turns:turn.example.org:443?transport=tcp`. Without one,
-    /// calls need a direct path between the devices.
+    /// TURN servers, such as `turn:turn.example.org:3478` or `turns:turn.example.org:443?transport=tcp`.
+    /// Without one, calls need a direct path between the devices.
     pub turn_urls: Vec<String>,
-    /// File with the TURN servers' shared secret (coturn's `static-auth-secret`), read for each call. Required if
-    /// `turn_urls` is set.
+    /// File with the TURN servers' shared secret (coturn's `static-auth-secret`), read for each call.
+    /// Required if `turn_urls` is set.
     pub turn_secret_file: Outbound,
     /// How long a TURN credential can open new relays, in seconds.
     pub turn_credential_seconds: u32,

@@ -14,16 +14,16 @@ pub struct ChatPage {
     /// Name in the title, the heading, notifications and the web app, of up to 60 characters. If empty, it is
     /// "TimCluster chat" in the page's language.
     pub name: String,
-    /// File with the logo and icon: an SVG, or a square PNG of at least 192 pixels, of up to 256 KiB. It is read at
-    /// start. If empty, TimCluster's icon is used.
+    /// File with the logo and icon: an SVG, or a square PNG of at least 192 pixels, of up to 256 KiB. It is
+    /// read at start. If empty, TimCluster's icon is used.
     pub logo_file: PathBuf,
-    /// Colour of buttons, links and the user's own messages, as `#rrggbb`. The page adjusts its lightness to keep text
-    /// readable. If empty, it is blue.
+    /// Colour of buttons, links and the user's own messages, as `#rrggbb`. The page adjusts its lightness to
+    /// keep text readable. If empty, it is blue.
     pub accent_color: String,
     /// Replaces `accent_color` in the dark theme, unless it is empty.
     pub dark_accent_color: String,
-    /// Shows first-time visitors a demo while registration is open. If `false`, the page opens on the login form, and
-    /// can be installed as a web app.
+    /// Shows first-time visitors a demo while registration is open. If `false`, the page opens on the login
+    /// form, and can be installed as a web app.
     pub demo: bool,
 }
 

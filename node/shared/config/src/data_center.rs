@@ -12,23 +12,24 @@ pub const DATA_CENTERS_MAX: usize = 8;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct DataCenter {
-    /// Name of this data centre in `members`. Empty disables replication. Cannot be changed or removed once the cluster
-    /// replicates.
+    /// Name of this data centre in `members`. Empty disables replication. Cannot be changed or removed once
+    /// the cluster replicates.
     pub name: String,
-    /// Raise this after restoring a backup. The data centre is then unready until it has caught up with another one.
-    /// Reloaded when it changes.
+    /// Raise this after restoring a backup. The data centre is then unready until it has caught up with
+    /// another one. Reloaded when it changes.
     pub resync: u64,
-    /// Lets a majority of three or more data centres create accounts, instead of the registrar. Set it in all of them. It needs
-    /// feature level 5, and is final once it has taken effect. Reloaded when it changes.
+    /// Lets a majority of three or more data centres create accounts, instead of the registrar. Set it in all
+    /// of them. It needs feature level 5, and is final once it has taken effect. Reloaded when it changes.
     pub majority_registration: bool,
-    /// File with the key that authenticates the data centres to each other (32 bytes, base64). With one key per line,
-    /// the first is used and all are accepted. Reloaded when it changes.
+    /// File with the key that authenticates the data centres to each other (32 bytes, base64). With one key
+    /// per line, the first is used and all are accepted. Reloaded when it changes.
     pub link_key_file: Inbound,
     /// The access that a newer configuration has revoked.
     #[serde(skip)]
     pub revocations: Revocations,
-    /// All data centres, including this one, as tables with `name`, `number` (1 to 255, rising, never reused),
-    /// `address` (`HOST:PORT` of its border listener), `client_url` and `retired` (final). Reloaded when it changes.
+    /// All data centres, including this one, as tables with `name`, `number` (1 to 255, rising, never
+    /// reused), `address` (`HOST:PORT` of its border listener), `client_url` and `retired` (final). Reloaded
+    /// when it changes.
     pub members: Vec<DataCenterMember>,
 }
 

@@ -12,11 +12,14 @@ const ROOMS_MAX: u64 = 20;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Directory {
-    /// Lets every person list and search the display names and open rooms of their tenant. Needs feature level 5.
+    /// Lets every person list and search the display names and open rooms of their tenant. Needs feature
+    /// level 5.
     pub enabled: bool,
-    /// Rate limit and burst size for one account's searches, per node and minute. Each page counts. 0 disables the limit.
+    /// Rate limit and burst size for one account's searches, per node and minute. Each page counts. 0
+    /// disables the limit.
     pub searches_per_minute: u32,
-    /// Names of up to 20 rooms that each person joins once, at a login. The first person to log in founds them as open rooms.
+    /// Names of up to 20 rooms that each person joins once, at a login. The first person to log in founds
+    /// them as open rooms.
     pub default_rooms: Vec<String>,
     /// IDs of up to 20 existing open rooms that each person joins in the same way.
     pub default_room_ids: Vec<String>,

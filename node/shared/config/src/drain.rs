@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct Drain {
     /// Drain timeout, in seconds. Any remaining sessions are then closed.
     pub timeout_seconds: u64,
-    /// Delay between leaving the membership view and closing sessions, in seconds. Gives load balancers time to
-    /// update.
+    /// Delay between leaving the membership view and closing sessions, in seconds. Gives load balancers time
+    /// to update.
     pub settle_seconds: u64,
     /// Sessions closed per second.
     pub connections_per_second: u32,

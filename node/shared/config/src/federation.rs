@@ -17,27 +17,31 @@ const ADVERTISED_BYTES_MAX: usize = 260;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Federation {
-    /// Name of the network: 1 to 63 lower-case letters, digits, `-` or `.`. Only clusters with the same name connect.
-    /// Empty disables federation. It is part of every signature, so it must not change once users have joined.
+    /// Name of the network: 1 to 63 lower-case letters, digits, `-` or `.`. Only clusters with the same name
+    /// connect. Empty disables federation. It is part of every signature, so it must not change once users
+    /// have joined.
     pub network: String,
-    /// File with the seed of the cluster's Ed25519 key (32 bytes, base64), the same on every node. The cluster ID is
-    /// derived from its first line, which must not change. `tim rotate federation-key` adds lines, which are reloaded.
+    /// File with the seed of the cluster's Ed25519 key (32 bytes, base64), the same on every node. The
+    /// cluster ID is derived from its first line, which must not change. `tim rotate federation-key` adds
+    /// lines, which are reloaded.
     pub key_file: Outbound,
-    /// Directory peers to join through, as `/ip4/IP/tcp/PORT/p2p/CLUSTER_ID`, `/ip6/…` or `/dns/NAME/…`. Empty starts a
-    /// network. Reloaded when it changes.
+    /// Directory peers to join through, as `/ip4/IP/tcp/PORT/p2p/CLUSTER_ID`, `/ip6/…` or `/dns/NAME/…`.
+    /// Empty starts a network. Reloaded when it changes.
     pub bootstrap: Vec<String>,
     /// Cluster IDs that may connect and be dialled. Empty allows all. Reloaded when it changes.
     pub allow: Vec<String>,
-    /// Cluster IDs that are refused, even if allowed. Reloaded when it changes, which closes their connections.
+    /// Cluster IDs that are refused, even if allowed. Reloaded when it changes, which closes their
+    /// connections.
     pub deny: Vec<String>,
-    /// Root keys of clusters that have rotated their key, as `CLUSTER_ID=ROOT_KEY`. Such a cluster must prove a key that
-    /// this root key has signed. For other clusters, the first root key that they present counts. Reloaded when it changes.
+    /// Root keys of clusters that have rotated their key, as `CLUSTER_ID=ROOT_KEY`. Such a cluster must prove
+    /// a key that this root key has signed. For other clusters, the first root key that they present counts.
+    /// Reloaded when it changes.
     pub root_keys: Vec<String>,
-    /// Non-public CIDR ranges that may be dialled, such as `10.0.0.0/8`. Any cluster can make this one open a TLS
-    /// connection to an address in them. Reloaded when it changes.
+    /// Non-public CIDR ranges that may be dialled, such as `10.0.0.0/8`. Any cluster can make this one open a
+    /// TLS connection to an address in them. Reloaded when it changes.
     pub private_networks: Vec<String>,
-    /// Name of the node that runs the directory while it serves. If empty, it is the node whose name ends in `-0`.
-    /// Otherwise the serving node with the highest ordinal takes over.
+    /// Name of the node that runs the directory while it serves. If empty, it is the node whose name ends in
+    /// `-0`. Otherwise the serving node with the highest ordinal takes over.
     pub directory_node: String,
     /// The addresses in the cluster's record.
     pub advertise: FederationAdvertise,
@@ -50,11 +54,11 @@ pub struct Federation {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct FederationAdvertise {
-    /// `HOST:PORT` at which other clusters reach `listeners.border` of any node. If empty, the directory node's own
-    /// address is used. Reloaded when it changes.
+    /// `HOST:PORT` at which other clusters reach `listeners.border` of any node. If empty, the directory
+    /// node's own address is used. Reloaded when it changes.
     pub border: String,
-    /// `HOST:PORT` at which other clusters reach `listeners.directory` of the directory node. If empty, that node's own
-    /// address is used. Reloaded when it changes.
+    /// `HOST:PORT` at which other clusters reach `listeners.directory` of the directory node. If empty, that
+    /// node's own address is used. Reloaded when it changes.
     pub directory: String,
     /// The `ws://` or `wss://` URL for clients that fail over to this cluster. Reloaded when it changes.
     pub client_url: String,
@@ -65,20 +69,20 @@ pub struct FederationAdvertise {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct FederationLimits {
-    /// Events and requests per second that a node accepts from one cluster. A faster peer is slowed down. Clusters that
-    /// host no contact of a local user share one quota.
+    /// Events and requests per second that a node accepts from one cluster. A faster peer is slowed down.
+    /// Clusters that host no contact of a local user share one quota.
     pub events_per_second: u32,
     /// Bytes per second that a node reads from one cluster.
     pub bytes_per_second: u32,
     /// Connections that a node accepts from one cluster. A further one evicts the least recently used.
     pub connections: u32,
-    /// Database bytes that one cluster may store here for one of its users, and for each conversation that it only relays.
-    /// Further events wait at the sender. 0 means no limit.
+    /// Database bytes that one cluster may store here for one of its users, and for each conversation that it
+    /// only relays. Further events wait at the sender. 0 means no limit.
     pub stored_bytes_per_account: u64,
     /// Database bytes that one cluster may store here. 0 means no limit.
     pub stored_bytes_per_peer: u64,
-    /// Database bytes that all other clusters together may store here. Set it well below the free disk space. 0 means no
-    /// limit.
+    /// Database bytes that all other clusters together may store here. Set it well below the free disk space.
+    /// 0 means no limit.
     pub stored_bytes_total: u64,
 }
 

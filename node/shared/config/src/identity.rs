@@ -17,9 +17,9 @@ pub struct Identity {
     pub zone: String,
     /// Directory for the control group (Raft) log and state, the node's only local state.
     pub data_directory: PathBuf,
-    /// Number of parallel tasks that number, batch and deliver messages, up to 16. Each commits its own transactions, so
-    /// more shards use more cores but make smaller group commits. 0 selects one per four cores (1 to 8), or 1 if all
-    /// databases are SQLite files.
+    /// Number of parallel tasks that number, batch and deliver messages, up to 16. Each commits its own
+    /// transactions, so more shards use more cores but make smaller group commits. 0 selects one per four
+    /// cores (1 to 8), or 1 if all databases are SQLite files.
     pub engine_shards: u32,
 }
 

@@ -66,16 +66,17 @@ pub struct JsonWebTokens {
     pub domain_claim: String,
     /// Claims that a token must have, each with one of the listed values, such as `{ groups = ["chat"] }`.
     pub required_claims: RequiredClaims,
-    /// Refuses a token whose `auth_time`, or else `iat`, is older than the account's last forced logout, block or new
-    /// password. This always applies to an issuer that is also a sign-on provider.
+    /// Refuses a token whose `auth_time`, or else `iat`, is older than the account's last forced logout,
+    /// block or new password. This always applies to an issuer that is also a sign-on provider.
     pub revocable: bool,
     /// Creates missing accounts on first login.
     pub create_accounts: bool,
-    /// Lets clients register accounts with a password although an issuer is set. Anyone can then use the name of one of
-    /// the issuer's users until that user first logs in.
+    /// Lets clients register accounts with a password although an issuer is set. Anyone can then use the name
+    /// of one of the issuer's users until that user first logs in.
     pub allow_registration: bool,
-    /// Keeps an account's existing password valid after a JWT login or a sign-on. By default, the login locks the password and ends
-    /// the account's other sessions, unless an administrator set the password while an issuer was configured.
+    /// Keeps an account's existing password valid after a JWT login or a sign-on. By default, the login locks
+    /// the password and ends the account's other sessions, unless an administrator set the password while an
+    /// issuer was configured.
     pub keep_passwords: bool,
     /// Allowed clock skew, in seconds.
     pub leeway_seconds: u64,

@@ -1,10 +1,10 @@
-//! The node's configuration: one typed tree, read from TOML files and the environment, and validated before any socket
-//! opens.
+//! The node's configuration: one typed tree, read from TOML files and the environment, and validated before
+//! any socket opens.
 //!
-//! The operator writes it into a Secret, `tim up` writes it into a file, and the node reads it, so it has its own
-//! crate. Later sources win: defaults, the [`Profile`], each `--config` file in order, then the variables
-//! `TIM_<SECTION>__<KEY>`.
-//! An unknown key is rejected, with the most similar valid one as a hint ([`LoadError`]).
+//! The operator writes it into a Secret, `tim up` writes it into a file, and the node reads it, so it has its
+//! own crate. Later sources win: defaults, the [`Profile`], each `--config` file in order, then the variables
+//! `TIM_<SECTION>__<KEY>`. An unknown key is rejected, with the most similar valid one as a hint
+//! ([`LoadError`]).
 
 mod accounts;
 mod admin;
@@ -104,7 +104,8 @@ pub use webhooks::{WebhookEvent, Webhooks, is_address, shown_address};
 
 use serde::{Deserialize, Serialize};
 
-/// The complete node configuration. [`NodeConfig::validate`] checks each section and the constraints between them.
+/// The complete node configuration. [`NodeConfig::validate`] checks each section and the constraints between
+/// them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]

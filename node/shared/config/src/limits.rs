@@ -10,104 +10,111 @@ use serde::{Deserialize, Serialize};
 pub struct Limits {
     /// Maximum client connections per node. A node accepts fewer if its open files or memory do not suffice.
     pub connections_max: u32,
-    /// Maximum unauthenticated connections per node, including HTTP requests. At the limit, a new connection evicts
-    /// the oldest one.
+    /// Maximum unauthenticated connections per node, including HTTP requests. At the limit, a new connection
+    /// evicts the oldest one.
     pub unauthenticated_max: u32,
     /// Maximum size of a client frame, in bytes.
     pub frame_bytes_max: u32,
-    /// Maximum size of a frame before login and of a `/tim2` request, in bytes. A login or registration takes a few
-    /// hundred bytes, or a few thousand with a JSON Web Token.
+    /// Maximum size of a frame before login and of a `/tim2` request, in bytes. A login or registration takes
+    /// a few hundred bytes, or a few thousand with a JSON Web Token.
     pub login_frame_bytes_max: u32,
-    /// Per-node memory limit for partially received frames and for requests whose response is still unread, in bytes.
-    /// Small ones are exempt. At the limit, the client with the oldest frame or request is disconnected.
+    /// Per-node memory limit for partially received frames and for requests whose response is still unread,
+    /// in bytes. Small ones are exempt. At the limit, the client with the oldest frame or request is
+    /// disconnected.
     pub inbound_bytes_per_node_max: u32,
     /// Maximum in-flight messages (neither acknowledged nor rejected) per session.
     pub submissions_per_session_max: u32,
-    /// Per-node memory limit for in-flight message bodies, in bytes. Further messages fail with 5104. Each session
-    /// may also hold only 1 MiB plus one message of any size before the node stops reading from it.
+    /// Per-node memory limit for in-flight message bodies, in bytes. Further messages fail with 5104. Each
+    /// session may also hold only 1 MiB plus one message of any size before the node stops reading from it.
     pub submitted_bytes_per_node_max: u32,
     /// Send buffer limit per connection, in bytes, plus one frame of any size.
     pub outbound_bytes_max: u32,
-    /// Limit for all send buffers on a node, in bytes. At the limit, the node drops queued live-stream frames, then
-    /// disconnects the client that has lagged longest. Stored messages are redelivered.
+    /// Limit for all send buffers on a node, in bytes. At the limit, the node drops queued live-stream
+    /// frames, then disconnects the client that has lagged longest. Stored messages are redelivered.
     pub outbound_bytes_per_node_max: u32,
     /// Maximum messages per transaction on a home (a conversation's owner node).
     pub batch_messages_max: u32,
-    /// Longest time between the starts of two transactions that a home waits under load, in milliseconds, so that they grow.
-    /// Higher values save CPU time and add latency. 0 never waits.
+    /// Longest time between the starts of two transactions that a home waits under load, in milliseconds, so
+    /// that they grow. Higher values save CPU time and add latency. 0 never waits.
     pub batch_interval_millis_max: u32,
     /// Maximum messages queued for commit on a node, across all databases.
     pub home_queue_max: u32,
-    /// Maximum conversations whose head and version a home caches. The least recently used are evicted. If all are in
-    /// use, messages to other conversations wait.
+    /// Maximum conversations whose head and version a home caches. The least recently used are evicted. If
+    /// all are in use, messages to other conversations wait.
     pub home_conversations_max: u32,
-    /// Maximum room members that a home caches across all rooms, at about 60 bytes each. The least recently used
-    /// rooms are evicted and reloaded on demand. If all are in use, messages to other rooms wait. A room exceeds the
-    /// limit only while it is the only one cached.
+    /// Maximum room members that a home caches across all rooms, at about 60 bytes each. The least recently
+    /// used rooms are evicted and reloaded on demand. If all are in use, messages to other rooms wait. A room
+    /// exceeds the limit only while it is the only one cached.
     pub home_room_members_max: u32,
-    /// Rate limit and burst size for messages and requests per session, per second. Excess requests fail with 5104. 0
-    /// disables the limit.
+    /// Rate limit and burst size for messages and requests per session, per second. Excess requests fail
+    /// with 5104. 0 disables the limit.
     pub session_requests_per_second: u32,
     /// Like `session_requests_per_second`, but shared by an account's sessions on one node.
     pub account_requests_per_second: u32,
-    /// Like `session_requests_per_second`, but shared by all sessions on a node. Applied after the session and
-    /// account limits. 0 disables the limit.
+    /// Like `session_requests_per_second`, but shared by all sessions on a node. Applied after the session
+    /// and account limits. 0 disables the limit.
     pub node_requests_per_second: u32,
-    /// Rate limit and burst size for wrong passwords per client IP address, per minute. Above it, password logins are
-    /// asked to retry, and token requests and password changes fail with 5104. 0 disables the limit. IPv6 addresses
-    /// are grouped by /64. Behind a proxy, set `listeners.trusted_proxies`, or all clients share one limit.
+    /// Rate limit and burst size for wrong passwords per client IP address, per minute. Above it, password
+    /// logins are asked to retry, and token requests and password changes fail with 5104. 0 disables the
+    /// limit. IPv6 addresses are grouped by /64. Behind a proxy, set `listeners.trusted_proxies`, or all
+    /// clients share one limit.
     pub failed_logins_per_address_per_minute: u32,
-    /// Rate limit and burst size for registrations per client IP address, per minute. Excess requests fail with 5104.
-    /// 0 disables the limit. Addresses are grouped as for `failed_logins_per_address_per_minute`.
+    /// Rate limit and burst size for registrations per client IP address, per minute. Excess requests fail
+    /// with 5104. 0 disables the limit. Addresses are grouped as for `failed_logins_per_address_per_minute`.
     pub registrations_per_address_per_minute: u32,
-    /// Rate limit and burst size for one account's friend requests, blocks, joins and other changes towards one account or
-    /// room, per node and minute. Excess requests fail with 5104. 0 disables the limit.
+    /// Rate limit and burst size for one account's friend requests, blocks, joins and other changes towards
+    /// one account or room, per node and minute. Excess requests fail with 5104. 0 disables the limit.
     pub relationship_changes_per_minute: u32,
-    /// Rate limit and burst size for one account's lookups of login names, per node and minute. Excess requests fail with
+    /// Rate limit and burst size for one account's lookups of login names, per node and minute. Excess
+    /// requests fail with
     /// 5104. 0 disables the limit.
     pub account_lookups_per_minute: u32,
-    /// Maximum rooms that an account is a member of. Creating, joining or being added to more fails with 4111. The admin
-    /// APIs can exceed it.
+    /// Maximum rooms that an account is a member of. Creating, joining or being added to more fails
+    /// with 4111. The admin APIs can exceed it.
     pub rooms_per_account_max: u32,
-    /// A non-friend cannot add or invite an account to a room (4111) while the account is a member of, or invited to, this
-    /// many. The account can still join by itself. 0 lets only friends add it. Once it has had this many rooms, a non-friend
-    /// that shares 16 of those that it is not in can neither add it to a new room nor ban it from one.
+    /// A non-friend cannot add or invite an account to a room (4111) while the account is a member of, or
+    /// invited to, this many. The account can still join by itself. 0 lets only friends add it. Once it has
+    /// had this many rooms, a non-friend that shares 16 of those that it is not in can neither add it to a
+    /// new room nor ban it from one.
     pub rooms_from_non_friends_max: u32,
-    /// Once an account has had this many direct conversations, a block by an account outside them still takes effect, but
-    /// the blocked account is not notified and its conversation list does not grow.
+    /// Once an account has had this many direct conversations, a block by an account outside them still takes
+    /// effect, but the blocked account is not notified and its conversation list does not grow.
     pub blocks_from_non_friends_max: u32,
-    /// Maximum open friend requests to one account. Further ones fail with 4111. Concurrent requests, and those through
-    /// several nodes within a minute, can exceed it. The admin APIs can exceed it.
+    /// Maximum open friend requests to one account. Further ones fail with 4111. Concurrent requests, and
+    /// those through several nodes within a minute, can exceed it. The admin APIs can exceed it.
     pub friend_requests_max: u32,
-    /// Storage budget of one account: the database space of the messages, edits, reactions, notices and keys that it has sent,
-    /// in bytes. Further ones fail with 4111. Attachments have their own quota. 0 disables the limit.
+    /// Storage budget of one account: the database space of the messages, edits, reactions, notices and keys
+    /// that it has sent, in bytes. Further ones fail with 4111. Attachments have their own quota. 0 disables
+    /// the limit.
     pub stored_bytes_per_account_max: u64,
     /// Maximum size of a big-data frame (commands 95, 96, 97) reassembled from several messages, in bytes.
     pub big_data_bytes_max: u32,
-    /// Maximum size of a frame sent to atim-style clients, in bytes; atim disconnects on larger frames. These clients
-    /// are detected by their handshake or by the trailing zeros from their Java buffers. Increase it if your client has a
-    /// larger read buffer.
+    /// Maximum size of a frame sent to atim-style clients, in bytes; atim disconnects on larger frames. These
+    /// clients are detected by their handshake or by the trailing zeros from their Java buffers. Increase it
+    /// if your client has a larger read buffer.
     pub atim_frame_bytes_max: u32,
-    /// Maximum size of one text or binary field sent to a client with atim's handshake, in bytes; atim cannot decode longer
-    /// ones. Increase it if your build of atim can.
+    /// Maximum size of one text or binary field sent to a client with atim's handshake, in bytes; atim cannot
+    /// decode longer ones. Increase it if your build of atim can.
     pub atim_field_bytes_max: u32,
     /// Maximum members per room. Joining a full room fails with 4111.
     pub room_members_max: u32,
-    /// Maximum members of an end-to-end encrypted room, from 2 to 1000. A sender encrypts each session key once per member.
+    /// Maximum members of an end-to-end encrypted room, from 2 to 1000. A sender encrypts each session key
+    /// once per member.
     pub encrypted_room_members_max: u32,
     /// Maximum virtual rooms that a node hosts as relay or backup.
     pub virtual_rooms_max: u32,
-    /// Maximum virtual rooms per owner on one node. Creating more fails with 5104. Rooms are distributed across
-    /// nodes, so an owner's cluster-wide total can be higher.
+    /// Maximum virtual rooms per owner on one node. Creating more fails with 5104. Rooms are distributed
+    /// across nodes, so an owner's cluster-wide total can be higher.
     pub virtual_rooms_per_owner_max: u32,
     /// Maximum virtual room subscriptions per session.
     pub subscriptions_per_session_max: u32,
-    /// Per-session queue limit for live streams, big data and other non-persistent frames, in bytes. At the limit,
-    /// the oldest frames are dropped. File transfers use this queue, so a larger file can lose chunks if the receiver
-    /// is much slower than the sender. If you only stream live video, a lower value reduces latency for slow viewers.
+    /// Per-session queue limit for live streams, big data and other non-persistent frames, in bytes. At the
+    /// limit, the oldest frames are dropped. File transfers use this queue, so a larger file can lose chunks
+    /// if the receiver is much slower than the sender. If you only stream live video, a lower value reduces
+    /// latency for slow viewers.
     pub stream_bytes_per_session_max: u32,
-    /// Per-node limit for live-stream data queued locally or for peers, in bytes. At the limit, new frames are
-    /// dropped.
+    /// Per-node limit for live-stream data queued locally or for peers, in bytes. At the limit, new frames
+    /// are dropped.
     pub stream_bytes_per_node_max: u32,
 }
 
@@ -165,7 +172,8 @@ impl Limits {
 
     fn validate_sizes(&self) -> Result<(), LoadError> {
         const MOST: u64 = u32::MAX as u64;
-        /// Fits into a message between nodes, and is below any length that a short-form frame could appear to announce.
+        /// Fits into a message between nodes, and is below any length that a short-form frame could appear to
+        /// announce.
         const BIG_DATA_MOST: u64 = 8 << 20;
         LoadError::in_range(
             "limits.big_data_bytes_max",

@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 pub struct Listener {
     /// Listen address and port. Port 0 selects a free port.
     pub address: SocketAddr,
-    /// Enables TLS. Uses `certificate_file` if set, otherwise the node certificate, which requires clients to trust
-    /// the cluster CA.
+    /// Enables TLS. Uses `certificate_file` if set, otherwise the node certificate, which requires clients to
+    /// trust the cluster CA.
     #[serde(default)]
     pub tls: bool,
     /// PEM certificate chain, reloaded on change. If empty, the node certificate is used.
@@ -65,8 +65,8 @@ pub struct ServerApi {
     pub enabled: bool,
     /// Listen address and port. Port 0 selects a free port.
     pub address: SocketAddr,
-    /// Enables TLS. Uses `certificate_file` if set, otherwise the node certificate, which requires clients to trust
-    /// the cluster CA.
+    /// Enables TLS. Uses `certificate_file` if set, otherwise the node certificate, which requires clients to
+    /// trust the cluster CA.
     pub tls: bool,
     /// PEM certificate chain, reloaded on change. If empty, the node certificate is used.
     pub certificate_file: Outbound,
@@ -110,8 +110,8 @@ pub struct Listeners {
     pub admin: Listener,
     /// The server API of tim 2.1 (thrift), for console users of `admin.users`. Off unless it is enabled.
     pub server_api: ServerApi,
-    /// Listen address for peers and the operator. Serves gRPC with mutual TLS over TCP, and gossip over UDP on the
-    /// same port.
+    /// Listen address for peers and the operator. Serves gRPC with mutual TLS over TCP, and gossip over UDP
+    /// on the same port.
     pub peer: SocketAddr,
     /// Listen address for other data centres or federated clusters: gRPC with mutual TLS. Opened only if
     /// `data_center.name` or `federation.network` is set.
@@ -124,14 +124,14 @@ pub struct Listeners {
     pub advertise_port: u16,
     /// Serves a self-contained browser chat client at `/chat` on the client port.
     pub chat_page: bool,
-    /// IP addresses and CIDR ranges of reverse proxies and load balancers. The client address that they report is used
-    /// for per-address limits and the audit log. Other peers cannot report an address.
+    /// IP addresses and CIDR ranges of reverse proxies and load balancers. The client address that they
+    /// report is used for per-address limits and the audit log. Other peers cannot report an address.
     pub trusted_proxies: Vec<TrustedProxy>,
-    /// HTTP header in which trusted proxies report the client address: `x-forwarded-for`, `forwarded`, `x-real-ip` or
-    /// `none`. Every trusted proxy must set or append to this header, or clients can forge it.
+    /// HTTP header in which trusted proxies report the client address: `x-forwarded-for`, `forwarded`,
+    /// `x-real-ip` or `none`. Every trusted proxy must set or append to this header, or clients can forge it.
     pub forwarded_header: ForwardedHeader,
-    /// Listeners that accept a PROXY protocol header (version 1 or 2) from trusted proxies: `client`, `admin`,
-    /// `server_api`. Connections without the header are also served.
+    /// Listeners that accept a PROXY protocol header (version 1 or 2) from trusted proxies: `client`,
+    /// `admin`, `server_api`. Connections without the header are also served.
     pub proxy_protocol: Vec<ListenerName>,
 }
 
@@ -210,8 +210,8 @@ impl Listeners {
         Err(LoadError::invalid("listeners.trusted_proxies", "", &valid))
     }
 
-    /// A certificate needs a key, and a listener with TLS enabled: configuring one shows that plain text is not
-    /// intended.
+    /// A certificate needs a key, and a listener with TLS enabled: configuring one shows that plain text is
+    /// not intended.
     fn validate_certificates(&self) -> Result<(), LoadError> {
         let client = &self.client;
         let admin = &self.admin;

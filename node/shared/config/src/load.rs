@@ -111,8 +111,8 @@ impl LoadError {
 /// Reads, merges and validates the configuration. `environment` is the process environment, or a test's.
 ///
 /// # Errors
-/// An unreadable file (`TIM-C103`), an unknown key with the most similar valid one (`TIM-C101`), a value of the wrong
-/// type (`TIM-C102`), or an error of [`NodeConfig::validate`].
+/// An unreadable file (`TIM-C103`), an unknown key with the most similar valid one (`TIM-C101`), a value of
+/// the wrong type (`TIM-C102`), or an error of [`NodeConfig::validate`].
 pub fn load(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Result<NodeConfig, LoadError> {
     let config = merge(files, environment)?;
     config.validate()?;

@@ -3,14 +3,14 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[accounts.callback]`: an external endpoint authorises each login before its credentials are checked
-/// (`connectauth_url` in upstream tim).
+/// Section `[accounts.callback]`: an external endpoint authorises each login before its credentials are
+/// checked (`connectauth_url` in upstream tim).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct LoginCallback {
-    /// URL that receives each login as a JSON POST (`TimAuth`, including the password). The login proceeds if the
-    /// first byte of the response is 1. Empty disables the callback.
+    /// URL that receives each login as a JSON POST (`TimAuth`, including the password). The login proceeds if
+    /// the first byte of the response is 1. Empty disables the callback.
     pub url: String,
     /// Request timeout, in milliseconds.
     pub timeout_millis: u64,

@@ -8,16 +8,18 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Mailboxes {
-    /// Allows private contacts, whose messages pass no send hook or webhook. If `false`, stored mailboxes still expire.
+    /// Allows private contacts, whose messages pass no send hook or webhook. If `false`, stored mailboxes
+    /// still expire.
     pub enabled: bool,
     /// Tokens that an account gets per UTC day and data centre. Each creates one mailbox.
     pub tokens_per_day: u32,
-    /// Maximum total size of one mailbox's entries, in bytes. Further puts are refused until the reader trims it.
+    /// Maximum total size of one mailbox's entries, in bytes. Further puts are refused until the reader trims
+    /// it.
     pub bytes_max: u32,
     /// Maximum number of entries in one mailbox.
     pub entries_max: u32,
-    /// Maximum total size of all mailboxes, in bytes, with 512 more for each mailbox and entry. Further puts and new mailboxes
-    /// fail with 4111. 0 disables the limit.
+    /// Maximum total size of all mailboxes, in bytes, with 512 more for each mailbox and entry. Further puts
+    /// and new mailboxes fail with 4111. 0 disables the limit.
     pub total_bytes_max: u64,
     /// Entries are deleted after this many days.
     pub entry_days: u32,
@@ -31,7 +33,8 @@ pub struct Mailboxes {
     pub subscriptions_per_node_max: u32,
     /// Rate limit and burst size for one connection. Faster requests wait. 0 disables the limit.
     pub requests_per_second: u32,
-    /// The same for one client address on one node. A signature check counts as 3 more requests, and a token check as 8.
+    /// The same for one client address on one node. A signature check counts as 3 more requests, and a token
+    /// check as 8.
     pub requests_per_address_per_second: u32,
     /// The same for one node, counted in the same way.
     pub requests_per_node_per_second: u32,

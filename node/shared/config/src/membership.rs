@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Membership {
-    /// Seed addresses as `host:port`. Host names are resolved on every attempt, and all their addresses are tried.
+    /// Seed addresses as `host:port`. Host names are resolved on every attempt, and all their addresses are
+    /// tried.
     pub seeds: Vec<String>,
     /// Interval between gossip probes, in milliseconds. Each probe goes to one peer.
     pub probe_interval_millis: u64,
@@ -16,10 +17,11 @@ pub struct Membership {
     pub probe_timeout_millis: u64,
     /// How long a node may stay silent after a missed probe before it is marked as failed, in milliseconds.
     pub suspicion_millis: u64,
-    /// Shorter limit that applies when the node's peer port refuses connections, as after a crash, in milliseconds.
+    /// Shorter limit that applies when the node's peer port refuses connections, as after a crash, in
+    /// milliseconds.
     pub crash_suspicion_millis: u64,
-    /// A node that was stalled for this long gives up its conversations and presence shards and rejoins, in milliseconds.
-    /// Keep it slightly above `suspicion_millis`.
+    /// A node that was stalled for this long gives up its conversations and presence shards and rejoins, in
+    /// milliseconds. Keep it slightly above `suspicion_millis`.
     pub late_tick_millis: u64,
     /// Interval between attempts to contact the seeds while the node knows no peer, in milliseconds.
     pub announce_interval_millis: u64,

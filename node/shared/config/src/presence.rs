@@ -19,13 +19,13 @@ pub struct Presence {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Redis {
-    /// File with the URL of Redis or Valkey: `redis://`, `redis+sentinel://` or `redis+cluster://`, with `rediss` for TLS.
-    /// Reloaded when it changes. Empty selects the embedded store.
+    /// File with the URL of Redis or Valkey: `redis://`, `redis+sentinel://` or `redis+cluster://`, with
+    /// `rediss` for TLS. Reloaded when it changes. Empty selects the embedded store.
     pub url_file: Outbound,
     /// PEM file with the certificate authorities to trust for `rediss://`. Empty uses the system's.
     pub ca_file: PathBuf,
-    /// Connection and response timeout, in milliseconds. After a timeout, the node falls back to the embedded store until
-    /// it has reconnected.
+    /// Connection and response timeout, in milliseconds. After a timeout, the node falls back to the embedded
+    /// store until it has reconnected.
     pub timeout_millis: u64,
 }
 

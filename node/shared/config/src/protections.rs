@@ -1,5 +1,6 @@
-//! The settings that protect stored data. Databases and backups record which of them are on, and a configuration that omits a
-//! recorded one is refused. Writing the key, with any value, is the explicit way to change it.
+//! The settings that protect stored data. Databases and backups record which of them are on, and a
+//! configuration that omits a recorded one is refused. Writing the key, with any value, is the explicit way
+//! to change it.
 
 use crate::tenants::DOMAIN_NUMBERS;
 use crate::{JsonWebTokens, Mailboxes, NodeConfig, Profile, Registration, Users, Webhooks};
@@ -97,7 +98,8 @@ pub(crate) fn keys() -> impl Iterator<Item = &'static str> {
 }
 
 impl NodeConfig {
-    /// Returns the numbers to record for data that has the `recorded` ones. Those of a newer version are kept.
+    /// Returns the numbers to record for data that has the `recorded` ones. Those of a newer version are
+    /// kept.
     ///
     /// # Errors
     /// A list of the recorded settings that this configuration omits.
@@ -139,7 +141,8 @@ impl NodeConfig {
         }
     }
 
-    /// Describes the tenants that have closed their own registration, and would now get the cluster's open one.
+    /// Describes the tenants that have closed their own registration, and would now get the cluster's open
+    /// one.
     fn opened_tenants(&self, mut undecided: BTreeSet<u16>) -> Vec<String> {
         let mut opened = Vec::new();
         if !self.tenants.enabled || self.client_registration(None) != Registration::Open {

@@ -139,7 +139,8 @@ impl Provider {
         }
     }
 
-    /// Returns whether the provider may redirect to a URL. An app on loopback chooses its port (RFC 8252, section 7.3).
+    /// Returns whether the provider may redirect to a URL. An app on loopback chooses its port (RFC 8252,
+    /// section 7.3).
     #[must_use]
     pub fn allows_redirect(&self, url: &str) -> bool {
         let matches = |own: &String| own == url || without_loopback_port(url).as_ref() == Some(own);
@@ -231,7 +232,8 @@ impl Provider {
             let valid = format!("another client than that of {}", other.section());
             self.require(is_other, "client_id", &self.client_id, &valid)?;
         }
-        // With one URL for two issuers, one of them could obtain the other's authorization codes (RFC 9700, section 4.4).
+        // With one URL for two issuers, one of them could obtain the other's authorization codes (RFC 9700,
+        // section 4.4).
         let apps = self
             .app_redirect_urls
             .iter()
@@ -320,7 +322,8 @@ impl NodeConfig {
         all
     }
 
-    /// Returns the JWT section whose tokens name the same users as a provider's, and so log in to the same accounts.
+    /// Returns the JWT section whose tokens name the same users as a provider's, and so log in to the same
+    /// accounts.
     #[must_use]
     pub fn issuer_behind(&self, provider: &Provider) -> Option<&JsonWebTokens> {
         let cluster = provider.tenant.is_empty().then_some(&self.accounts.jwt);

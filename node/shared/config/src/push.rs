@@ -50,15 +50,16 @@ pub struct Push {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct WebPush {
-    /// PEM file with the P-256 private key (VAPID), read at start. Empty disables Web Push. A new key invalidates all
-    /// subscriptions.
+    /// PEM file with the P-256 private key (VAPID), read at start. Empty disables Web Push. A new key
+    /// invalidates all subscriptions.
     pub key_file: Outbound,
     /// Contact for the push services: a `mailto:` or `https://` URL. Required if `key_file` is set.
     pub subject: String,
     /// Domains, including their subdomains, that clients may register endpoints on.
     pub hosts: Vec<String>,
-    /// Origins such as `https://push.internal:8443` that clients may also register endpoints on. The checks of scheme,
-    /// port and IP address do not apply to them, so any user can make a node send a POST to any path there.
+    /// Origins such as `https://push.internal:8443` that clients may also register endpoints on. The checks
+    /// of scheme, port and IP address do not apply to them, so any user can make a node send a POST to any
+    /// path there.
     pub exempt_origins: Vec<String>,
 }
 
@@ -178,7 +179,8 @@ impl WebPush {
         !self.key_file.as_os_str().is_empty()
     }
 
-    /// Whether Safari is allowed, but the subject's domain is reserved for local use, which Apple's service refuses.
+    /// Whether Safari is allowed, but the subject's domain is reserved for local use, which Apple's service
+    /// refuses.
     #[must_use]
     pub fn has_reserved_subject(&self) -> bool {
         let host = match self.subject.strip_prefix("https://") {

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Rebalance {
-    /// Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the mean. Set it
-    /// on all nodes. `tim rebalance` works without it.
+    /// Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the
+    /// mean. Set it on all nodes. `tim rebalance` works without it.
     pub enabled: bool,
-    /// Largest share of the cluster's sessions that is closed per minute, from 5 to 100. Two more per node are allowed
-    /// every 5 s. `drain.connections_per_second` also applies.
+    /// Largest share of the cluster's sessions that is closed per minute, from 5 to 100. Two more per node
+    /// are allowed every 5 s. `drain.connections_per_second` also applies.
     pub percent_per_minute: u32,
 }
 

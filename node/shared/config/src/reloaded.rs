@@ -61,7 +61,8 @@ impl<T: PartialEq> State<T> {
 }
 
 impl<T: Clone + PartialEq> Reloaded<T> {
-    /// Reads the first value. `copy` has worked before the node started, and is kept until the files' value works.
+    /// Reads the first value. `copy` has worked before the node started, and is kept until the files' value
+    /// works.
     pub fn new(copy: Option<T>, mut reader: impl FnMut() -> Result<T, String> + Send + 'static) -> Self {
         let read = reader();
         let state = State {
@@ -121,8 +122,8 @@ impl<T: Clone + PartialEq> Reloaded<T> {
         self.current()
     }
 
-    /// Makes a request. While there is a replacement, a request that fails is repeated with the other value. If both
-    /// fail, the result is the replacement's.
+    /// Makes a request. While there is a replacement, a request that fails is repeated with the other value.
+    /// If both fail, the result is the replacement's.
     ///
     /// # Errors
     /// The files have never been readable.

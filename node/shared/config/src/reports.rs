@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct Reports {
     /// Maximum reports of one account within 24 hours, across all nodes of a data centre.
     pub per_account_per_day: u32,
-    /// Days after which a report is deleted with its copy of the message, whether resolved or not. A change applies to new reports.
+    /// Days after which a report is deleted with its copy of the message, whether resolved or not. A change
+    /// applies to new reports.
     pub retention_days: u32,
 }
 

@@ -13,23 +13,25 @@ const SECONDS_MAX: u64 = 3_155_760_000;
 pub struct Retention {
     /// Retention period for direct messages and notices, in seconds. 0 keeps them forever.
     pub direct_seconds: u64,
-    /// Retention period for room messages and notices, in seconds, even if some members have not received them. 0
-    /// keeps them forever.
+    /// Retention period for room messages and notices, in seconds, even if some members have not received
+    /// them. 0 keeps them forever.
     pub room_seconds: u64,
     /// Retention period for system messages, in seconds. 0 keeps them forever.
     pub system_seconds: u64,
-    /// Direct and system messages that some device has not confirmed are kept until this age, in seconds. If 0, the
-    /// normal retention period applies.
+    /// Direct and system messages that some device has not confirmed are kept until this age, in seconds. If
+    /// 0, the normal retention period applies.
     pub undelivered_seconds: u64,
-    /// Maximum messages, edits and reactions kept per conversation. The oldest are deleted first. 0 disables the limit.
-    /// Call signals and other application messages count only towards a total of ten times as many, and at least 10,000.
+    /// Maximum messages, edits and reactions kept per conversation. The oldest are deleted first. 0 disables
+    /// the limit. Call signals and other application messages count only towards a total of ten times as
+    /// many, and at least 10,000.
     pub entries_per_conversation_max: u64,
     /// Delay between retention scans, in seconds.
     pub interval_seconds: u64,
     /// Pause after each page of 200 conversations in a scan, in milliseconds.
     pub pause_millis: u64,
-    /// After the clock has moved by more than an hour, or all nodes were stopped that long, messages, mailboxes, uploads and
-    /// blocks expire by the previous time for this many seconds. 0 believes the clock at once.
+    /// After the clock has moved by more than an hour, or all nodes were stopped that long, messages,
+    /// mailboxes, uploads and blocks expire by the previous time for this many seconds. 0 believes the clock
+    /// at once.
     pub clock_grace_seconds: u32,
 }
 

@@ -3,16 +3,16 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[search]`: message search. It has no index, so each request reads and decrypts messages until its page is full or a
-/// budget is spent, and returns a token to continue with.
+/// Section `[search]`: message search. It has no index, so each request reads and decrypts messages until its
+/// page is full or a budget is spent, and returns a token to continue with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Search {
     /// Maximum requests per minute of one account on one node. Each page is a request. 0 disables the limit.
     pub requests_per_minute: u32,
-    /// Maximum requests that scan at once on a node. Each uses at most half a core, and an account runs one at a time.
-    /// Others wait for up to twice `time_budget_millis` (at most 4 s), and then fail.
+    /// Maximum requests that scan at once on a node. Each uses at most half a core, and an account runs one
+    /// at a time. Others wait for up to twice `time_budget_millis` (at most 4 s), and then fail.
     pub concurrency_max: u32,
     /// Time after which a request stops scanning, in milliseconds.
     pub time_budget_millis: u64,

@@ -1,5 +1,5 @@
-//! The two kinds of secret settings. An [`Outbound`] one may fall back to its last working value, and an [`Inbound`] one
-//! has no way to.
+//! The two kinds of secret settings. An [`Outbound`] one may fall back to its last working value, and an
+//! [`Inbound`] one has no way to.
 
 mod list;
 mod revocations;
@@ -116,7 +116,8 @@ macro_rules! impl_path {
 impl_path!(Outbound);
 impl_path!(Inbound);
 
-/// Returns the name of a file's copy. It differs for each file, and has only the characters of a Secret's key.
+/// Returns the name of a file's copy. It differs for each file, and has only the characters of a Secret's
+/// key.
 pub fn copy_name(file: &Path) -> String {
     let file = file.strip_prefix("/etc/tim").unwrap_or(file);
     let escape = |byte: u8| match byte {

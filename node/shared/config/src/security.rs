@@ -20,9 +20,9 @@ rooms.invitations_need_consent = true
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Security {
-    /// `compatible` keeps the defaults in this reference. `public` replaces some of them for a server on the internet:
-    /// registration by invitation code, storage limits, lower rate limits and consent to room invitations. A key that any
-    /// source sets overrides the profile.
+    /// `compatible` keeps the defaults in this reference. `public` replaces some of them for a server on the
+    /// internet: registration by invitation code, storage limits, lower rate limits and consent to room
+    /// invitations. A key that any source sets overrides the profile.
     pub profile: Profile,
 }
 

@@ -21,14 +21,15 @@ pub enum HookFailure {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct SendHook {
-    /// Endpoint (`http://` or `https://`) that allows, refuses or replaces messages before they are stored. Empty disables
-    /// the hook.
+    /// Endpoint (`http://` or `https://`) that allows, refuses or replaces messages before they are stored.
+    /// Empty disables the hook.
     pub url: String,
     /// File with the signing secret, read at most once a second. Required if `url` is set.
     pub secret_file: Outbound,
     /// How long a message waits for its result, including the time in the node's queue, in milliseconds.
     pub timeout_millis: u64,
-    /// `refuse` or `allow`: what happens to a message if the endpoint fails, responds with anything invalid or is too slow.
+    /// `refuse` or `allow`: what happens to a message if the endpoint fails, responds with anything invalid
+    /// or is too slow.
     pub on_failure: HookFailure,
     /// Maximum concurrent requests per node.
     pub requests_max: u32,

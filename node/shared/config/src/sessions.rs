@@ -18,46 +18,48 @@ pub struct Sessions {
     pub confirm_attempts: u32,
     /// Maximum unconfirmed deliveries per session. The window starts at 16 and grows as the client confirms.
     pub unconfirmed_max: u32,
-    /// Time after login for a client to request offline messages before the node pushes them, in milliseconds.
+    /// Time after login for a client to request offline messages before the node pushes them, in
+    /// milliseconds.
     pub offline_grace_millis: u64,
     /// Number of offline messages per batch.
     pub offline_batch_messages: u32,
-    /// Interval between checks of each session for undelivered messages, in seconds. A check resumes delivery to a client that
-    /// had stopped confirming. Below feature level 4, it also searches the database.
+    /// Interval between checks of each session for undelivered messages, in seconds. A check resumes delivery
+    /// to a client that had stopped confirming. Below feature level 4, it also searches the database.
     pub undelivered_check_seconds: u64,
     /// Login token lifetime, in seconds.
     pub token_lifetime_seconds: u64,
-    /// Maximum time after a lost connection or node in which the same device can log in again with its used token, in
-    /// seconds. At least two thirds of this time are available. 0 makes tokens strictly single-use.
+    /// Maximum time after a lost connection or node in which the same device can log in again with its used
+    /// token, in seconds. At least two thirds of this time are available. 0 makes tokens strictly single-use.
     pub token_resume_seconds: u64,
-    /// Time after a token's first login at which it stops resuming sessions, in seconds. An open session continues.
+    /// Time after a token's first login at which it stops resuming sessions, in seconds. An open session
+    /// continues.
     pub token_resume_max_age_seconds: u64,
-    /// Maximum sessions per account across the cluster. At the limit, the oldest session is evicted and its client is
-    /// instructed not to reconnect.
+    /// Maximum sessions per account across the cluster. At the limit, the oldest session is evicted and its
+    /// client is instructed not to reconnect.
     pub per_account_max: u32,
-    /// Maximum sessions per account and device class (`termtyp`). Enforced like `per_account_max`. A named device
-    /// counts as a class of its own.
+    /// Maximum sessions per account and device class (`termtyp`). Enforced like `per_account_max`. A named
+    /// device counts as a class of its own.
     pub per_device_class_max: u32,
-    /// Period after an account's previous login during which sessions that respond to a ping cannot be evicted, in
-    /// seconds. A login over the session limits then fails with 4111. 0 always allows eviction.
+    /// Period after an account's previous login during which sessions that respond to a ping cannot be
+    /// evicted, in seconds. A login over the session limits then fails with 4111. 0 always allows eviction.
     pub login_interval_seconds: u64,
     /// When a recent session blocks a new login, its client is pinged and must respond within this time or is
-    /// disconnected, in milliseconds. The login waits 1.5 s, so with longer values it gets 4111 and has to retry.
-    /// The session's node gets half this time to respond, and at least 500 ms.
+    /// disconnected, in milliseconds. The login waits 1.5 s, so with longer values it gets 4111 and has to
+    /// retry. The session's node gets half this time to respond, and at least 500 ms.
     pub login_probe_timeout_millis: u32,
-    /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) and each named device
-    /// receives every message. With `per_device`, clients that do not name their device are told apart by `termtyp`
-    /// and `resource` (from feature level 2). With `per_account`, a message confirmed by one device is not redelivered
-    /// to any other, as in upstream tim.
+    /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) and each named
+    /// device receives every message. With `per_device`, clients that do not name their device are told apart
+    /// by `termtyp` and `resource` (from feature level 2). With `per_account`, a message confirmed by one
+    /// device is not redelivered to any other, as in upstream tim.
     pub cursors: Cursors,
-    /// Groups of device classes that share a cursor, such as `[[1, 2], [3, 4]]`. Unlisted classes each have their
-    /// own. Must be identical on all nodes.
+    /// Groups of device classes that share a cursor, such as `[[1, 2], [3, 4]]`. Unlisted classes each have
+    /// their own. Must be identical on all nodes.
     pub shared_cursors: Vec<Vec<i8>>,
-    /// Command numbers to disable, from 14, 15, 17, 19, 21, 22, 41, 42 and 90 to 98. Disabled commands fail with
-    /// 4107.
+    /// Command numbers to disable, from 14, 15, 17, 19, 21, 22, 41, 42 and 90 to 98. Disabled commands fail
+    /// with 4107.
     pub commands_off: Vec<u8>,
-    /// Notifies an account's friends when its last session ends (the inverse of `presence_offline_block` in upstream
-    /// tim).
+    /// Notifies an account's friends when its last session ends (the inverse of `presence_offline_block` in
+    /// upstream tim).
     pub offline_notices: bool,
     /// Time without a published frame after which a virtual room is deleted, in seconds.
     pub virtual_room_idle_seconds: u64,

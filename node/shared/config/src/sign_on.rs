@@ -20,15 +20,16 @@ const OWN_PARAMETERS: [&str; 9] = [
     "state",
 ];
 
-/// Section `[accounts.jwt.sign_on]`: the chat page logs users in at the issuer, with OpenID Connect. All values are public.
+/// Section `[accounts.jwt.sign_on]`: the chat page logs users in at the issuer, with OpenID Connect. All
+/// values are public.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct SignOn {
     /// ID of the chat page's public OpenID Connect client at the issuer. Empty disables single sign-on.
     pub client_id: String,
-    /// URL of the chat page, as registered at the provider for redirects after login and logout. It ends in `/chat`, or for
-    /// a tenant in `/chat?tenant=DOMAIN`.
+    /// URL of the chat page, as registered at the provider for redirects after login and logout. It ends in
+    /// `/chat`, or for a tenant in `/chat?tenant=DOMAIN`.
     pub redirect_url: String,
     /// Name of the provider on the login button, of up to 60 characters.
     pub label: String,
@@ -36,10 +37,11 @@ pub struct SignOn {
     pub scope: String,
     /// Claim with the display name, in the ID token or the user info.
     pub name_claim: String,
-    /// Further parameters of the authorization request, as a query string such as `prompt=consent&audience=chat`.
+    /// Further parameters of the authorization request, as a query string such as
+    /// `prompt=consent&audience=chat`.
     pub parameters: String,
-    /// Origins of the provider's token, user info and revocation endpoints, if they differ from the issuer's. At most 8.
-    /// Only a chat page of 0.5.0 calls them, during an upgrade.
+    /// Origins of the provider's token, user info and revocation endpoints, if they differ from the issuer's.
+    /// At most 8. Only a chat page of 0.5.0 calls them, during an upgrade.
     pub extra_origins: Vec<String>,
 }
 
@@ -94,7 +96,8 @@ impl SignOn {
             }
         }
         validate_issuer("accounts.jwt.issuer", issuer)?;
-        // With one URL for two providers, one of them could obtain the other's authorization codes (RFC 9700, section 4.4).
+        // With one URL for two providers, one of them could obtain the other's authorization codes (RFC 9700,
+        // section 4.4).
         let page = page_path(domain);
         if !is_page(&self.redirect_url, &page) {
             let valid = format!("the chat page's URL, https://HOST{page}; {SECURE}");

@@ -13,8 +13,8 @@ pub struct Storage {
     pub databases: Vec<String>,
     /// Directory with one DSN file per database, named after the database.
     pub dsn_directory: Outbound,
-    /// Maximum number of connections per PostgreSQL or MySQL database, on each node. 0 divides 90 among the nodes,
-    /// with at least 4 and at most 16 for each.
+    /// Maximum number of connections per PostgreSQL or MySQL database, on each node. 0 divides 90 among the
+    /// nodes, with at least 4 and at most 16 for each.
     pub connections_max: u32,
     /// Timeout for connecting to a host and for beginning a transaction, in milliseconds.
     pub connect_timeout_millis: u64,
@@ -22,9 +22,11 @@ pub struct Storage {
     pub statement_timeout_millis: u64,
     /// Retry interval for an unreachable database, in milliseconds.
     pub retry_interval_millis: u64,
-    /// Days after which a rewind counts as acknowledged, and what it has orphaned is deleted. With 0, only an administrator confirms it.
+    /// Days after which a rewind counts as acknowledged, and what it has orphaned is deleted. With 0, only an
+    /// administrator confirms it.
     pub rewind_grace_days: u32,
-    /// Keeps a node ready, and so open for logins and reads, while all its databases are in read-only mode. Reloaded when it changes.
+    /// Keeps a node ready, and so open for logins and reads, while all its databases are in read-only mode.
+    /// Reloaded when it changes.
     pub ready_when_read_only: bool,
     /// Automatic message deletion.
     pub retention: Retention,
@@ -46,7 +48,8 @@ impl Default for Storage {
     }
 }
 
-/// The default total of connections from all nodes. PostgreSQL allows 100 by default, and other clients need some too.
+/// The default total of connections from all nodes. PostgreSQL allows 100 by default, and other clients need
+/// some too.
 const CLUSTER_CONNECTIONS: usize = 90;
 
 impl Storage {

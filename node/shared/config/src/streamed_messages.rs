@@ -3,19 +3,21 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[streamed_messages]`. The writer's node holds an open stream in memory, and stores it when it ends.
+/// Section `[streamed_messages]`. The writer's node holds an open stream in memory, and stores it when it
+/// ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct StreamedMessages {
-    /// Maximum size of a streamed message's text and `extend`, in bytes. A longer text is cut and marked as incomplete.
+    /// Maximum size of a streamed message's text and `extend`, in bytes. A longer text is cut and marked as
+    /// incomplete.
     pub message_bytes_max: u32,
     /// A stream whose writer sends nothing for this many seconds is stored and marked as incomplete.
     pub idle_timeout_seconds: u32,
     /// A stream that is still open after this many seconds is stored and marked as incomplete.
     pub duration_seconds_max: u32,
-    /// Rate limit and burst size for one stream. Faster pieces are merged before delivery, and on a WebSocket they also
-    /// count against `limits.session_requests_per_second`.
+    /// Rate limit and burst size for one stream. Faster pieces are merged before delivery, and on a WebSocket
+    /// they also count against `limits.session_requests_per_second`.
     pub pieces_per_second: u32,
     /// Maximum open streams of one account on one node.
     pub streams_per_account_max: u32,
@@ -23,11 +25,12 @@ pub struct StreamedMessages {
     pub streams_per_node_max: u32,
     /// Rooms with more members receive only the stored message, and no pieces.
     pub room_members_max: u32,
-    /// Delivers pieces even if `send_hook.url` is set. The hook sees only the finished message, so recipients can
-    /// then read text that it refuses or replaces.
+    /// Delivers pieces even if `send_hook.url` is set. The hook sees only the finished message, so recipients
+    /// can then read text that it refuses or replaces.
     pub unmoderated_pieces: bool,
-    /// If not 0, the send hook sees the text so far at this interval in milliseconds, and recipients get the pieces that it has
-    /// accepted. With 0, they get no pieces while `send_hook.url` is set. It excludes `unmoderated_pieces`.
+    /// If not 0, the send hook sees the text so far at this interval in milliseconds, and recipients get the
+    /// pieces that it has accepted. With 0, they get no pieces while `send_hook.url` is set. It excludes
+    /// `unmoderated_pieces`.
     pub moderation_interval_millis: u32,
 }
 

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Telemetry {
-    /// OTLP endpoint, such as `http://host:4317` or `https://host:4317`. If empty, `OTEL_EXPORTER_OTLP_ENDPOINT` is
-    /// used; without an endpoint, export is disabled. `OTEL_EXPORTER_OTLP_PROTOCOL` selects `grpc` (the default) or
-    /// `http/protobuf`.
+    /// OTLP endpoint, such as `http://host:4317` or `https://host:4317`. If empty,
+    /// `OTEL_EXPORTER_OTLP_ENDPOINT` is used; without an endpoint, export is disabled.
+    /// `OTEL_EXPORTER_OTLP_PROTOCOL` selects `grpc` (the default) or `http/protobuf`.
     pub otlp_endpoint: String,
     /// Log filter in `RUST_LOG` syntax, such as `info` or `tim_node=debug,info`. The default level is `warn`
     /// if the filter names only targets. `RUST_LOG` overrides it.

@@ -19,24 +19,27 @@ pub(crate) const DOMAIN_NUMBERS: RangeInclusive<u16> = 100..=32_767;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Tenants {
-    /// Makes each login domain a tenant, whose accounts and rooms do not exist for other tenants. Existing relations
-    /// between tenants are suspended and reported, not deleted. Once it has been on, only an explicit `false` turns it off.
+    /// Makes each login domain a tenant, whose accounts and rooms do not exist for other tenants. Existing
+    /// relations between tenants are suspended and reported, not deleted. Once it has been on, only an
+    /// explicit `false` turns it off.
     pub enabled: bool,
     /// Refuses logins and new accounts in domains that are not in `list`.
     pub listed_only: bool,
-    /// Latency that one tenant's load may cause for the messages of another, as a percentage of their latency without it,
-    /// from 120 to 10000. Nodes delay the requests of busy tenants to stay below it. 0 disables this.
+    /// Latency that one tenant's load may cause for the messages of another, as a percentage of their latency
+    /// without it, from 120 to 10000. Nodes delay the requests of busy tenants to stay below it. 0 disables
+    /// this.
     pub slowdown_percent_max: u32,
-    /// Settings of single tenants. Each `[[tenants.list]]` has a `domain`, and optionally `registration`, `webhook_queue`,
-    /// `allow_non_friend_messages` and the tables `directory` (keys of `directory`),
-    /// `jwt` (keys of `accounts.jwt` except `domain_claim`), `webhooks` (keys of `webhooks` except
-    /// `login_states_url`), `send_hook` (keys of `send_hook`), `push` (`web`, `apns`, `fcm`, `ca_file`, `requests_max`,
-    /// `timeout_millis`) and `quotas` (`messages_per_second`, `sessions_max`, `stored_bytes_per_account_max`,
-    /// `attachment_bytes_per_account_max`).
+    /// Settings of single tenants. Each `[[tenants.list]]` has a `domain`, and optionally `registration`,
+    /// `webhook_queue`, `allow_non_friend_messages` and the tables `directory` (keys of `directory`), `jwt`
+    /// (keys of `accounts.jwt` except `domain_claim`), `webhooks` (keys of `webhooks` except
+    /// `login_states_url`), `send_hook` (keys of `send_hook`), `push` (`web`, `apns`, `fcm`, `ca_file`,
+    /// `requests_max`, `timeout_millis`) and `quotas` (`messages_per_second`, `sessions_max`,
+    /// `stored_bytes_per_account_max`, `attachment_bytes_per_account_max`).
     pub list: Vec<TenantSettings>,
 }
 
-/// One entry of `[[tenants.list]]`. A table that is present replaces the cluster's section as a whole, except `webhooks`.
+/// One entry of `[[tenants.list]]`. A table that is present replaces the cluster's section as a whole, except
+/// `webhooks`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

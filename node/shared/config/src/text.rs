@@ -7,7 +7,8 @@ use std::path::Path;
 /// The byte order mark in UTF-8.
 pub const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
-/// The largest manifest, configuration, key or certificate file. Kubernetes itself stores no object over a few MiB.
+/// The largest manifest, configuration, key or certificate file. Kubernetes itself stores no object over a
+/// few MiB.
 const FILE_MIB_MAX: u64 = 16;
 
 /// An encoding with more than one byte per ASCII character.
@@ -47,7 +48,8 @@ impl WideEncoding {
 /// Reads a text file without its byte order mark.
 ///
 /// # Errors
-/// The file cannot be read, is too large ([`ErrorKind::FileTooLarge`]), or has another encoding ([`ErrorKind::InvalidData`]).
+/// The file cannot be read, is too large ([`ErrorKind::FileTooLarge`]), or has another encoding
+/// ([`ErrorKind::InvalidData`]).
 pub fn read(file: &Path) -> Result<String, Error> {
     let file = File::open(file)?;
     // A pipe has no size, so the read itself has the limit.

@@ -9,13 +9,14 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Trust {
-    /// Cluster key ring: a TOML file with `primary` and `[[key]]` tables, each with an `id` and a `secret` (32 bytes,
-    /// base64).
+    /// Cluster key ring: a TOML file with `primary` and `[[key]]` tables, each with an `id` and a `secret`
+    /// (32 bytes, base64).
     pub keyring_file: Inbound,
-    /// File with the encryption keys for stored data, one per line (32 bytes, base64). Appending a line starts a rotation.
-    /// Never remove one.
+    /// File with the encryption keys for stored data, one per line (32 bytes, base64). Appending a line
+    /// starts a rotation. Never remove one.
     pub storage_key_file: Outbound,
-    /// Number of the oldest storage keys that no longer decrypt or encrypt rows. Raise it only after a rotation has completed.
+    /// Number of the oldest storage keys that no longer decrypt or encrypt rows. Raise it only after a
+    /// rotation has completed.
     pub retired_storage_keys: u32,
     /// Directory that contains `ca.crt`, `NAME.crt` and `NAME.key`, where NAME is the node name.
     pub tls_directory: Inbound,

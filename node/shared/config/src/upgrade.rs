@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Upgrade {
-    /// Keeps the cluster's feature level from rising above this value, so that the nodes can be rolled back. 0 lets it rise
-    /// once every node supports a higher level.
+    /// Keeps the cluster's feature level from rising above this value, so that the nodes can be rolled back.
+    /// 0 lets it rise once every node supports a higher level.
     pub hold_feature_level: u32,
 }
 

@@ -12,40 +12,40 @@ pub enum Users {
     /// Built-in accounts with passwords.
     #[default]
     Own,
-    /// Any name is accepted with NO password check (`nodb` in upstream tim). Use only on a trusted network or with
-    /// `accounts.callback`.
+    /// Any name is accepted with NO password check (`nodb` in upstream tim). Use only on a trusted network or
+    /// with `accounts.callback`.
     Anyone,
     /// Users returned by the queries in `accounts.database` (`externaldb` in upstream tim).
     Database,
 }
 
-/// Section `[accounts.database]`: SQL queries against an external user database. Each `?` parameter is bound as text;
-/// use `CAST(? AS INTEGER)` for a number. The IDs that the queries return are the account IDs.
+/// Section `[accounts.database]`: SQL queries against an external user database. Each `?` parameter is bound
+/// as text; use `CAST(? AS INTEGER)` for a number. The IDs that the queries return are the account IDs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct UserDatabase {
-    /// File with the DSN of the external user database (sqlite, postgres, mysql or mariadb). Treated as a secret.
-    /// Reloaded when it changes.
+    /// File with the DSN of the external user database (sqlite, postgres, mysql or mariadb). Treated as a
+    /// secret. Reloaded when it changes.
     pub dsn_file: Outbound,
-    /// Login query. With two parameters (name, password), it returns the account ID, or no row to reject the login.
-    /// With one (name), it returns the ID and a password hash (Argon2 in PHC format, or bcrypt) for the node to
-    /// verify.
+    /// Login query. With two parameters (name, password), it returns the account ID, or no row to reject the
+    /// login. With one (name), it returns the ID and a password hash (Argon2 in PHC format, or bcrypt) for
+    /// the node to verify.
     pub login: String,
-    /// Query that returns a positive number if an account (one parameter) exists. If empty, every account is assumed
-    /// to exist.
+    /// Query that returns a positive number if an account (one parameter) exists. If empty, every account is
+    /// assumed to exist.
     pub exists: String,
-    /// Query that returns a positive number if the sender (first parameter) may message the recipient (second). If
-    /// empty, they must be friends in the built-in roster.
+    /// Query that returns a positive number if the sender (first parameter) may message the recipient
+    /// (second). If empty, they must be friends in the built-in roster.
     pub may_message: String,
-    /// Query that returns the friend IDs of an account (one parameter), one per row. If empty, the built-in roster is
-    /// used.
+    /// Query that returns the friend IDs of an account (one parameter), one per row. If empty, the built-in
+    /// roster is used.
     pub roster: String,
-    /// Query that returns the room IDs of an account (one parameter), one per row. Requires `room_members`. If both
-    /// are empty, built-in rooms are used.
+    /// Query that returns the room IDs of an account (one parameter), one per row. Requires `room_members`.
+    /// If both are empty, built-in rooms are used.
     pub rooms: String,
-    /// Query that returns the member IDs of a room (one parameter), one per row. No rows means that the room does not
-    /// exist. Requires `rooms`.
+    /// Query that returns the member IDs of a room (one parameter), one per row. No rows means that the room
+    /// does not exist. Requires `rooms`.
     pub room_members: String,
     /// Connection pool size per node.
     pub connections_max: u32,
@@ -149,7 +149,8 @@ impl UserDatabase {
         Ok(())
     }
 
-    /// The two queries must be set together, or an account's room list and the rooms' member lists would disagree.
+    /// The two queries must be set together, or an account's room list and the rooms' member lists would
+    /// disagree.
     fn validate_rooms(&self) -> Result<(), LoadError> {
         let key = match (self.rooms.is_empty(), self.room_members.is_empty()) {
             (true, false) => "accounts.database.rooms",

@@ -41,22 +41,23 @@ pub enum WebhookEvent {
 pub struct Webhooks {
     /// Endpoint (`http://` or `https://`) that receives events by POST. Empty disables delivery.
     pub url: String,
-    /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`, and from feature
-    /// level 2 `message.edited`, `message.reacted`, `message.deleted`, and from level 4 `report.created`.
+    /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`, and from
+    /// feature level 2 `message.edited`, `message.reacted`, `message.deleted`, and from level 4
+    /// `report.created`.
     pub events: Vec<WebhookEvent>,
     /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: Outbound,
     /// Includes the content in `message.sent`, `message.edited` and `message.reacted` events.
     pub include_content: bool,
-    /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty disables
-    /// delivery.
+    /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty
+    /// disables delivery.
     pub login_states_url: String,
     /// Request timeout, in milliseconds. It also applies to the webhooks of bots.
     pub timeout_millis: u64,
     /// Maximum events per request to `url` or to a bot's webhook. Batches fill only when there is a backlog.
     pub batch_max: u32,
-    /// Maximum queued events per database and endpoint. At the limit, the oldest are dropped and a warning is logged.
-    /// If 0, none are dropped and the backlog can use unlimited database space.
+    /// Maximum queued events per database and endpoint. At the limit, the oldest are dropped and a warning is
+    /// logged. If 0, none are dropped and the backlog can use unlimited database space.
     pub waiting_max: u32,
 }
 

@@ -6,7 +6,8 @@ use std::process::Command;
 /// `OPEN_MAX`, which every macOS grants.
 const MACOS_FALLBACK: u32 = 10_240;
 
-/// Raises the soft limit as far as the system allows. Returns the limit now in effect, or `None` if it is unknown.
+/// Raises the soft limit as far as the system allows. Returns the limit now in effect, or `None` if it is
+/// unknown.
 ///
 /// systemd and containerd start a process with a soft limit of 1,024, and expect it to raise its own.
 pub fn raise_limit() -> Option<u32> {
@@ -16,7 +17,8 @@ pub fn raise_limit() -> Option<u32> {
     u32::try_from(if has_it { wanted } else { soft }).ok()
 }
 
-/// macOS reports no hard limit, but enforces `kern.maxfilesperproc`. Reading that without a program needs `unsafe`.
+/// macOS reports no hard limit, but enforces `kern.maxfilesperproc`. Reading that without a program needs
+/// `unsafe`.
 fn kernel_limit() -> u32 {
     if !cfg!(target_os = "macos") {
         return u32::MAX;

@@ -1,4 +1,5 @@
-//! The HTTP client for push providers, webhooks, JWKS, the login callback, S3 and the CLI's calls to the admin API.
+//! The HTTP client for push providers, webhooks, JWKS, the login callback, S3 and the CLI's calls to the
+//! admin API.
 //!
 //! Every client uses [`Proxies`] and [`Roots`], and follows no redirects. Callers set their own deadlines.
 

@@ -14,7 +14,8 @@ pub type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// A proxy's URL, or the name of its variable if that is invalid.
 type Proxy = Result<Url, &'static str>;
 
-/// The proxies in `HTTPS_PROXY`, `HTTP_PROXY` and `ALL_PROXY`, except for loopback and the hosts in `NO_PROXY`.
+/// The proxies in `HTTPS_PROXY`, `HTTP_PROXY` and `ALL_PROXY`, except for loopback and the hosts in
+/// `NO_PROXY`.
 ///
 /// The default uses no proxy. Cloning is cheap.
 #[derive(Clone, Default)]
@@ -57,7 +58,8 @@ impl Proxies {
         })))
     }
 
-    /// Returns the host and port that a request connects to: its proxy's, or else its own. `None` if either URL is invalid.
+    /// Returns the host and port that a request connects to: its proxy's, or else its own. `None` if either
+    /// URL is invalid.
     #[must_use]
     pub fn first_hop(&self, url: &str) -> Option<String> {
         let direct = Url::parse(url).ok()?;

@@ -18,7 +18,8 @@ enum Source {
 }
 
 impl Roots {
-    /// Reads the system's CAs, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`. Without any, only `http://` works.
+    /// Reads the system's CAs, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`. Without any, only `http://`
+    /// works.
     #[must_use]
     pub fn system() -> Self {
         Self::of(system_cas::load().unwrap_or_default())

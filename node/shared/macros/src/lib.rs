@@ -1,7 +1,8 @@
 //! Attributes that keep the node's async code quick to compile, and one for its tests.
 //!
-//! `async_trait` and similar macros give each borrow its own lifetime and relate them in a `where` clause. With such a
-//! clause in scope, rustc cannot reuse its proofs that the awaited futures are `Send`, and repeats them in every function.
+//! `async_trait` and similar macros give each borrow its own lifetime and relate them in a `where` clause.
+//! With such a clause in scope, rustc cannot reuse its proofs that the awaited futures are `Send`, and
+//! repeats them in every function.
 
 use proc_macro::TokenStream;
 use proc_macro2::{Span, TokenTree};
@@ -13,10 +14,11 @@ use syn::{
     parse_quote,
 };
 
-/// Makes an `async fn` return a boxed `Send` future, so that the crates that await it do not compile its body again.
+/// Makes an `async fn` return a boxed `Send` future, so that the crates that await it do not compile its body
+/// again.
 ///
-/// The arguments' elided lifetimes become the lifetime of the future, unless they are behind a reference. No other bound is
-/// added: write `impl Trait + Send + '_`, and take `&self` if `Self` has a lifetime.
+/// The arguments' elided lifetimes become the lifetime of the future, unless they are behind a reference. No
+/// other bound is added: write `impl Trait + Send + '_`, and take `&self` if `Self` has a lifetime.
 ///
 /// The future owns the arguments, except what a pattern discards with `_` or `..`.
 #[proc_macro_attribute]
@@ -28,7 +30,8 @@ pub fn boxed(_: TokenStream, function: TokenStream) -> TokenStream {
 
 /// Replaces `#[async_trait]` on an implementation for a type of this crate.
 ///
-/// The body of each async method moves into a [`macro@boxed`] inherent method, whose future the trait's method returns.
+/// The body of each async method moves into a [`macro@boxed`] inherent method, whose future the trait's
+/// method returns.
 #[proc_macro_attribute]
 pub fn boxed_impl(_: TokenStream, implementation: TokenStream) -> TokenStream {
     let mut implementation = parse_macro_input!(implementation as ItemImpl);
@@ -73,7 +76,8 @@ fn box_future(function: &mut ImplItemFn) {
     let output = return_boxed(signature, lifetime);
     let owned = owned_arguments(function);
     let statements = &function.block.stmts;
-    // An async block infers its type from its first `return`. This one makes later values coerce to the declared type.
+    // An async block infers its type from its first `return`. This one makes later values coerce to the
+    // declared type.
     function.block = parse_quote!({
         Box::pin(async move {
             if let Some(output) = None::<#output> {
@@ -88,8 +92,8 @@ fn box_future(function: &mut ImplItemFn) {
     });
 }
 
-/// Returns the arguments that the future must capture whole. An async block alone captures only the fields that it uses,
-/// and would release a guard before the body runs.
+/// Returns the arguments that the future must capture whole. An async block alone captures only the fields
+/// that it uses, and would release a guard before the body runs.
 fn owned_arguments(function: &mut ImplItemFn) -> Vec<Ident> {
     let mut bindings = Bindings(Vec::new());
     for input in &mut function.sig.inputs {
@@ -166,7 +170,8 @@ fn move_body(method: &mut ImplItemFn, trait_path: &Path) -> ImplItemFn {
     body
 }
 
-/// Makes an async signature return a boxed future that lives for `lifetime`. Returns the future's output type.
+/// Makes an async signature return a boxed future that lives for `lifetime`. Returns the future's output
+/// type.
 fn return_boxed(signature: &mut Signature, lifetime: Option<Lifetime>) -> Type {
     let output = match &signature.output {
         ReturnType::Default => parse_quote!(()),
@@ -180,7 +185,8 @@ fn return_boxed(signature: &mut Signature, lifetime: Option<Lifetime>) -> Type {
     output
 }
 
-/// Replaces the n-th elided lifetime of the arguments with `name(n)`. Declares and returns the distinct names.
+/// Replaces the n-th elided lifetime of the arguments with `name(n)`. Declares and returns the distinct
+/// names.
 fn name_lifetimes(signature: &mut Signature, depth: Depth, name: fn(usize) -> Lifetime) -> Vec<Lifetime> {
     let mut borrows = Borrows {
         depth,

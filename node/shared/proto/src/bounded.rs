@@ -1,5 +1,5 @@
-//! The codec for untrusted peers. It limits a message's fields as well as its bytes, because an empty repeated field takes 2 bytes
-//! on the wire and over 100 in memory.
+//! The codec for untrusted peers. It limits a message's fields as well as its bytes, because an empty
+//! repeated field takes 2 bytes on the wire and over 100 in memory.
 //!
 //! The count follows the schema, so the content of a byte string never decides whether a message is accepted.
 
@@ -17,7 +17,8 @@ pub const FIELDS_MAX: usize = 100_000;
 #[derive(Debug)]
 pub struct Layout(&'static [(u32, Layout)]);
 
-/// A message that another cluster may send. The build script derives the implementations from the `.proto` files.
+/// A message that another cluster may send. The build script derives the implementations from the `.proto`
+/// files.
 pub trait Bounded: Message + Default {
     /// Its nested messages.
     const LAYOUT: Layout;
@@ -25,8 +26,8 @@ pub trait Bounded: Message + Default {
 
 include!("../generated/layouts.rs");
 
-/// Checks that an encoded `M` is safe to decode. A byte string, a packed list of numbers and an unknown field each count as one
-/// field, because their memory is proportional to their length at most.
+/// Checks that an encoded `M` is safe to decode. A byte string, a packed list of numbers and an unknown field
+/// each count as one field, because their memory is proportional to their length at most.
 ///
 /// # Errors
 /// If it has more than [`FIELDS_MAX`] fields, or is malformed.

@@ -1,11 +1,11 @@
 //! The gRPC messages and services of a node.
 //!
-//! [`peer`] is used between the nodes of a cluster, once `Link.Handshake` has passed on a connection. [`border`] is
-//! used between data centres, and [`federation`] between the clusters of a network. [`control`] is the API that an
-//! operator or a supervisor calls on one node.
+//! [`peer`] is used between the nodes of a cluster, once `Link.Handshake` has passed on a connection.
+//! [`border`] is used between data centres, and [`federation`] between the clusters of a network. [`control`]
+//! is the API that an operator or a supervisor calls on one node.
 //!
-//! The files in `proto/` document them and are the contract: fields are only added. The version that a handshake
-//! negotiates is the highest feature level that both nodes support.
+//! The files in `proto/` document them and are the contract: fields are only added. The version that a
+//! handshake negotiates is the highest feature level that both nodes support.
 
 pub mod bounded;
 pub mod rewind;

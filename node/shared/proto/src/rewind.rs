@@ -6,7 +6,8 @@ use jiff::Timestamp;
 /// How long a repaired and confirmed rewind is shown.
 const SHOWN_SECONDS: i64 = 7 * 86_400;
 
-/// Returns the report of the node that knows most. The others catch up within seconds, unless they cannot reach a database.
+/// Returns the report of the node that knows most. The others catch up within seconds, unless they cannot
+/// reach a database.
 pub fn latest<'a>(reports: impl IntoIterator<Item = &'a RewindStatus>) -> Option<&'a RewindStatus> {
     let known = |one: &&RewindStatus| {
         let progress = (one.epoch, one.repaired, one.acknowledged, !one.state.is_empty());

@@ -15,8 +15,8 @@ pub struct TraceContext {
 const TRACEPARENT: &str = "traceparent";
 
 impl TraceContext {
-    /// Builds a context from the fields of a peer message. Returns `None` if they are invalid or the trace is not
-    /// sampled.
+    /// Builds a context from the fields of a peer message. Returns `None` if they are invalid or the trace is
+    /// not sampled.
     pub fn from_parts(trace_id: &[u8], span_id: &[u8], flags: u32) -> Option<Self> {
         let context = Self {
             trace_id: trace_id.try_into().ok()?,

@@ -15,7 +15,8 @@ use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 /// Seven conditions for each of 2,000 clusters. The SDK limits every other metric to 2,000 series.
 const CONDITION_SERIES_MAX: usize = 14_000;
 
-/// Builds a signal's exporter. Evaluates to `None` if the signal is not exported or its settings are unusable.
+/// Builds a signal's exporter. Evaluates to `None` if the signal is not exported or its settings are
+/// unusable.
 macro_rules! exporter {
     ($kind:ident, $signal:expr, $settings:expr, $environment:expr) => {
         Destination::resolve($signal, &$settings.otlp_endpoint, $environment).and_then(|destination| {
@@ -38,7 +39,8 @@ macro_rules! exporter {
     };
 }
 
-/// Builds the tracer provider. It keeps every span, because [`crate::Span::root`] has already sampled messages.
+/// Builds the tracer provider. It keeps every span, because [`crate::Span::root`] has already sampled
+/// messages.
 pub(crate) fn tracer(
     settings: &Settings,
     environment: &Environment,

@@ -1,7 +1,8 @@
 //! A test hook that lists the emitted names, for `e2e/check-telemetry`.
 //!
-//! All processes of a test run append to the file that `TIM_TEST_TELEMETRY` names. A line is `span|NAME|ATTRIBUTE`,
-//! `metric|NAME|ATTRIBUTE` or `resource||ATTRIBUTE`; an empty attribute stands for the name itself.
+//! All processes of a test run append to the file that `TIM_TEST_TELEMETRY` names. A line is
+//! `span|NAME|ATTRIBUTE`, `metric|NAME|ATTRIBUTE` or `resource||ATTRIBUTE`; an empty attribute stands for the
+//! name itself.
 
 use crate::names::{Metric, SpanName};
 use opentelemetry::metrics::SyncInstrument;
@@ -57,7 +58,8 @@ pub(crate) fn tracer() -> Option<SdkTracerProvider> {
     (*PROVIDER).clone()
 }
 
-/// Returns whether the ledger lacks this span or one of its attributes. Until then, the span is always sampled.
+/// Returns whether the ledger lacks this span or one of its attributes. Until then, the span is always
+/// sampled.
 pub(crate) fn lacks(span: &SpanName) -> bool {
     ledger().is_some_and(|ledger| {
         let lines = ledger.lines.lock();

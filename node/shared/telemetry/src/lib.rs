@@ -1,14 +1,15 @@
 //! Telemetry for all TimCluster processes: the names of metrics, spans and attributes, and their export.
 //!
-//! [`start`] sets up `tracing` for logs, OTLP export of traces, metrics and logs if an endpoint is configured, and a
-//! registry that [`Telemetry::prometheus_text`] renders for `/metrics`. Exporters run on their own threads behind
-//! bounded queues that drop data when full, so a collector outage neither blocks the process nor grows its memory.
+//! [`start`] sets up `tracing` for logs, OTLP export of traces, metrics and logs if an endpoint is
+//! configured, and a registry that [`Telemetry::prometheus_text`] renders for `/metrics`. Exporters run on
+//! their own threads behind bounded queues that drop data when full, so a collector outage neither blocks the
+//! process nor grows its memory.
 //!
-//! All names are declared in [`names`], and [`reference_markdown`] generates the reference page from them. No signal
-//! carries message content, an account name or a client's address.
+//! All names are declared in [`names`], and [`reference_markdown`] generates the reference page from them. No
+//! signal carries message content, an account name or a client's address.
 //!
-//! The message path uses [`Span`], which is a null pointer for traces that are not sampled. The sampling decision is
-//! made once, at the sender's frame, and propagates with [`TraceContext`].
+//! The message path uses [`Span`], which is a null pointer for traces that are not sampled. The sampling
+//! decision is made once, at the sender's frame, and propagates with [`TraceContext`].
 
 #![allow(missing_docs, reason = "internal crate")]
 

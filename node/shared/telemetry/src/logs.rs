@@ -11,8 +11,8 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 pub(crate) type BoxedLayer<S> = Box<dyn Layer<S> + Send + Sync>;
 
-/// Libraries that log every unreachable or misbehaving peer. The node reports what matters once. A filter that names one
-/// of them enables it again.
+/// Libraries that log every unreachable or misbehaving peer. The node reports what matters once. A filter
+/// that names one of them enables it again.
 const QUIET: &str = "openraft=off,libp2p=off,yamux=off";
 
 /// Builds the filter from `RUST_LOG`, or else from the configuration. A mistake in it never hides warnings.
@@ -54,7 +54,8 @@ fn level(name: &str) -> Option<LevelFilter> {
 fn directive(written: &str) -> Option<Directive> {
     match written.rsplit_once('=').filter(|_| !written.ends_with(']')) {
         Some((target, name)) => format!("{}={}", target.trim(), level(name)?).parse().ok(),
-        // `RUST_LOG` syntax takes any other word for a target, but a single word is more likely a misspelt level.
+        // `RUST_LOG` syntax takes any other word for a target, but a single word is more likely a misspelt
+        // level.
         None if written.contains(['_', ':', '[']) => written.parse().ok(),
         None => None,
     }

@@ -13,13 +13,15 @@ pub struct Settings {
     pub service_namespace: String,
     /// `service.instance.id`: the node's name. Omitted if empty.
     pub service_instance_id: String,
-    /// OTLP endpoint. It overrides `OTEL_EXPORTER_OTLP_ENDPOINT`, but not the per-signal variables. May be empty.
+    /// OTLP endpoint. It overrides `OTEL_EXPORTER_OTLP_ENDPOINT`, but not the per-signal variables. May be
+    /// empty.
     pub otlp_endpoint: String,
     /// Log filter in `RUST_LOG` syntax. That variable overrides it.
     pub log_filter: String,
     /// Whether to log JSON instead of text.
     pub log_json: bool,
-    /// Share of messages to trace, from 0.0 to 1.0. `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG` override it.
+    /// Share of messages to trace, from 0.0 to 1.0. `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG`
+    /// override it.
     pub trace_ratio: f64,
 }
 

@@ -19,8 +19,8 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry};
 
-/// Excludes the exporters' own activity, or every batch would cause another. Also excludes library spans, whose names
-/// this project cannot keep stable.
+/// Excludes the exporters' own activity, or every batch would cause another. Also excludes library spans,
+/// whose names this project cannot keep stable.
 const EXPORT_FILTER: &str = "info,kube_runtime=off,kube_client=off,h2=off,hyper=off,hyper_util=off,tonic=off,tower=off,opentelemetry=off,opentelemetry_sdk=off,opentelemetry_otlp=off,opentelemetry-otlp=off,openraft=off,libp2p=off,yamux=off";
 
 /// Telemetry could not be set up; the process can run without it.
@@ -46,9 +46,9 @@ pub struct Telemetry {
     registry: prometheus::Registry,
 }
 
-/// Sets up logging, metrics and, if an endpoint is configured, OTLP export of all three signals. Call it inside a
-/// runtime that lives until [`Telemetry::shutdown`], because the exporters' connections run on it. An unusable setting
-/// is logged as a warning and never prevents the start.
+/// Sets up logging, metrics and, if an endpoint is configured, OTLP export of all three signals. Call it
+/// inside a runtime that lives until [`Telemetry::shutdown`], because the exporters' connections run on it.
+/// An unusable setting is logged as a warning and never prevents the start.
 ///
 /// # Errors
 /// Returns a [`StartError`]. Global providers that were already set are not reset.
@@ -85,8 +85,8 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     })
 }
 
-/// Gives the current thread metrics and a log file of its own, for one of several nodes in a process. The thread logs to the
-/// file until the guard is dropped. Traces are not exported.
+/// Gives the current thread metrics and a log file of its own, for one of several nodes in a process. The
+/// thread logs to the file until the guard is dropped. Traces are not exported.
 ///
 /// # Errors
 /// [`StartError::Exporter`].

@@ -1,5 +1,5 @@
-//! Checks the output of `/metrics`, and that an unreachable collector blocks nothing. A process can install only one
-//! subscriber, so this is a single test.
+//! Checks the output of `/metrics`, and that an unreachable collector blocks nothing. A process can install
+//! only one subscriber, so this is a single test.
 
 use std::time::Duration;
 use tim_telemetry::{Kind, Settings, Span, attribute, counter, histogram, names, start};

@@ -25,8 +25,8 @@ const ROOM_SUFFIX_LENGTH: usize = 8;
 const CRC_64: Crc<u64> = Crc::<u64>::new(&CRC_64_XZ);
 const CRC_8: Crc<u8> = Crc::<u8>::new(&CRC_8_SMBUS);
 
-/// How a cluster derives IDs: the salt that is hashed with a name, and the seed of the check byte. IDs of one cluster
-/// are not valid in a cluster with another seed.
+/// How a cluster derives IDs: the salt that is hashed with a name, and the seed of the check byte. IDs of one
+/// cluster are not valid in a cluster with another seed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IdScheme {
     salt: Vec<u8>,
@@ -98,8 +98,8 @@ impl IdScheme {
         }
     }
 
-    /// Derives account IDs with a keyed hash. A secret salt hides nothing: a CRC is linear, so one name and its ID give the IDs
-    /// of all other names.
+    /// Derives account IDs with a keyed hash. A secret salt hides nothing: a CRC is linear, so one name and
+    /// its ID give the IDs of all other names.
     #[must_use]
     pub fn with_key(self, key: [u8; 16]) -> Self {
         Self {
@@ -157,8 +157,8 @@ impl IdScheme {
             })
     }
 
-    /// Returns the parameters that account IDs depend on. Two schemes with the same rule derive the same IDs. It
-    /// includes the salt or the key.
+    /// Returns the parameters that account IDs depend on. Two schemes with the same rule derive the same IDs.
+    /// It includes the salt or the key.
     #[must_use]
     pub fn rule(&self) -> Vec<u8> {
         if let (Some(key), false) = (&self.key, self.free_form) {
@@ -168,8 +168,8 @@ impl IdScheme {
         [&[u8::from(self.free_form)], &self.check_seed[..], salt].concat()
     }
 
-    /// Returns the account ID for a name in a domain, deterministically. If names are used as IDs, the result may fail
-    /// [`IdScheme::is_valid`].
+    /// Returns the account ID for a name in a domain, deterministically. If names are used as IDs, the result
+    /// may fail [`IdScheme::is_valid`].
     #[must_use]
     pub fn account_id(&self, name: &str, domain: &str) -> String {
         if self.free_form {
@@ -201,8 +201,8 @@ impl IdScheme {
         base58::encode(self.checked(digest.finalize()))
     }
 
-    /// Returns whether a text is a well-formed ID of this scheme, whether or not it exists. Addresses and their rooms
-    /// are not, so no local account or room can take such an ID.
+    /// Returns whether a text is a well-formed ID of this scheme, whether or not it exists. Addresses and
+    /// their rooms are not, so no local account or room can take such an ID.
     #[must_use]
     pub fn is_valid(&self, id: &str) -> bool {
         if self.is_address(id) || self.is_network_room(id) {
@@ -222,7 +222,8 @@ impl IdScheme {
         (self.checked(number) == number).then_some(number)
     }
 
-    /// Returns the ID for a number as upstream tim stores it, or `None` if its check byte does not match the seed.
+    /// Returns the ID for a number as upstream tim stores it, or `None` if its check byte does not match the
+    /// seed.
     #[must_use]
     pub fn id_of_number(&self, number: i64) -> Option<String> {
         let number = number.cast_unsigned();

@@ -16,8 +16,8 @@ pub(crate) fn encode(mut number: u64) -> String {
     digits[begin..].iter().copied().map(char::from).collect()
 }
 
-/// Returns `None` for empty text, invalid characters or overflow. Upstream tim wraps around instead, so that several
-/// texts decode to one number.
+/// Returns `None` for empty text, invalid characters or overflow. Upstream tim wraps around instead, so that
+/// several texts decode to one number.
 pub(crate) fn decode(text: &str) -> Option<u64> {
     if text.is_empty() || text.len() > DIGITS_MAX {
         return None;

@@ -1,7 +1,9 @@
-//! The older forms of command 98: version 0.4.0 carries six values in fields that are meant for something else.
+//! The older forms of command 98: version 0.4.0 carries six values in fields that are meant for something
+//! else.
 //!
-//! A sender calls `add_older_forms`, and a receiver `read_older_forms`, so all other code uses only the proper fields.
-//! Both calls can be repeated, and remove nothing. If both forms arrive, the proper field applies.
+//! A sender calls `add_older_forms`, and a receiver `read_older_forms`, so all other code uses only the
+//! proper fields. Both calls can be repeated, and remove nothing. If both forms arrive, the proper field
+//! applies.
 
 use crate::complete::message::{EXPIRED_MID, REVISION};
 use crate::complete::room::MENTION_EVERYONE;

@@ -1,6 +1,7 @@
 //! [`extension`](crate::extension), with the complete structs in place of the frozen ones.
 //!
-//! Nodes and the clients' internals use this module. It is not a stable interface: its structs gain fields in any release.
+//! Nodes and the clients' internals use this module. It is not a stable interface: its structs gain fields in
+//! any release.
 
 use bytes::Bytes;
 

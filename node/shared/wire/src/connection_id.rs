@@ -29,8 +29,8 @@ pub struct NoConnectionId;
 impl FromStr for ConnectionId {
     type Err = NoConnectionId;
 
-    /// Accepts both forms. They cannot be confused, because 64 random bits have more decimal digits than any base 58 ID
-    /// has characters.
+    /// Accepts both forms. They cannot be confused, because 64 random bits have more decimal digits than any
+    /// base 58 ID has characters.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let number = base58::decode(text).or_else(|| text.parse().ok().map(i64::cast_unsigned));
         number.map(Self).ok_or(NoConnectionId)

@@ -5,8 +5,8 @@ use crate::DecodeError;
 /// Memory for list and map elements that every payload may use, in bytes.
 pub(crate) const ELEMENT_MEMORY_BASE: usize = 1 << 20;
 
-/// Memory for list and map elements per byte of payload. A profile with only its creation time is 25 bytes on the wire
-/// and about 350 in memory, so legitimate payloads stay below this.
+/// Memory for list and map elements per byte of payload. A profile with only its creation time is 25 bytes on
+/// the wire and about 350 in memory, so legitimate payloads stay below this.
 pub(crate) const ELEMENT_MEMORY_PER_BYTE: usize = 32;
 
 /// Maximum memory for list and map elements, however long the payload. It holds a million IDs.

@@ -1,4 +1,5 @@
-//! The numeric error codes of the client protocol, with upstream tim's texts (`docs/clients/README.md#errors`).
+//! The numeric error codes of the client protocol, with upstream tim's texts
+//! (`docs/clients/README.md#errors`).
 
 use crate::structs::TimError;
 

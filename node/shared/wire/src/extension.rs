@@ -1,9 +1,10 @@
 //! Command 98: the requests, responses and events that TimCluster adds to the tim protocol.
 //!
-//! The number is not a [`Command`](crate::Command), because that enum is released and exhaustive. A client receives this
-//! command only as a result of its own request, or after it has set [`login::EXTENSIONS`].
+//! The number is not a [`Command`](crate::Command), because that enum is released and exhaustive. A client
+//! receives this command only as a result of its own request, or after it has set [`login::EXTENSIONS`].
 //!
-//! The structs keep the fields of version 0.4.0, and skip later ones. The client's methods return the data of those.
+//! The structs keep the fields of version 0.4.0, and skip later ones. The client's methods return the data of
+//! those.
 
 pub(crate) mod directory;
 mod encryption;
@@ -52,14 +53,17 @@ pub mod login {
 
     /// With the value `1`, the session receives edits, reactions and events.
     pub const EXTENSIONS: &str = "tim.extensions";
-    /// With the value `1`, one `read` event may carry the positions of several members. It has no effect without [`EXTENSIONS`].
+    /// With the value `1`, one `read` event may carry the positions of several members. It has no effect
+    /// without [`EXTENSIONS`].
     pub const BATCHED_READS: &str = "tim.batchedReads";
     /// A stable device ID of 1 to 64 bytes. The device gets its own delivery cursor.
     pub const DEVICE: &str = "tim.device";
-    /// With the value `1`, the device stores messages. It confirms every delivery itself, and its conversation list has
-    /// [`REVISION`](super::message::REVISION) and [`EXPIRED_MID`](super::message::EXPIRED_MID). It needs [`EXTENSIONS`] and [`DEVICE`].
+    /// With the value `1`, the device stores messages. It confirms every delivery itself, and its
+    /// conversation list has [`REVISION`](super::message::REVISION) and
+    /// [`EXPIRED_MID`](super::message::EXPIRED_MID). It needs [`EXTENSIONS`] and [`DEVICE`].
     pub const STORE: &str = "tim.store";
-    /// With the value `1`, a [`GAP`](super::message::GAP) replaces all but the end of a long backlog. It has no effect without [`EXTENSIONS`].
+    /// With the value `1`, a [`GAP`](super::message::GAP) replaces all but the end of a long backlog. It has
+    /// no effect without [`EXTENSIONS`].
     pub const GAPS: &str = "tim.gaps";
     /// The `token` from `deviceCredential`, in place of a name and password. It needs the same [`DEVICE`].
     pub const CREDENTIAL: &str = "tim.credential";
@@ -78,7 +82,8 @@ pub mod profile {
 pub mod room {
     //! Additions to `TimRoomBean`.
 
-    /// Key of `extend`: who may mention [everyone](super::message::EVERYONE). An update without it keeps its value.
+    /// Key of `extend`: who may mention [everyone](super::message::EVERYONE). An update without it keeps its
+    /// value.
     pub const MENTION_EVERYONE: &str = "tim.mention_everyone";
     /// The default value of [`MENTION_EVERYONE`].
     pub const MEMBERS: &str = "members";
@@ -93,7 +98,8 @@ pub mod message {
     pub const EDIT: i8 = 20;
     /// `odType`: sets the sender's reaction to the message `mid` to `dataString`. An empty one removes it.
     pub const REACTION: i8 = 21;
-    /// `odType`, from the server only: messages and changes to messages were left out of this conversation. History has the result.
+    /// `odType`, from the server only: messages and changes to messages were left out of this conversation.
+    /// History has the result.
     pub const GAP: i8 = 22;
     /// The maximum length of a reaction in bytes.
     pub const REACTION_BYTES_MAX: usize = 64;
@@ -105,9 +111,11 @@ pub mod message {
 
     /// Key of `extend`: the decimal `mid` of the message that this one replies to.
     pub const REPLY_TO: &str = "tim.reply_to";
-    /// Key of `extend`, set by the server: this edit has no content because the room hides its history. Read the message from history.
+    /// Key of `extend`, set by the server: this edit has no content because the room hides its history. Read
+    /// the message from history.
     pub const CONTENT_WITHHELD: &str = "tim.content_withheld";
-    /// Key in `extend` of a message that was truncated for a client with small buffers. Its value is the original size in bytes.
+    /// Key in `extend` of a message that was truncated for a client with small buffers. Its value is the
+    /// original size in bytes.
     pub const TRUNCATED: &str = "tim.truncated";
     /// Key of `extend`: the IDs of the mentioned accounts separated by commas, or [`EVERYONE`].
     pub const MENTIONS: &str = "tim.mentions";
@@ -115,9 +123,11 @@ pub mod message {
     pub const EVERYONE: &str = "*";
     /// Key of `extend`: with the value `1`, the sender has copied this message from another conversation.
     pub const FORWARDED: &str = "tim.forwarded";
-    /// Key of `extend`, set by the server: the writer of this streamed message stopped before it had finished.
+    /// Key of `extend`, set by the server: the writer of this streamed message stopped before it had
+    /// finished.
     pub const INCOMPLETE: &str = "tim.incomplete";
-    /// Key of `extend`, set by the server: with the value `1`, the sender is a bot. A bot's profile has the same entry.
+    /// Key of `extend`, set by the server: with the value `1`, the sender is a bot. A bot's profile has the
+    /// same entry.
     pub const BOT: &str = "tim.bot";
     /// Key of `extend`: the ID of an uploaded attachment.
     pub const ATTACHMENT: &str = "tim.attachment";
@@ -128,14 +138,17 @@ pub mod message {
     /// Key of `extend`, set by the server: the attachment's decimal size in bytes.
     pub const ATTACHMENT_SIZE: &str = "tim.attachment_size";
 
-    /// Key of `extend`: a call's signal or record, as JSON. It does not start with `tim.`, because an edit must replace it.
+    /// Key of `extend`: a call's signal or record, as JSON. It does not start with `tim.`, because an edit
+    /// must replace it.
     pub const CALL: &str = "timcluster.call";
-    /// Key of `extend`: with the value `1`, the message invites to a call that still rings. It stays readable in an encrypted
-    /// conversation, so that the server wakes the recipient's devices promptly.
+    /// Key of `extend`: with the value `1`, the message invites to a call that still rings. It stays readable
+    /// in an encrypted conversation, so that the server wakes the recipient's devices promptly.
     pub const RING: &str = "timcluster.ring";
 
-    /// Key of a preview's `extend`, set by the server: changes whenever this device may have missed a change to a message.
+    /// Key of a preview's `extend`, set by the server: changes whenever this device may have missed a change
+    /// to a message.
     pub const REVISION: &str = "tim.revision";
-    /// Key of a preview's `extend`, set by the server: the highest `mid` that retention has deleted, in decimal.
+    /// Key of a preview's `extend`, set by the server: the highest `mid` that retention has deleted, in
+    /// decimal.
     pub const EXPIRED_MID: &str = "tim.expired_mid";
 }

@@ -1,16 +1,18 @@
 //! Client addresses in the HTTP headers that reverse proxies add.
 //!
-//! Each proxy appends to the header, so only its end is trustworthy. The parsers therefore read from right to left:
-//! nothing that a client puts at the start can change how the later entries are read.
+//! Each proxy appends to the header, so only its end is trustworthy. The parsers therefore read from right to
+//! left: nothing that a client puts at the start can change how the later entries are read.
 
 use std::net::{IpAddr, SocketAddr};
 
-/// The entries of an `X-Forwarded-For` or `X-Real-IP` value, last first. `None` is an entry without an IP address.
+/// The entries of an `X-Forwarded-For` or `X-Real-IP` value, last first. `None` is an entry without an IP
+/// address.
 pub fn address_list(value: &[u8]) -> impl Iterator<Item = Option<IpAddr>> {
     split_from_right(value, b',').map(address)
 }
 
-/// The `for` parameters of a `Forwarded` value (RFC 7239), last first. `None` is an element without an IP address.
+/// The `for` parameters of a `Forwarded` value (RFC 7239), last first. `None` is an element without an IP
+/// address.
 pub fn forwarded_for(value: &[u8]) -> impl Iterator<Item = Option<IpAddr>> {
     split_from_right(value, b',').map(|element| {
         let node = split_from_right(element, b';').find_map(|pair| {

@@ -1,6 +1,6 @@
-//! The body of a call to the HTTP admin API of tim 2.0 (`docs/how-to/administer.md#tim-20-http-admin-api`): JSON, or a
-//! form with the same field names that holds nested objects as JSON text. Unknown fields are ignored, as in upstream
-//! tim.
+//! The body of a call to the HTTP admin API of tim 2.0 (`docs/how-to/administer.md#tim-20-http-admin-api`):
+//! JSON, or a form with the same field names that holds nested objects as JSON text. Unknown fields are
+//! ignored, as in upstream tim.
 
 use crate::{Encoding, TimMessage, TimRoomBean, TimUserBean, WireStruct, read_json};
 use bytes::Bytes;
@@ -37,8 +37,8 @@ impl UnreadableCall {
     }
 }
 
-/// The fields of a call, by lower-case name. Upstream tim's decoder ignores case, so a field that it would read, above
-/// all a password, must not be missed here.
+/// The fields of a call, by lower-case name. Upstream tim's decoder ignores case, so a field that it would
+/// read, above all a password, must not be missed here.
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct HttpCall(Map<String, Value>);
 
@@ -121,7 +121,8 @@ impl HttpCall {
         }
     }
 
-    /// Returns a required list of accounts, given as an array, as comma-separated text in a form, or as `TimNodes`.
+    /// Returns a required list of accounts, given as an array, as comma-separated text in a form, or as
+    /// `TimNodes`.
     pub fn accounts(&self, field: &str) -> Result<Vec<String>, UnreadableCall> {
         let read = match self.get(field) {
             Some(Value::String(text)) if text.starts_with(['[', '{']) => {

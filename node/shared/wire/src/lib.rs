@@ -1,5 +1,5 @@
-//! The tim wire protocol, which unmodified tim clients speak: frames, structs in both encodings, error codes and
-//! identifiers.
+//! The tim wire protocol, which unmodified tim clients speak: frames, structs in both encodings, error codes
+//! and identifiers.
 //!
 //! Everything here is pure: bytes in, values out. Nothing reads a socket, a clock or a random source.
 //!

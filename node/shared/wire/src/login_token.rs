@@ -1,9 +1,10 @@
-//! One-time login tokens for both client generations: one secret, presented as a number below 2^53 (which a browser can
-//! hold exactly) and as an ID-like text.
+//! One-time login tokens for both client generations: one secret, presented as a number below 2^53 (which a
+//! browser can hold exactly) and as an ID-like text.
 //!
-//! The text is the base 58 form of the number in the upper seven bytes and a check byte below. Bit 52 is always set, so
-//! the decimal form has 16 digits, the text has 11 characters, and neither can be mistaken for the other. 52 bits are
-//! random, so a server that accepts a token for longer than seconds must rate limit guesses.
+//! The text is the base 58 form of the number in the upper seven bytes and a check byte below. Bit 52 is
+//! always set, so the decimal form has 16 digits, the text has 11 characters, and neither can be mistaken for
+//! the other. 52 bits are random, so a server that accepts a token for longer than seconds must rate limit
+//! guesses.
 
 use std::fmt;
 

@@ -1,8 +1,8 @@
 //! The stored form of a message: the sender's fields, separate from those that the server fills in.
 //!
-//! A message is decoded once and split. Its body is then transferred and stored in one form, whatever the clients'
-//! encodings. For a delivery, the stamp is spliced into the body by copying. That needs no decoding for Thrift clients,
-//! and one per message for JSON clients.
+//! A message is decoded once and split. Its body is then transferred and stored in one form, whatever the
+//! clients' encodings. For a delivery, the stamp is spliced into the body by copying. That needs no decoding
+//! for Thrift clients, and one per message for JSON clients.
 //!
 //! ```text
 //! client frame -> TimMessage -> (MessageBody, MessageStamp) -> home, database, other nodes
@@ -55,7 +55,8 @@ impl MessageStamp {
 pub struct MessageBody(Bytes);
 
 impl MessageBody {
-    /// Splits a message. A client's list of targets is dropped, because it would bypass the permission checks.
+    /// Splits a message. A client's list of targets is dropped, because it would bypass the permission
+    /// checks.
     #[must_use]
     pub fn split(mut message: TimMessage) -> (Self, MessageStamp) {
         let stamp = MessageStamp {
@@ -183,9 +184,9 @@ impl std::fmt::Debug for MessageBody {
     }
 }
 
-/// Returns the payload of a message list: an offline batch, which has an `id`, or a page of history, which has one if
-/// more frames follow. Each message comes from [`MessageBody::payload`] in the same encoding, so that a damaged one is
-/// detected before it is added.
+/// Returns the payload of a message list: an offline batch, which has an `id`, or a page of history, which
+/// has one if more frames follow. Each message comes from [`MessageBody::payload`] in the same encoding, so
+/// that a damaged one is detected before it is added.
 #[must_use]
 pub fn message_list_payload(id: Option<i64>, messages: &[Bytes], encoding: Encoding) -> Bytes {
     let length = LIST_CAPACITY + messages.iter().map(|message| message.len() + 1).sum::<usize>();

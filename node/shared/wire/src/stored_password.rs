@@ -1,11 +1,12 @@
-//! The stored forms of a password: this project's, and those of upstream tim, from which accounts are imported.
+//! The stored forms of a password: this project's, and those of upstream tim, from which accounts are
+//! imported.
 
 /// Length of a bcrypt hash: `$2b$10$` and 53 characters of salt and hash.
 const BCRYPT_CHARACTERS: usize = 60;
 /// Highest accepted bcrypt cost. Each step doubles the cost of a login.
 const BCRYPT_COST_MAX: u32 = 14;
-/// Only one 64-bit checksum in a million has fewer digits, so a shorter number is more likely a plain password passed
-/// by mistake.
+/// Only one 64-bit checksum in a million has fewer digits, so a shorter number is more likely a plain
+/// password passed by mistake.
 const CHECKSUM_DIGITS_MIN: usize = 13;
 
 /// The forms of a stored password.

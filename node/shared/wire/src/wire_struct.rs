@@ -32,8 +32,8 @@ pub struct Field {
 
 /// A struct of the protocol.
 ///
-/// Optional fields are omitted when unset. Required ones are always written, and get their default value if the sender
-/// omitted them. Unknown and mistyped fields are skipped.
+/// Optional fields are omitted when unset. Required ones are always written, and get their default value if
+/// the sender omitted them. Unknown and mistyped fields are skipped.
 pub trait WireStruct: Default + Sized + sealed::Sealed {
     /// Its fields, in ascending order.
     const FIELDS: &'static [Field];
@@ -66,8 +66,8 @@ pub trait WireStruct: Default + Sized + sealed::Sealed {
         memory: &mut ElementMemory,
     ) -> Result<(), A::Error>;
 
-    /// Encodes the payload of a frame. Do so once per encoding: the frames of several sessions differ only in their
-    /// header; see [`crate::frame::server_frame`].
+    /// Encodes the payload of a frame. Do so once per encoding: the frames of several sessions differ only in
+    /// their header; see [`crate::frame::server_frame`].
     #[must_use]
     fn encode_payload(&self, encoding: Encoding) -> Bytes {
         match encoding {
@@ -84,8 +84,8 @@ pub trait WireStruct: Default + Sized + sealed::Sealed {
         }
     }
 
-    /// Decodes the payload of a frame. Binary fields share the payload's memory. Bytes after the end of a Thrift struct
-    /// are ignored, because old Java clients send some.
+    /// Decodes the payload of a frame. Binary fields share the payload's memory. Bytes after the end of a
+    /// Thrift struct are ignored, because old Java clients send some.
     ///
     /// # Errors
     /// The payload is malformed. [`DecodeError::wire_code`] gives the code to respond with.
@@ -110,9 +110,9 @@ pub(crate) mod sealed {
 /// Makes a struct of the protocol from the table of its fields:
 /// `required` or `optional`, number, JSON name, Rust name, type.
 ///
-/// A released struct cannot gain a field without breaking Rust programs. With `frozen in MODULE`, the table makes two
-/// structs of the same name: the complete one, and in that module a copy without the fields of its `since` blocks. A struct
-/// that contains such a struct needs `frozen in` too.
+/// A released struct cannot gain a field without breaking Rust programs. With `frozen in MODULE`, the table
+/// makes two structs of the same name: the complete one, and in that module a copy without the fields of its
+/// `since` blocks. A struct that contains such a struct needs `frozen in` too.
 macro_rules! wire_struct {
     (
         $(#[$meta:meta])*

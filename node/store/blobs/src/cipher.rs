@@ -1,7 +1,8 @@
 //! The stored format: chunks of 64 KiB, each encrypted with AES-256-GCM and followed by its tag.
 //!
-//! The nonce is the chunk's index and the additional data is the file's size, so a chunk decrypts only at its own position in
-//! a file of the right length. Counting nonces are safe because each key encrypts only one content.
+//! The nonce is the chunk's index and the additional data is the file's size, so a chunk decrypts only at its
+//! own position in a file of the right length. Counting nonces are safe because each key encrypts only one
+//! content.
 
 use crate::Error;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};

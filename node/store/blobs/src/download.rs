@@ -7,12 +7,14 @@ use object_store::path::Path;
 use object_store::{Error, GetOptions, ObjectStore, Result};
 use std::ops::Range;
 
-/// Streams an object or a range of it. After an error, it requests the rest again if the last request made progress.
+/// Streams an object or a range of it. After an error, it requests the rest again if the last request made
+/// progress.
 ///
 /// `object_store` resumes too, but counts its attempts and their time limit from the start of the transfer.
 ///
 /// # Errors
-/// If the store fails or lacks the object. The stream ends with an error if the object is replaced before it resumes.
+/// If the store fails or lacks the object. The stream ends with an error if the object is replaced before it
+/// resumes.
 pub async fn download<S: ObjectStore + Clone>(
     store: &S,
     path: Path,

@@ -1,6 +1,7 @@
 //! Encrypted, streamed files in a directory or an S3 bucket.
 //!
-//! A file is written once, under a key of its own. The caller keeps that key and the size, and needs both to read the file.
+//! A file is written once, under a key of its own. The caller keeps that key and the size, and needs both to
+//! read the file.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -127,8 +128,8 @@ impl Blobs {
         }
     }
 
-    /// Returns whether the store reports an absent file as such. Without `s3:ListBucket`, AWS denies access instead.
-    /// Call it after [`Self::probe`] has shown that files can be read.
+    /// Returns whether the store reports an absent file as such. Without `s3:ListBucket`, AWS denies access
+    /// instead. Call it after [`Self::probe`] has shown that files can be read.
     ///
     /// # Errors
     /// If the store fails.
@@ -143,8 +144,8 @@ impl Blobs {
         }
     }
 
-    /// Deletes a file, and the remains of a [`Writer`] that was neither finished nor aborted. `multipart` is its
-    /// [`Writer::multipart_id`]. Succeeds if there is nothing to delete.
+    /// Deletes a file, and the remains of a [`Writer`] that was neither finished nor aborted. `multipart` is
+    /// its [`Writer::multipart_id`]. Succeeds if there is nothing to delete.
     ///
     /// # Errors
     /// If the store fails. The call may be repeated.
@@ -154,7 +155,8 @@ impl Blobs {
             (Backend::S3(s3), Some(id)) => abort_multipart(s3, &path, id).await?,
             (Backend::S3(_), None) => {}
             (Backend::Directory(directory), _) => {
-                // `object_store` writes to this name before it renames the file, and hides it from its own API.
+                // `object_store` writes to this name before it renames the file, and hides it from its own
+                // API.
                 let mut staged = directory.path_to_filesystem(&path)?.into_os_string();
                 staged.push("#1");
                 match tokio::fs::remove_file(&staged).await {

@@ -11,7 +11,8 @@ impl Blobs {
     /// Streams a range of a file's plaintext. Every chunk is authenticated before any of it is returned.
     ///
     /// # Errors
-    /// If the store fails or lacks the file. The stream ends with [`Error::Damaged`] at a modified or missing chunk.
+    /// If the store fails or lacks the file. The stream ends with [`Error::Damaged`] at a modified or missing
+    /// chunk.
     pub async fn read(
         &self,
         name: &str,

@@ -20,7 +20,8 @@ use object_store::path::Path;
 use tim_config::S3Checksum;
 use tim_http::{Proxies, Roots, Variables};
 
-/// Builds a client for the configured bucket, without connecting. The caller applies `config.prefix` to object names.
+/// Builds a client for the configured bucket, without connecting. The caller applies `config.prefix` to
+/// object names.
 ///
 /// # Errors
 /// If the CA file is unusable, or an environment variable that `config.credentials` needs is not set.

@@ -1,7 +1,8 @@
 //! Holds a file that arrives in several requests as separate parts, and assembles them.
 //!
-//! No key encrypts two different contents. A part's key derives from its random ID, which is written once. The file's key
-//! derives from the IDs of its parts, so every attempt to assemble them writes the same bytes, and attempts may overlap.
+//! No key encrypts two different contents. A part's key derives from its random ID, which is written once.
+//! The file's key derives from the IDs of its parts, so every attempt to assemble them writes the same bytes,
+//! and attempts may overlap.
 
 use crate::cipher::FileKey;
 use crate::{Backend, Blobs, Error, Writer, abort_multipart};
@@ -24,7 +25,8 @@ pub struct Staging<'a> {
 }
 
 impl Blobs {
-    /// Returns the parts of a file of `size` bytes. `secret` must be random, and the same in each call for this file.
+    /// Returns the parts of a file of `size` bytes. `secret` must be random, and the same in each call for
+    /// this file.
     #[must_use]
     pub fn staging(&self, name: &str, secret: &[u8; 32], size: u64) -> Staging<'_> {
         Staging {
@@ -35,7 +37,8 @@ impl Blobs {
         }
     }
 
-    /// Deletes parts of a file, and the remains of attempts to assemble it, which [`Writer::multipart_id`] identifies.
+    /// Deletes parts of a file, and the remains of attempts to assemble it, which [`Writer::multipart_id`]
+    /// identifies.
     ///
     /// # Errors
     /// If the store fails. The call may be repeated.
@@ -98,7 +101,8 @@ impl<'a> Staging<'a> {
         self.key(b"file", ids)
     }
 
-    /// Begins the file. The caller records [`Writer::multipart_id`], and passes the writer and the same IDs to [`Self::assemble`].
+    /// Begins the file. The caller records [`Writer::multipart_id`], and passes the writer and the same IDs
+    /// to [`Self::assemble`].
     ///
     /// # Errors
     /// If the store fails.

@@ -1,4 +1,5 @@
-//! Encrypts and writes a file of known size. It buffers one part, and waits for the store before it accepts more.
+//! Encrypts and writes a file of known size. It buffers one part, and waits for the store before it accepts
+//! more.
 
 use crate::cipher::{Cipher, FileKey, TAG_BYTES};
 use crate::{Backend, Blobs, Error};
@@ -29,7 +30,8 @@ enum Target<'a> {
     },
 }
 
-/// A file that is being written. It becomes readable when [`Self::finish`] succeeds; otherwise call [`Self::abort`].
+/// A file that is being written. It becomes readable when [`Self::finish`] succeeds; otherwise call
+/// [`Self::abort`].
 pub struct Writer<'a> {
     blobs: &'a Blobs,
     path: Path,
@@ -71,7 +73,8 @@ impl<'a> Writer<'a> {
         })
     }
 
-    /// Writers that may overlap need different values of `attempt`, so that the remains of each can be deleted.
+    /// Writers that may overlap need different values of `attempt`, so that the remains of each can be
+    /// deleted.
     pub(crate) async fn begin(
         blobs: &'a Blobs,
         name: &str,
@@ -132,7 +135,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// The last part is left to [`Self::finish`], so that content which turns out too long never becomes a file.
+    /// The last part is left to [`Self::finish`], so that content which turns out too long never becomes a
+    /// file.
     async fn end_chunk(&mut self) -> Result<(), Error> {
         let mut chunk = std::mem::take(&mut self.chunk);
         self.cipher.encrypt(self.index, &mut chunk)?;

@@ -1,4 +1,5 @@
-//! The databases' part of backup and restore: a consistent [`Snapshot`] of all of them, and a [`Restore`] into empty ones.
+//! The databases' part of backup and restore: a consistent [`Snapshot`] of all of them, and a [`Restore`]
+//! into empty ones.
 //!
 //! Rows are copied byte for byte.
 
@@ -38,7 +39,8 @@ pub use snapshot::{Snapshot, snapshot};
 pub use view::{ChunkId, Listing, View};
 pub use witness::Witness;
 
-/// Starts the HKDF info of a backup's key. That of a row starts with its table's name, so the two never collide.
+/// Starts the HKDF info of a backup's key. That of a row starts with its table's name, so the two never
+/// collide.
 const LABEL_BACKUP: &[u8] = b"tim backup v1\0";
 
 /// Rows of one table.

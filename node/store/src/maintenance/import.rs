@@ -1,7 +1,7 @@
 //! The transaction of a bulk import: locks conversations, decides their changes and inserts their messages.
 //!
-//! It takes the locks of a group commit and raises the version, so a home that holds the conversation reloads it. It writes no
-//! outbox event and no push notice.
+//! It takes the locks of a group commit and raises the version, so a home that holds the conversation reloads
+//! it. It writes no outbox event and no push notice.
 
 mod compare;
 mod load;
@@ -63,7 +63,8 @@ struct Prepared {
     slot: Slot,
     epoch: Epoch,
     key: RowKey,
-    /// For each change, its encrypted message. That is done before any lock is taken, unless the message is a reply.
+    /// For each change, its encrypted message. That is done before any lock is taken, unless the message is a
+    /// reply.
     sealed: Vec<Option<Vec<u8>>>,
 }
 
@@ -90,7 +91,8 @@ struct Writes {
     readers: Vec<entity::MemberState>,
 }
 
-/// Returns the key of the message that has an ID in an import's source. It is the same after a key rotation or a restore.
+/// Returns the key of the message that has an ID in an import's source. It is the same after a key rotation
+/// or a restore.
 #[must_use]
 pub fn key(store: &Store, conversation: &ConversationId, source_id: &str) -> MessageKey {
     MessageKey::imported(
@@ -106,8 +108,8 @@ pub fn room_seed(store: &Store, name: &str, domain: &str) -> [u8; 8] {
     std::array::from_fn(|index| hash[index])
 }
 
-/// Decides and stores the changes of distinct conversations in one transaction. Returns one verdict per change. Safe to
-/// repeat.
+/// Decides and stores the changes of distinct conversations in one transaction. Returns one verdict per
+/// change. Safe to repeat.
 pub async fn commit(
     database: &Database,
     imports: &[(Arc<ConversationImport>, Epoch)],

@@ -40,8 +40,8 @@ pub fn may_have(database: &Database, rows: RareRows) -> bool {
     !database.inner.lacks[rows as usize].load(Ordering::Relaxed)
 }
 
-/// Checks over a pooled connection that this is still the cluster's database and that it accepts writes. Fails with
-/// the error that storing a message would get.
+/// Checks over a pooled connection that this is still the cluster's database and that it accepts writes.
+/// Fails with the error that storing a message would get.
 ///
 /// SQLite is only read, because a write would lock the whole file.
 #[tim_macros::boxed]

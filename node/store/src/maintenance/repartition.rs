@@ -1,17 +1,18 @@
 //! The database steps of a repartition.
 //!
-//! [`tim_core::repartition`] decides their order. Each [`Step`] is an idempotent function of a [`Plan`]. If its work is
-//! already done, even by a later step, it reports that and changes nothing. A step with a lower term than the fence has
-//! seen is refused.
+//! [`tim_core::repartition`] decides their order. Each [`Step`] is an idempotent function of a [`Plan`]. If
+//! its work is already done, even by a later step, it reports that and changes nothing. A step with a lower
+//! term than the fence has seen is refused.
 //!
-//! - While the target is being filled, its fence is `incoming` for this operation and term. Every write there holds
-//!   that fence.
-//! - Once the source's fence is marked as copying, its writers record their changes in `tim_change`. That table is a
-//!   set of keys with versions: the current state of a row is copied, and its record is deleted if the version is
-//!   unchanged.
+//! - While the target is being filled, its fence is `incoming` for this operation and term. Every write there
+//!   holds that fence.
+//! - Once the source's fence is marked as copying, its writers record their changes in `tim_change`. That
+//!   table is a set of keys with versions: the current state of a row is copied, and its record is deleted if
+//!   the version is unchanged.
 //! - The source's fence alone decides the cutover.
-//! - After a reversible cutover the source's `moved` fence retains its rows, and the target opens with changes being
-//!   recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the rollback window.
+//! - After a reversible cutover the source's `moved` fence retains its rows, and the target opens with
+//!   changes being recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the
+//!   rollback window.
 
 mod change_capture;
 mod changes;
@@ -112,13 +113,15 @@ struct Move<'a> {
 /// Runs one step of a repartition. Every step is safe to repeat.
 ///
 /// # Errors
-/// [`StoreError::StaleTerm`] if the coordinator was replaced, [`StoreError::StepRefused`] if the fences do not
-/// match the plan, [`StoreError::TargetNotEmpty`], [`StoreError::CorruptRow`], or an error of either database.
+/// [`StoreError::StaleTerm`] if the coordinator was replaced, [`StoreError::StepRefused`] if the fences do
+/// not match the plan, [`StoreError::TargetNotEmpty`], [`StoreError::CorruptRow`], or an error of either
+/// database.
 pub async fn run_step(store: &Store, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
     run_step_in_streams(store, plan, term, step, 1).await
 }
 
-/// [`run_step`] with the number of streams that a [`Throttle`](crate::Throttle) allows. More streams make larger steps.
+/// [`run_step`] with the number of streams that a [`Throttle`](crate::Throttle) allows. More streams make
+/// larger steps.
 pub async fn run_step_in_streams(
     store: &Store,
     plan: &Plan,
@@ -134,12 +137,12 @@ pub async fn run_step_in_streams(
     result.map_err(|error| step_error(plan, error))
 }
 
-/// Checks that this version can move everything in the plan's range, and that the target has nothing in it. The
-/// steps repeat these checks.
+/// Checks that this version can move everything in the plan's range, and that the target has nothing in it.
+/// The steps repeat these checks.
 ///
 /// # Errors
-/// [`StoreError::UnknownSchema`], [`StoreError::BackfillPending`], [`StoreError::TargetNotEmpty`], or an error of
-/// either database.
+/// [`StoreError::UnknownSchema`], [`StoreError::BackfillPending`], [`StoreError::TargetNotEmpty`], or an
+/// error of either database.
 pub async fn check_move(store: &Store, plan: &Plan) -> Result<(), StoreError> {
     if !plan.moves_data() {
         return Ok(());

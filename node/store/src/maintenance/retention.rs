@@ -1,19 +1,21 @@
 //! Retention: deletes entries that exceed an age or a count, oldest first, in small transactions.
 //!
-//! A scan reads the conversations in key order, page by page, and only the oldest entry of each. It deletes a prefix of
-//! a conversation, and records its end in `tim_trimmed`. A device whose cursor is earlier skips to there, so any other
-//! gap still means loss.
+//! A scan reads the conversations in key order, page by page, and only the oldest entry of each. It deletes a
+//! prefix of a conversation, and records its end in `tim_trimmed`. A device whose cursor is earlier skips to
+//! there, so any other gap still means loss.
 //!
-//! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the replica's floor.
+//! An entry stays while it is owed to another data centre. Its event is deleted with it and raises the
+//! replica's floor.
 //!
-//! In a conversation between addresses, the event stays without its content, and waits at most 30 days for another
-//! cluster. Only the addresses that this cluster hosts confirm here, and their rows may lie in other databases; see
-//! [`TrimmedPage::addresses`].
+//! In a conversation between addresses, the event stays without its content, and waits at most 30 days for
+//! another cluster. Only the addresses that this cluster hosts confirm here, and their rows may lie in other
+//! databases; see [`TrimmedPage::addresses`].
 //!
-//! A grant stays until the oldest retained entry is 8 days younger, because its session may still have messages.
+//! A grant stays until the oldest retained entry is 8 days younger, because its session may still have
+//! messages.
 //!
-//! Nothing is deleted in a range that a repartition is copying, because the target would keep the rows. A later scan
-//! deletes them.
+//! Nothing is deleted in a range that a repartition is copying, because the target would keep the rows. A
+//! later scan deletes them.
 
 mod batch;
 mod count;
@@ -48,11 +50,11 @@ pub const PAGE_CONVERSATIONS: u32 = 200;
 pub struct Keep {
     /// Older entries are deleted. `None` is no age limit.
     pub age_ns: Option<i64>,
-    /// Entries that some device has not confirmed are kept until this age. `None` ignores confirmations. It does not
-    /// apply to rooms.
+    /// Entries that some device has not confirmed are kept until this age. `None` ignores confirmations. It
+    /// does not apply to rooms.
     pub undelivered_ns: Option<i64>,
-    /// The most entries [written by participants](EntryKind::is_by_participant) that are kept, with the other entries
-    /// between them.
+    /// The most entries [written by participants](EntryKind::is_by_participant) that are kept, with the other
+    /// entries between them.
     pub entries_max: Option<u64>,
 }
 
@@ -83,8 +85,8 @@ pub struct TrimmedPage {
     pub next: Option<KeyCursor>,
     /// The slots of the conversations that failed, and their errors.
     pub skipped: Vec<(Slot, StoreError)>,
-    /// The participants whose confirmations [`Keep::undelivered_ns`] waits for in conversations between addresses. The caller removes
-    /// those that this cluster does not host.
+    /// The participants whose confirmations [`Keep::undelivered_ns`] waits for in conversations between
+    /// addresses. The caller removes those that this cluster does not host.
     pub addresses: Vec<Address>,
     candidates: Vec<Candidate>,
     grants: Vec<Retained>,
@@ -141,8 +143,8 @@ impl TrimmedPage {
     }
 }
 
-/// Reads one page of this database's conversations, and finds those that may have expired entries. `now_ns` is the wall clock in
-/// Unix nanoseconds.
+/// Reads one page of this database's conversations, and finds those that may have expired entries. `now_ns`
+/// is the wall clock in Unix nanoseconds.
 pub async fn page(
     database: &Database,
     retention: &Retention,
@@ -156,8 +158,8 @@ pub async fn page(
         .await
 }
 
-/// Does a bounded part of a page's work. The conversations of a batch that fails are tried one by one, and one that fails alone
-/// is skipped.
+/// Does a bounded part of a page's work. The conversations of a batch that fails are tried one by one, and
+/// one that fails alone is skipped.
 #[tim_macros::boxed]
 pub async fn trim_batch(database: &Database, page: &mut TrimmedPage) {
     let batch = &page.take_batch();
@@ -199,7 +201,8 @@ pub async fn trim_batch(database: &Database, page: &mut TrimmedPage) {
     }
 }
 
-/// Runs [`page`] and all its batches without a pause, and then fails if a conversation was skipped. Safe to repeat.
+/// Runs [`page`] and all its batches without a pause, and then fails if a conversation was skipped. Safe to
+/// repeat.
 pub async fn trim_page(
     database: &Database,
     retention: &Retention,
@@ -273,7 +276,8 @@ async fn candidates(
     Ok(page)
 }
 
-/// Returns [`Candidate::addresses`]. A conversation whose replica is unreadable waits for both, like a local one.
+/// Returns [`Candidate::addresses`]. A conversation whose replica is unreadable waits for both, like a local
+/// one.
 #[tim_macros::boxed]
 async fn waiting_addresses(transaction: &Transaction, candidate: &Candidate) -> Option<[Address; 2]> {
     if !candidate.is_signed || candidate.keep.undelivered_ns.is_none() {

@@ -44,7 +44,8 @@ fn now_ms() -> i64 {
     tim_environment::clock::unix_time().as_millis() as i64
 }
 
-/// Returns whether the last probe found that the timeline lacks news of the other databases, or of its server.
+/// Returns whether the last probe found that the timeline lacks news of the other databases, or of its
+/// server.
 #[must_use]
 pub fn is_timeline_outdated(database: &Database) -> bool {
     database.inner.timeline.is_outdated.load(Ordering::Relaxed)
@@ -64,7 +65,8 @@ pub async fn is_intact(database: &Database, is_in_map: bool) -> Result<bool, Sto
         .await
 }
 
-/// Returns the epoch of a database that has a fence, and whether the restore of a backup began it. It adopts nothing.
+/// Returns the epoch of a database that has a fence, and whether the restore of a backup began it. It adopts
+/// nothing.
 #[tim_macros::boxed]
 pub async fn stored_epoch(database: &Database) -> Result<Option<(u64, bool)>, StoreError> {
     database
@@ -111,7 +113,8 @@ pub async fn settle_timeline(database: &Database, is_in_map: bool) -> Result<Opt
     settle_with(database, is_in_map, &Claims::new()).await
 }
 
-/// Stores that the database is a logical copy. Until now only its sequence shows that, whose repair is visible at once.
+/// Stores that the database is a logical copy. Until now only its sequence shows that, whose repair is
+/// visible at once.
 async fn record_logical_copy(database: &Database) -> Result<(), StoreError> {
     database
         .transact(Access::Write, async |transaction| {
@@ -124,8 +127,9 @@ async fn record_logical_copy(database: &Database) -> Result<(), StoreError> {
         .await
 }
 
-/// Makes the database usable again after [`StoreError::ServerChanged`], and gives it the cluster's rewind epoch. That aborts the
-/// repartitions that the rewind involves. Returns the rewind if this call has declared one. Safe to repeat.
+/// Makes the database usable again after [`StoreError::ServerChanged`], and gives it the cluster's rewind
+/// epoch. That aborts the repartitions that the rewind involves. Returns the rewind if this call has declared
+/// one. Safe to repeat.
 ///
 /// # Errors
 /// [`StoreError::Empty`] if it should hold a range, and has only its tables.
@@ -169,7 +173,8 @@ pub async fn update_timeline(database: &Database) -> Result<(), StoreError> {
     change_timeline(database, Change::None).await
 }
 
-/// Confirms the cluster's rewinds up to an epoch. The probes pass that on to the other databases. Safe to repeat.
+/// Confirms the cluster's rewinds up to an epoch. The probes pass that on to the other databases. Safe to
+/// repeat.
 pub async fn confirm(database: &Database, epoch: u64) -> Result<(), StoreError> {
     change_timeline(database, Change::Confirm(epoch)).await
 }

@@ -1,6 +1,7 @@
 //! Storage key rotation in one database.
 //!
-//! The row of `tim_storage_key` holds three generations of the key ring, which rise in this order; without the row all are 1.
+//! The row of `tim_storage_key` holds three generations of the key ring, which rise in this order; without
+//! the row all are 1.
 //!
 //! | column | meaning |
 //! |---|---|
@@ -8,8 +9,8 @@
 //! | `active` | Every write uses this key. |
 //! | `completed` | No row has an older key. |
 //!
-//! Transactions read the first two together with their fences. Before the next one rises, each fence is taken exclusively, so
-//! that no transaction that saw the earlier value is still running.
+//! Transactions read the first two together with their fences. Before the next one rises, each fence is taken
+//! exclusively, so that no transaction that saw the earlier value is still running.
 
 mod progress;
 mod reencrypt;
@@ -69,8 +70,8 @@ pub fn key_state(database: &Database) -> Option<KeyState> {
         .unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Takes one step towards `generation`, or towards a higher one that the database already requires. Several nodes
-/// may call it at once, and it can be cancelled at any point. Progress is kept after an error.
+/// Takes one step towards `generation`, or towards a higher one that the database already requires. Several
+/// nodes may call it at once, and it can be cancelled at any point. Progress is kept after an error.
 ///
 /// # Errors
 /// [`StoreError::StorageKeyMissing`] if this node lacks the key.

@@ -1,4 +1,5 @@
-//! Estimates how data and writes are spread over the slots. The work is bounded, whatever the size of the tables.
+//! Estimates how data and writes are spread over the slots. The work is bounded, whatever the size of the
+//! tables.
 
 mod keys;
 mod pages;
@@ -40,7 +41,8 @@ pub struct Periods {
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Bucket {
     pub rows: f64,
-    /// Live rows with their index entries. The formula is the same for all engines, so a move does not change it.
+    /// Live rows with their index entries. The formula is the same for all engines, so a move does not change
+    /// it.
     pub bytes: f64,
     /// The part of `bytes` in recent messages.
     pub recent_bytes: f64,

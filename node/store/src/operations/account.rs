@@ -77,7 +77,8 @@ pub enum Created {
 /// Creates an account. Of concurrent attempts, one succeeds.
 ///
 /// # Errors
-/// [`StoreError::RepairPending`] while the ID may be that of a lost account, whose conversations the new one would inherit.
+/// [`StoreError::RepairPending`] while the ID may be that of a lost account, whose conversations the new one
+/// would inherit.
 pub async fn create(database: &Database, epoch: Epoch, account: &Account) -> Result<Created, StoreError> {
     let row = &account_row::encode(database, account, None, 1)?;
     database
@@ -87,7 +88,8 @@ pub async fn create(database: &Database, epoch: Epoch, account: &Account) -> Res
                 .await?;
             if transaction.rewind_epoch() > 0 && account.password_hash != ADDRESS_CREDENTIAL {
                 transaction.check_repaired().await?;
-                // An account without a password comes from an issuer, which gives an ID to the same person again.
+                // An account without a password comes from an issuer, which gives an ID to the same person
+                // again.
                 if !account.password_hash.is_empty()
                     && deletion::is_reserved(transaction, &account.id).await?
                 {
@@ -153,8 +155,8 @@ pub async fn find_many(
         .await
 }
 
-/// Returns the security stamps of accounts in one query, without reading their profiles. An account that is missing or
-/// deleted has none.
+/// Returns the security stamps of accounts in one query, without reading their profiles. An account that is
+/// missing or deleted has none.
 pub async fn security_stamps(
     database: &Database,
     accounts: &[(AccountId, Epoch)],
@@ -164,8 +166,8 @@ pub async fn security_stamps(
         .await
 }
 
-/// Changes an account under its row lock, so that no concurrent change is lost. `change` returns whether there is
-/// anything to write. Returns the account afterwards, or `None` if it does not exist.
+/// Changes an account under its row lock, so that no concurrent change is lost. `change` returns whether
+/// there is anything to write. Returns the account afterwards, or `None` if it does not exist.
 pub async fn change(
     database: &Database,
     epoch: Epoch,
@@ -233,7 +235,8 @@ async fn find_many_in(
     Ok(found)
 }
 
-/// Blocks an account until a time, replacing any earlier block. A time in the past lifts the block. Safe to repeat.
+/// Blocks an account until a time, replacing any earlier block. A time in the past lifts the block. Safe to
+/// repeat.
 pub async fn block(database: &Database, epoch: Epoch, block: &Block, now_ms: i64) -> Result<(), StoreError> {
     database
         .transact(Access::Write, async |transaction| {

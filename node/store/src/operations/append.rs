@@ -1,9 +1,9 @@
 //! The group commit: validates and stores submissions to many conversations in one transaction.
 //!
-//! The order is that of [`tim_core::conversation`]: fences, conversation rows locked in key order, duplicate lookup,
-//! the decision, the writes, the members' cursors. The number of statements is independent of the number of
-//! conversations and, up to the size limit of an INSERT, of messages. Only grants and member lists take statements of
-//! their own. On PostgreSQL, ordinary messages skip the reads (`cached`).
+//! The order is that of [`tim_core::conversation`]: fences, conversation rows locked in key order, duplicate
+//! lookup, the decision, the writes, the members' cursors. The number of statements is independent of the
+//! number of conversations and, up to the size limit of an INSERT, of messages. Only grants and member lists
+//! take statements of their own. On PostgreSQL, ordinary messages skip the reads (`cached`).
 
 mod annotations;
 mod cached;
@@ -44,8 +44,8 @@ use write::write_appended;
 
 pub use disk_full::refuse_for_full_disk;
 
-/// After this many failures of the shared transaction, each conversation gets its own, so that one cannot block the
-/// others.
+/// After this many failures of the shared transaction, each conversation gets its own, so that one cannot
+/// block the others.
 const FAILURES_TOGETHER: u32 = 2;
 
 /// The time of a group commit, in Unix nanoseconds.
@@ -87,18 +87,18 @@ pub fn batch_result(result: Result<Vec<ConversationOutcome>, StoreError>) -> Bat
     }
 }
 
-/// Validates and stores batches of conversations whose ranges this database holds. `now_ns` is the wall clock in
-/// Unix nanoseconds. Returns one outcome per batch, in order.
+/// Validates and stores batches of conversations whose ranges this database holds. `now_ns` is the wall clock
+/// in Unix nanoseconds. Returns one outcome per batch, in order.
 ///
-/// If the future is dropped, the outcome is unknown, as after [`StoreError::CommitInDoubt`]. Each transaction is
-/// atomic and releases its locks, and the same batches may be run again.
+/// If the future is dropped, the outcome is unknown, as after [`StoreError::CommitInDoubt`]. Each transaction
+/// is atomic and releases its locks, and the same batches may be run again.
 ///
 /// A message larger than [`crate::MAX_BODY_BYTES`] is refused without affecting the others. Callers refuse it
 /// earlier.
 ///
 /// # Errors
-/// After [`StoreError::CommitInDoubt`] the batches may be stored: run them again with the same expected versions.
-/// After any other error, nothing was stored.
+/// After [`StoreError::CommitInDoubt`] the batches may be stored: run them again with the same expected
+/// versions. After any other error, nothing was stored.
 pub async fn commit(
     database: &Database,
     batches: &[ConversationBatch],
@@ -131,8 +131,8 @@ pub async fn commit_at(
             .collect();
         let all: Vec<&ConversationBatch> = batches.iter().collect();
         match prepared {
-            // The second batch of a conversation would be validated against a state that the first is about to
-            // change.
+            // The second batch of a conversation would be validated against a state that the first is about
+            // to change.
             Ok(_) if has_twice(batches) => commit_one_by_one(database, &all, now).await,
             Ok(prepared) => commit_together(database, &prepared, now).await,
             Err(_) if batches.len() > 1 => commit_one_by_one(database, &all, now).await,
@@ -164,8 +164,8 @@ async fn commit_together(
     }
 }
 
-/// Returns whether splitting the batch could help, as with a repeated deadlock or a row that the engine rejects. A
-/// busy SQLite file is independent of what is written.
+/// Returns whether splitting the batch could help, as with a repeated deadlock or a row that the engine
+/// rejects. A busy SQLite file is independent of what is written.
 fn may_be_one_conversation(database: &Database, error: &StoreError, failures: u32) -> bool {
     match error {
         StoreError::Contention { .. } => failures >= FAILURES_TOGETHER && database.engine() != Engine::Sqlite,
@@ -194,8 +194,8 @@ async fn commit_one_by_one(
             }
             Err(error) if error.changed() == Changed::Perhaps => return Err(error),
             Err(error) => {
-                // Other conversations are committed, so the call as a whole must not fail. Nothing was written for
-                // this one. A conflict makes its home reload it and resend in order.
+                // Other conversations are committed, so the call as a whole must not fail. Nothing was
+                // written for this one. A conflict makes its home reload it and resend in order.
                 tracing::warn!(database = %database.name(), %error, "failed to write a conversation");
                 let known = vec![None; batch.submissions.len()];
                 outcomes.push(ConversationOutcome::Conflict { known });
@@ -434,7 +434,8 @@ impl Locked<'_> {
         self.record(database, one, decision, peers, writes)
     }
 
-    /// Adds the rows of a decision to `writes`. `peers` are the other data centres, and `None` if entries are not events.
+    /// Adds the rows of a decision to `writes`. `peers` are the other data centres, and `None` if entries are
+    /// not events.
     fn record(
         &self,
         database: &Database,

@@ -26,9 +26,9 @@ columns! {
     }
 }
 
-/// Returns, for each conversation, up to the given number of entries that directly follow the given one. The caller
-/// bounds their total. Each result ends before the first entry that is missing, unreadable or over 8 KiB, and is
-/// empty if a fence refuses; [`crate::load::entries_after`] handles those cases.
+/// Returns, for each conversation, up to the given number of entries that directly follow the given one. The
+/// caller bounds their total. Each result ends before the first entry that is missing, unreadable or over
+/// 8 KiB, and is empty if a fence refuses; [`crate::load::entries_after`] handles those cases.
 pub async fn first_entries(
     database: &Database,
     ranges: &[(ConversationId, Epoch, Seq, u64)],

@@ -13,11 +13,12 @@
 //! finish_deletion         removes its block, its keys, its reports and the task
 //! ```
 //!
-//! One row remains: the keyed ID with an empty credential, which keeps the ID from being reused. Of an external user,
-//! only the rows of `hide_history` remain ([`DeletedId::Free`]).
+//! One row remains: the keyed ID with an empty credential, which keeps the ID from being reused. Of an
+//! external user, only the rows of `hide_history` remain ([`DeletedId::Free`]).
 //!
-//! Rows cannot be deleted while a repartition copies their range, because the target would keep them. Steps that delete
-//! rows then return [`crate::Removal::Copying`] and are retried later. Steps that hide or overwrite content run at once.
+//! Rows cannot be deleted while a repartition copies their range, because the target would keep them. Steps
+//! that delete rows then return [`crate::Removal::Copying`] and are retried later. Steps that hide or
+//! overwrite content run at once.
 
 mod cursors;
 mod details;
@@ -50,7 +51,8 @@ pub use room::{Detached, detach_from_room, detach_with_successor, heirs};
 pub enum DeletedId {
     /// The ID is never reused. Its row stays, with an empty credential.
     Taken,
-    /// The ID belongs to an external user database. The row is deleted, and the ID may return as a new account.
+    /// The ID belongs to an external user database. The row is deleted, and the ID may return as a new
+    /// account.
     Free,
 }
 
@@ -108,7 +110,8 @@ async fn change_key_epoch(
     key_epoch::write(transaction, vec![row]).await
 }
 
-/// Removes an account from the replica of a locked conversation. Returns whether the room's leaders must be restated.
+/// Removes an account from the replica of a locked conversation. Returns whether the room's leaders must be
+/// restated.
 async fn scrub_replica(
     transaction: &mut Transaction,
     conversation: &ConversationId,

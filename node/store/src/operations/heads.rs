@@ -21,7 +21,8 @@ columns! {
     }
 }
 
-/// Returns for each conversation whether it certainly has no entry after the given one. A fence's refusal gives `false`.
+/// Returns for each conversation whether it certainly has no entry after the given one. A fence's refusal
+/// gives `false`.
 pub async fn ends_by(
     database: &Database,
     known: &[(ConversationId, Epoch, Seq)],

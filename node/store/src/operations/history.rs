@@ -1,7 +1,7 @@
 //! History: a conversation's messages, newest first, a page at a time.
 //!
-//! The cost of a page depends on its content, not on the length of the conversation. A timestamp is resolved to a
-//! position by a search, and long runs of entries that are not messages are skipped.
+//! The cost of a page depends on its content, not on the length of the conversation. A timestamp is resolved
+//! to a position by a search, and long runs of entries that are not messages are skipped.
 
 mod annotated;
 mod events;
@@ -34,8 +34,8 @@ pub use annotated::{AnnotatedPage, PageShape, annotated_page, existing_messages,
 pub(crate) use events::event_page;
 pub use reader::{HistoryReader, reader};
 
-/// The minimum number of messages in a page, whatever their size. A client requests the page that starts with its
-/// oldest message, so with only one it would make no progress.
+/// The minimum number of messages in a page, whatever their size. A client requests the page that starts with
+/// its oldest message, so with only one it would make no progress.
 const LEAST_MESSAGES: usize = 2;
 
 /// Which messages of a conversation to read, newest first.
@@ -50,8 +50,8 @@ pub struct HistoryQuery {
     pub not_after_ns: Option<i64>,
     /// The most messages to return. It is capped at 500.
     pub limit: u32,
-    /// The limit on the messages' total encrypted size. The first two are returned regardless, unless a [`PageShape`]
-    /// sets another number.
+    /// The limit on the messages' total encrypted size. The first two are returned regardless, unless a
+    /// [`PageShape`] sets another number.
     pub max_bytes: usize,
 }
 
@@ -84,13 +84,14 @@ pub async fn entry_by_mid(
         .await
 }
 
-/// Returns messages, newest first. Notices, revoked messages and those from a newer version are left out. Events
-/// come in the order of their `mid`s, and are newer than the entries from before replication.
+/// Returns messages, newest first. Notices, revoked messages and those from a newer version are left out.
+/// Events come in the order of their `mid`s, and are newer than the entries from before replication.
 pub async fn page(database: &Database, query: HistoryQuery) -> Result<Vec<Entry>, StoreError> {
     page_within(database, query, None).await
 }
 
-/// [`page`] with only the entries inside `windows`, if any are given. The others do not count towards the limits.
+/// [`page`] with only the entries inside `windows`, if any are given. The others do not count towards the
+/// limits.
 pub async fn page_within(
     database: &Database,
     query: HistoryQuery,
@@ -100,8 +101,8 @@ pub async fn page_within(
     Ok(visible_page(database, query, &visibility, None).await?.0)
 }
 
-/// [`page`] with only the visible messages, and whether a limit has ended the page. With `after`, it returns the
-/// messages that follow it, oldest first, and ignores the query's `up_to` and `not_after_ns`.
+/// [`page`] with only the visible messages, and whether a limit has ended the page. With `after`, it returns
+/// the messages that follow it, oldest first, and ignores the query's `up_to` and `not_after_ns`.
 pub async fn visible_page(
     database: &Database,
     query: HistoryQuery,
@@ -189,7 +190,8 @@ async fn page_in(
         if let Some(last) = page.entries.last()
             && page.entries.iter().any(|entry| !entry.kind.is_message())
         {
-            // Placeholders have used up part of the allowance, and clients take a short page for the last one.
+            // Placeholders have used up part of the allowance, and clients take a short page for the last
+            // one.
             walk.resume_before(last.seq);
         }
         entries.extend(page.entries.into_iter().filter(|entry| entry.kind.is_message()));
@@ -250,7 +252,8 @@ async fn place_at(
     if !met_notice {
         return Ok(found);
     }
-    // Imported messages may follow a newer notice. Times rise from the beginning of each of their runs to that of the next.
+    // Imported messages may follow a newer notice. Times rise from the beginning of each of their runs to
+    // that of the next.
     let mut beginnings = message::imported_runs(transaction, conversation)
         .await?
         .beginnings();
@@ -266,7 +269,8 @@ async fn place_at(
     ))
 }
 
-/// Runs a search whose first round reads `places`. Also returns whether the entry after its result is no message.
+/// Runs a search whose first round reads `places`. Also returns whether the entry after its result is no
+/// message.
 async fn search_moment(
     transaction: &Transaction,
     conversation: &ConversationId,

@@ -40,7 +40,8 @@ macro_rules! columns {
                 "c.relations",
                 "COALESCE(t.up_to, 0)",
                 "COALESCE(2 * s.version + s.pinned, 0)",
-                // The account's standing in a room, or else the version of the peer's member state. `CASE` runs only one lookup.
+                // The account's standing in a room, or else the version of the peer's member state. `CASE`
+                // runs only one lookup.
                 concat!(
                     "COALESCE(CASE WHEN (c.relations & 256) <> 0 THEN (SELECT r.standing FROM tim_room_member r \
                      WHERE r.slot = c.slot AND r.conversation = c.conversation AND r.account = ",
@@ -64,7 +65,8 @@ struct Source {
     values: Vec<Value>,
 }
 
-/// Summarises an account's conversations in one query that decrypts nothing. A conversation without a row is `None`.
+/// Summarises an account's conversations in one query that decrypts nothing. A conversation without a row is
+/// `None`.
 pub async fn summaries(
     database: &Database,
     account: &AccountId,

@@ -1,4 +1,5 @@
-//! Reads of conversations: states for homes and permission checks, entries for delivery, and positions for logins.
+//! Reads of conversations: states for homes and permission checks, entries for delivery, and positions for
+//! logins.
 //!
 //! Every call checks the fences of the rows it reads. A refusal by a fence affects only the items in
 //! its range.
@@ -63,7 +64,8 @@ pub struct Position {
     pub relations: Relations,
     /// In a room, the ranges of entries that the account can see.
     pub windows: Option<Windows>,
-    /// In a direct conversation, the last entry that was meant for an earlier owner of the account's ID; 0 for none.
+    /// In a direct conversation, the last entry that was meant for an earlier owner of the account's ID; 0
+    /// for none.
     pub hidden_until: Seq,
     /// The messages that the account has cleared, if any. Only [`reading_positions`] sets it.
     pub cleared: Option<Box<Prefix>>,
@@ -72,7 +74,8 @@ pub struct Position {
 }
 
 impl Position {
-    /// Returns the cursor of a device class; see [`starting_cursor`]. In a room it is never before the account joined.
+    /// Returns the cursor of a device class; see [`starting_cursor`]. In a room it is never before the
+    /// account joined.
     #[must_use]
     pub fn cursor(&self, account: &AccountId, class: DeviceClass) -> Seq {
         if self.has_cursor(class) {
@@ -111,8 +114,8 @@ impl Position {
     }
 }
 
-/// Returns the head, version and relations of conversations, or the default for one without a row. Homes call it at
-/// the start of a tenure, and so do permission checks.
+/// Returns the head, version and relations of conversations, or the default for one without a row. Homes call
+/// it at the start of a tenure, and so do permission checks.
 pub async fn open_conversations(
     database: &Database,
     conversations: &[(ConversationId, Epoch)],

@@ -13,7 +13,8 @@ use crate::sql::param::{param, params};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
-/// The most entries with one client ID that are read to find a sender's. The members of a room may all count from 1.
+/// The most entries with one client ID that are read to find a sender's. The members of a room may all count
+/// from 1.
 const SAME_ID_MAX: usize = 32;
 
 /// Returns the entry with this sender, client ID and content hash, which may be a tombstone.
@@ -35,8 +36,8 @@ pub async fn entry(
         .await
 }
 
-/// Returns a message or tombstone with this sender and client ID, whatever its content, and its content hash. Prefers the one
-/// with [`ContentHash::ANY`].
+/// Returns a message or tombstone with this sender and client ID, whatever its content, and its content hash.
+/// Prefers the one with [`ContentHash::ANY`].
 pub async fn message_with_id(
     database: &Database,
     epoch: Epoch,

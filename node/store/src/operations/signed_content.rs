@@ -19,8 +19,8 @@ use crate::tables::{replica, signed_event};
 /// The events that are in memory at once. Each has up to 1 MiB.
 const EVENTS_AT_ONCE: usize = 16;
 
-/// Deletes the content of the events from `first` to `last`. The caller holds the conversation's lock in a range that is
-/// not being copied.
+/// Deletes the content of the events from `first` to `last`. The caller holds the conversation's lock in a
+/// range that is not being copied.
 pub(crate) async fn expire(
     transaction: &mut Transaction,
     (slot, conversation): (Slot, &RowKey),

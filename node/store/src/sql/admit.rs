@@ -100,8 +100,9 @@ impl Transaction {
         }
     }
 
-    /// Takes the fences of many rows for reading, and runs a query over key rows of `place`, `slot` and the keys.
-    /// Returns the rows found for the admitted items, and one default result per item for the caller to fill in.
+    /// Takes the fences of many rows for reading, and runs a query over key rows of `place`, `slot` and the
+    /// keys. Returns the rows found for the admitted items, and one default result per item for the caller to
+    /// fill in.
     pub(crate) async fn admit_each<T: Default, const N: usize>(
         &mut self,
         wanted: &[Wanted<N>],
@@ -130,8 +131,8 @@ impl Transaction {
         Ok((rows, answers.collect()))
     }
 
-    /// [`Self::admit_each`] for the rows of a table `t` whose primary keys begin with the wanted slots and keys. Returns their
-    /// `columns`, each with its index in `wanted`. `more` is appended to the condition.
+    /// [`Self::admit_each`] for the rows of a table `t` whose primary keys begin with the wanted slots and
+    /// keys. Returns their `columns`, each with its index in `wanted`. `more` is appended to the condition.
     pub(crate) async fn admit_rows<T: Default, C: FromColumns, const N: usize>(
         &mut self,
         wanted: &[Wanted<N>],

@@ -1,4 +1,5 @@
-//! Rows as PostgreSQL parameters: one binary array per column, so that one prepared statement takes any number of rows.
+//! Rows as PostgreSQL parameters: one binary array per column, so that one prepared statement takes any
+//! number of rows.
 
 use sea_orm::Value;
 use sea_orm::sea_query::ArrayType;
@@ -44,7 +45,8 @@ fn element(cell: Cell, kind: Kind) -> Option<Value> {
     })
 }
 
-/// Returns one array per column. A column with a cell that does not fit is null, which a table's constraints reject.
+/// Returns one array per column. A column with a cell that does not fit is null, which a table's constraints
+/// reject.
 pub(crate) fn values(columns: &[Column], mut rows: Vec<Row>) -> Vec<Value> {
     let array = |(index, column): (usize, &Column)| {
         let take =

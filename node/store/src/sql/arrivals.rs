@@ -15,7 +15,8 @@ pub(crate) struct Arrivals {
 }
 
 impl Arrivals {
-    /// Keeps `earliest` at or below the time of each row that the queue gains. A new subscriber may have missed any.
+    /// Keeps `earliest` at or below the time of each row that the queue gains. A new subscriber may have
+    /// missed any.
     pub(crate) fn subscribe(&mut self, queue: Queue, earliest: &Arc<AtomicI64>) {
         let subscriber = Arc::downgrade(earliest);
         self.subscribers.retain(|(_, known)| known.strong_count() > 0);

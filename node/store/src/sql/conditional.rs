@@ -12,7 +12,8 @@ use crate::sql::transaction::Transaction;
 /// An `UPDATE` of a table `t` from parameter rows `k`.
 pub(crate) struct ConditionalUpdate {
     pub(crate) table: &'static Table,
-    /// The columns of `k`: the table's key, any others, and `index`, which is the caller's number for the row.
+    /// The columns of `k`: the table's key, any others, and `index`, which is the caller's number for the
+    /// row.
     pub(crate) columns: &'static [Column],
     pub(crate) assignments: &'static str,
     pub(crate) condition: &'static str,
@@ -37,8 +38,9 @@ impl ConditionalUpdate {
 }
 
 impl Transaction {
-    /// Runs a [`ConditionalUpdate::text`], locking rows in key order. Returns for each index below `count` whether its row
-    /// was updated. Keys must be distinct. `more` are the parameters of the appended condition.
+    /// Runs a [`ConditionalUpdate::text`], locking rows in key order. Returns for each index below `count`
+    /// whether its row was updated. Keys must be distinct. `more` are the parameters of the appended
+    /// condition.
     pub(crate) async fn update_if(
         &self,
         (update, text): (&ConditionalUpdate, &str),

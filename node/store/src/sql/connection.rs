@@ -1,7 +1,7 @@
 //! Database connections: pools with limits, and a deadline on every step.
 //!
-//! Pools connect on first use, so a database that is down does not prevent a start. PostgreSQL and MySQL use the pool in
-//! this module, for partitions and for the external user database. SQLite uses the driver's pool.
+//! Pools connect on first use, so a database that is down does not prevent a start. PostgreSQL and MySQL use
+//! the pool in this module, for partitions and for the external user database. SQLite uses the driver's pool.
 
 mod abandoned;
 mod batch;

@@ -1,7 +1,8 @@
 //! The plaintext of encrypted rows: a sequence of postcard fields.
 //!
-//! A row's version is the feature level at which it was written (see [`crate::sql::seal`]). A later level appends fields and reads them
-//! with [`Fields::added`]. A node refuses a row from a level that it does not support, so it cannot drop them by rewriting the row.
+//! A row's version is the feature level at which it was written (see [`crate::sql::seal`]). A later level
+//! appends fields and reads them with [`Fields::added`]. A node refuses a row from a level that it does not
+//! support, so it cannot drop them by rewriting the row.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! Parses DSNs, and redacts them for display.
 //!
-//! The schemes are `sqlite:PATH` and `sqlite://PATH`, `postgres://` and `postgresql://`, `mysql://` and `mariadb://`.
-//! Errors and [`Dsn::shown`] hide the password, even if the DSN is malformed. Every parameter is either honoured or
-//! rejected.
+//! The schemes are `sqlite:PATH` and `sqlite://PATH`, `postgres://` and `postgresql://`, `mysql://` and
+//! `mariadb://`. Errors and [`Dsn::shown`] hide the password, even if the DSN is malformed. Every parameter
+//! is either honoured or rejected.
 
 mod mysql;
 mod postgres;

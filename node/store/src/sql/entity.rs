@@ -4,8 +4,9 @@
 //! - `report`, a module with sea-orm's `Entity` and `Column`, from which statements are built;
 //! - `REPORT`, the [`Table`], for handwritten SQL and for code that works on any table.
 //!
-//! Only a [`Transaction`](crate::sql::transaction::Transaction) runs statements. It is no sea-orm connection, so `ActiveModel::save`,
-//! which would neither raise the version nor record the change, cannot be called with it.
+//! Only a [`Transaction`](crate::sql::transaction::Transaction) runs statements. It is no sea-orm connection,
+//! so `ActiveModel::save`, which would neither raise the version nor record the change, cannot be called with
+//! it.
 //!
 //! The doc comments are published in `docs/reference/schema.md`.
 
@@ -19,16 +20,16 @@ use crate::sql::schema::{Layout, Table, UniqueIndex};
 use crate::sql::statement::Row;
 
 entities! {
-    /// Accounts, with encrypted credential and profile. An empty credential marks a deleted account. Its row stays, so that
-    /// no new account gets the ID and the messages sent to it.
+    /// Accounts, with encrypted credential and profile. An empty credential marks a deleted account. Its row
+    /// stays, so that no new account gets the ID and the messages sent to it.
     Account, account, ACCOUNT = "tim_account" {
         key: { slot: RowSlot, account: KeyedId },
         columns: { credential: Sealed, profile: Sealed },
         code: 1, layout: ByKey, invalidates: Always(&[Kind::Account]),
     }
 
-    /// Login tokens, found by their value alone, because one generation of clients presents nothing else. `used` changes
-    /// from 0 to 1 once. Expired rows are swept.
+    /// Login tokens, found by their value alone, because one generation of clients presents nothing else.
+    /// `used` changes from 0 to 1 once. Expired rows are swept.
     Token, token, TOKEN = "tim_token" {
         key: { slot: RowSlot, token: KeyedId },
         columns: { expires_ms: i64, used: Flag, owner: Sealed },
@@ -43,8 +44,8 @@ entities! {
         code: 3, layout: ByKey, invalidates: Always(&[Kind::Membership]),
     }
 
-    /// Conversations: the head, the newest entry's timestamp, and the relations of the two accounts or 256 for a room.
-    /// The row does not identify the participants.
+    /// Conversations: the head, the newest entry's timestamp, and the relations of the two accounts or 256
+    /// for a room. The row does not identify the participants.
     Conversation, conversation, CONVERSATION = "tim_conversation" {
         key: { slot: RowSlot, conversation: KeyedId },
         columns: { head: i64, last_timestamp_ns: i64, relations: i16 },
@@ -63,9 +64,10 @@ entities! {
         key: { slot: RowSlot, conversation: KeyedId, lane: i16, seq: i64 },
         columns: { message: KeyedId, client_key: Option<KeyedId>, kind: i16, timestamp_ns: i64, sealed: Sealed },
         code: 6, layout: AsWritten, invalidates: OnInsert(&[Kind::Entries]),
-        // Without the slot, which follows from the conversation. With it, PostgreSQL estimates one row per slot and
-        // conversation, and may search for a message through the primary key, which scans the whole conversation. One of
-        // the two indexes detects each duplicate, because a client that gave an ID retries with the same ID.
+        // Without the slot, which follows from the conversation. With it, PostgreSQL estimates one row per
+        // slot and conversation, and may search for a message through the primary key, which scans the whole
+        // conversation. One of the two indexes detects each duplicate, because a client that gave an ID
+        // retries with the same ID.
         unique: "tim_message_key"(conversation, message) over AtSqliteWhere("client_key IS NULL"),
         unique: "tim_message_client"(conversation, client_key) over Where("client_key IS NOT NULL"),
     }
@@ -77,7 +79,8 @@ entities! {
         code: 20, layout: ByKey, invalidates: Always(&[Kind::Account]),
     }
 
-    /// The encrypted task of each pending account deletion. With a negative `begun_ms`, it only reserves the ID of a lost account.
+    /// The encrypted task of each pending account deletion. With a negative `begun_ms`, it only reserves the
+    /// ID of a lost account.
     AccountDeletion, account_deletion, ACCOUNT_DELETION = "tim_account_deletion" {
         key: { slot: RowSlot, account: KeyedId },
         columns: { begun_ms: i64, sealed: Sealed },
@@ -107,8 +110,8 @@ entities! {
         code: 31, layout: ByKey, invalidates: Always(&[Kind::Activity, Kind::Membership]),
     }
 
-    /// Events that await delivery to an external endpoint. A delivered row is deleted or, in a range that is being copied,
-    /// gets `sent` 1.
+    /// Events that await delivery to an external endpoint. A delivered row is deleted or, in a range that is
+    /// being copied, gets `sent` 1.
     Outbox, outbox, OUTBOX = "tim_outbox" {
         key: { slot: RowSlot, event: KeyedId },
         columns: { target: i16, sent: Flag, made_ns: i64, sealed: Sealed },
@@ -117,13 +120,14 @@ entities! {
         unique: "tim_outbox_order"(target, sent, made_ns, event) over All,
     }
 
-    /// The events of replicated conversations, one per entry. `content` is the entry that holds the event's content. `listed` is 1
-    /// if history shows that entry under this event's `mid`.
+    /// The events of replicated conversations, one per entry. `content` is the entry that holds the event's
+    /// content. `listed` is 1 if history shows that entry under this event's `mid`.
     Event, event, EVENT = "tim_event" {
         key: { slot: RowSlot, conversation: KeyedId, seq: i64 },
         columns: { mid: i64, event: KeyedId, content: i64, listed: Flag, sealed: Sealed },
         code: 50, layout: ByKey, invalidates: Nothing,
-        // Without the slot, like the indexes of `MESSAGE`. With `listed`, so that history skips notices within the index.
+        // Without the slot, like the indexes of `MESSAGE`. With `listed`, so that history skips notices
+        // within the index.
         unique: "tim_event_order"(conversation, mid, event, listed) over All,
     }
 
@@ -150,8 +154,8 @@ entities! {
         code: 60, layout: ByKey, invalidates: UncachedUserData,
     }
 
-    /// An account's read position and preferences in a conversation. `pinned` repeats that flag, so that a list can be sorted
-    /// without decrypting.
+    /// An account's read position and preferences in a conversation. `pinned` repeats that flag, so that a
+    /// list can be sorted without decrypting.
     MemberState, member_state, MEMBER_STATE = "tim_member_state" {
         key: { slot: RowSlot, conversation: KeyedId, account: KeyedId },
         columns: { pinned: Flag, sealed: Sealed },
@@ -165,8 +169,9 @@ entities! {
         code: 62, layout: ByKey, invalidates: UncachedUserData,
     }
 
-    /// The key material of encrypted conversations: one row per session and recipient, one per session for its header, and one for
-    /// a room's member list. `seq` and `timestamp_ns` are those of the entry that brought the row.
+    /// The key material of encrypted conversations: one row per session and recipient, one per session for
+    /// its header, and one for a room's member list. `seq` and `timestamp_ns` are those of the entry that
+    /// brought the row.
     Grant, grant, GRANT = "tim_grant" {
         key: { slot: RowSlot, conversation: KeyedId, session: KeyedId, account: KeyedId },
         columns: { seq: i64, timestamp_ns: i64, sealed: Sealed },
@@ -175,15 +180,16 @@ entities! {
         unique: "tim_grant_entry"(conversation, seq, session, account) over All,
     }
 
-    /// The key epoch of each end-to-end encrypted conversation. It changes under the conversation's lock, and takes its version.
+    /// The key epoch of each end-to-end encrypted conversation. It changes under the conversation's lock, and
+    /// takes its version.
     KeyEpoch, key_epoch, KEY_EPOCH = "tim_key_epoch" {
         key: { slot: RowSlot, conversation: KeyedId },
         columns: { key_epoch: i64 },
         code: 69, layout: ByKey, invalidates: Nothing,
     }
 
-    /// Accounts' end-to-end encryption keys. `sealed` holds the account's ID and the keys' version. `pending` is 1 until the account's
-    /// encrypted conversations have a new key epoch.
+    /// Accounts' end-to-end encryption keys. `sealed` holds the account's ID and the keys' version. `pending`
+    /// is 1 until the account's encrypted conversations have a new key epoch.
     AccountKeys, account_keys, ACCOUNT_KEYS = "tim_account_keys" {
         key: { slot: RowSlot, account: KeyedId },
         columns: { pending: Flag, sealed: Sealed, record: Sealed, vault: Sealed },
@@ -191,8 +197,8 @@ entities! {
         unique: "tim_account_keys_pending"(pending, slot, account) over Where("pending = 1"),
     }
 
-    /// Push registrations, local to their data centre. `queue` is the provider's code while a wake waits until `due_ms`. Otherwise it
-    /// is 0, and `due_ms` is when the row expires.
+    /// Push registrations, local to their data centre. `queue` is the provider's code while a wake waits
+    /// until `due_ms`. Otherwise it is 0, and `due_ms` is when the row expires.
     Push, push, PUSH = "tim_push" {
         key: { slot: RowSlot, account: KeyedId, device: KeyedId },
         columns: { queue: i16, due_ms: i64, sealed: Sealed },
@@ -200,25 +206,28 @@ entities! {
         unique: "tim_push_due"(queue, due_ms, device) over All,
     }
 
-    /// The events of conversations between addresses, as they are relayed. `message` is shared by the events that are erased together.
-    /// `erased` is 1 once `body` holds a proof of erasure, or the content has expired.
+    /// The events of conversations between addresses, as they are relayed. `message` is shared by the events
+    /// that are erased together. `erased` is 1 once `body` holds a proof of erasure, or the content has
+    /// expired.
     SignedEvent, signed_event, SIGNED_EVENT = "tim_signed_event" {
         key: { slot: RowSlot, conversation: KeyedId, event: KeyedId },
         columns: { message: KeyedId, erased: Flag, header: Sealed, body: Sealed },
         code: 80, layout: AsWritten, invalidates: Nothing,
-        // Without the slot, like the indexes of `MESSAGE`. It begins with `message`, so that no search by event can use it.
+        // Without the slot, like the indexes of `MESSAGE`. It begins with `message`, so that no search by
+        // event can use it.
         unique: "tim_signed_event_message"(message, conversation, erased, event) over All,
     }
 
-    /// The last host record of each sender in a conversation's log. It decides which clusters may sign for the sender there.
+    /// The last host record of each sender in a conversation's log. It decides which clusters may sign for
+    /// the sender there.
     LoggedRecord, logged_record, LOGGED_RECORD = "tim_logged_record" {
         key: { slot: RowSlot, conversation: KeyedId, account: KeyedId },
         columns: { sealed: Sealed },
         code: 81, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The newest host record of each address, and local accounts' claims to addresses. `hosted` is 1 for an address that a local
-    /// account owns.
+    /// The newest host record of each address, and local accounts' claims to addresses. `hosted` is 1 for an
+    /// address that a local account owns.
     Host, host, HOST = "tim_host" {
         key: { slot: RowSlot, account: KeyedId },
         columns: { hosted: Flag, sealed: Sealed },
@@ -233,8 +242,8 @@ entities! {
         code: 83, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The queue of work for hosted addresses. `subject` is an address or a conversation. While a range is being copied, a finished
-    /// task gets `kind` 0 instead of being deleted.
+    /// The queue of work for hosted addresses. `subject` is an address or a conversation. While a range is
+    /// being copied, a finished task gets `kind` 0 instead of being deleted.
     HostingTask, hosting_task, HOSTING_TASK = "tim_hosting_task" {
         key: { slot: RowSlot, subject: KeyedId, task: KeyedId },
         columns: { kind: i16, due_ms: i64, sealed: Sealed },
@@ -256,15 +265,16 @@ entities! {
         code: 91, layout: AsWritten, invalidates: Always(&[Kind::Mailbox]),
     }
 
-    /// The space that other clusters' data takes in a conversation or for an address. `sealed` holds the payer. The table also
-    /// holds the counters of local accounts' storage budgets.
+    /// The space that other clusters' data takes in a conversation or for an address. `sealed` holds the
+    /// payer. The table also holds the counters of local accounts' storage budgets.
     RemoteUsage, remote_usage, REMOTE_USAGE = "tim_remote_usage" {
         key: { slot: RowSlot, subject: KeyedId, item: KeyedId },
         columns: { bytes: i64, sealed: Sealed },
         code: 92, layout: ByKey, invalidates: Nothing,
     }
 
-    /// Reports of abuse, in the slot of the reporting `account` and local to their data centre. `digest` is a keyed hash of the content.
+    /// Reports of abuse, in the slot of the reporting `account` and local to their data centre. `digest` is a
+    /// keyed hash of the content.
     Report, report, REPORT = "tim_report" {
         key: { slot: RowSlot, report: KeyedId },
         columns: {
@@ -294,7 +304,8 @@ entities! {
         unique: "tim_directory_pending"(pending, slot, subject) over Where("pending > 0"),
     }
 
-    /// The URL and signing secret of each bot's webhook. They form one `list` in one slot, because every node reads all of them.
+    /// The URL and signing secret of each bot's webhook. They form one `list` in one slot, because every node
+    /// reads all of them.
     BotWebhook, bot_webhook, BOT_WEBHOOK = "tim_bot_webhook" {
         key: { slot: RowSlot, list: KeyedId, bot: KeyedId },
         columns: { sealed: Sealed },
@@ -308,8 +319,8 @@ entities! {
         code: 101, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The accounts that each segment of a conversation's log names, for account deletion. A segment is the 256 entries up to `last_seq`.
-    /// An account has another `pseudonym` in each conversation.
+    /// The accounts that each segment of a conversation's log names, for account deletion. A segment is the
+    /// 256 entries up to `last_seq`. An account has another `pseudonym` in each conversation.
     SegmentAccount, segment_account, SEGMENT_ACCOUNT = "tim_segment_account" {
         key: { slot: RowSlot, conversation: KeyedId, pseudonym: KeyedId, last_seq: i64 },
         columns: {},
@@ -325,16 +336,17 @@ entities! {
         code: 103, layout: ByKey, invalidates: Nothing,
     }
 
-    /// This data centre's votes on the owners of new account IDs. A row is deleted when its account arrives or, in a range that
-    /// is being copied, emptied.
+    /// This data centre's votes on the owners of new account IDs. A row is deleted when its account arrives
+    /// or, in a range that is being copied, emptied.
     NameVote, name_vote, NAME_VOTE = "tim_name_vote" {
         key: { slot: RowSlot, account: KeyedId },
         columns: { sealed: Sealed },
         code: 110, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The name index of the people directory. `term` is a keyed hash of a tenant and of word prefixes in a display name or topic.
-    /// The value 1 flags a subject that has changed, and 0 replaces a deletion in a range that is being copied.
+    /// The name index of the people directory. `term` is a keyed hash of a tenant and of word prefixes in a
+    /// display name or topic. The value 1 flags a subject that has changed, and 0 replaces a deletion in a
+    /// range that is being copied.
     NameTerm, name_term, NAME_TERM = "tim_name_term" {
         key: { slot: RowSlot, subject: KeyedId, ordinal: i16 },
         columns: { term: i64 },
@@ -342,14 +354,16 @@ entities! {
         unique: "tim_name_term_order"(term, slot, subject, ordinal) over All,
     }
 
-    /// One row with the progress of the scan that builds the name index. `settings` is a keyed hash of the settings that it follows.
+    /// One row with the progress of the scan that builds the name index. `settings` is a keyed hash of the
+    /// settings that it follows.
     NameScan, name_scan, NAME_SCAN = "tim_name_scan" {
         key: { slot: RowSlot, scan: KeyedId },
         columns: { settings: KeyedId, changed_ms: i64, began_ms: i64, next_slot: RowSlot, complete: Flag },
         code: 121, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The accounts that a user of a sign-on provider may be linked to. After their deletion, the row only records that there was one.
+    /// The accounts that a user of a sign-on provider may be linked to. After their deletion, the row only
+    /// records that there was one.
     LinkedIdentity, linked_identity, LINKED_IDENTITY = "tim_linked_identity" {
         key: { slot: RowSlot, subject: KeyedId },
         columns: { sealed: Sealed },

@@ -16,7 +16,8 @@ use crate::sql::keys::RowKey;
 use crate::sql::seal::{MAX_SEALED_BYTES, Place};
 use crate::sql::store::{Database, MergeEdit, Store};
 
-/// The most bytes that are encrypted with a body: the sender, its device class, the client ID and the content hash.
+/// The most bytes that are encrypted with a body: the sender, its device class, the client ID and the content
+/// hash.
 const BESIDE_BODY_BYTES: usize = 1_024;
 
 /// The largest message body that a database accepts.
@@ -69,7 +70,8 @@ from_columns! {
 struct Opened {
     entry: Entry,
     content_hash: ContentHash,
-    /// Set if a newer version wrote the row. `entry` is then an invisible placeholder that keeps its position.
+    /// Set if a newer version wrote the row. `entry` is then an invisible placeholder that keeps its
+    /// position.
     too_new: Option<StoreError>,
 }
 

@@ -62,23 +62,27 @@ pub enum StoreError {
     /// Other writers kept the rows or the file busy in every attempt. Nothing changed; retry.
     #[error("database {database} is busy: {attempts} attempts conflicted with other writers")]
     Contention { database: DatabaseName, attempts: u32 },
-    /// A client's query has waited too long for its share of the connections or of the memory. Nothing changed; retry.
+    /// A client's query has waited too long for its share of the connections or of the memory. Nothing
+    /// changed; retry.
     #[error("database {database} has too many queries waiting on this node")]
     Overloaded { database: DatabaseName },
-    /// The connection broke during the commit, which may have succeeded. Read the state before reporting an outcome.
+    /// The connection broke during the commit, which may have succeeded. Read the state before reporting an
+    /// outcome.
     #[error("database {database}: the outcome of a commit is unknown: {reason}")]
     CommitInDoubt {
         database: DatabaseName,
         reason: DriverError,
     },
-    /// An earlier commit is still waiting on the server, usually for a synchronous standby. Nothing changed; retry.
+    /// An earlier commit is still waiting on the server, usually for a synchronous standby. Nothing changed;
+    /// retry.
     #[error("database {database}: {reason}")]
     CommitStalled {
         database: DatabaseName,
         /// The event that the commit waits for.
         reason: DriverError,
     },
-    /// The server speaks the protocol of a supported engine, but has other semantics. Nothing changed; needs action.
+    /// The server speaks the protocol of a supported engine, but has other semantics. Nothing changed; needs
+    /// action.
     #[error("database {database} ({place}) is not supported: {reason}")]
     UnsupportedServer {
         database: DatabaseName,
@@ -95,7 +99,8 @@ pub enum StoreError {
         place: String,
         reason: DriverError,
     },
-    /// The server is a standby or in read-only mode. Nothing changed; the pool looks for a writable one; retry.
+    /// The server is a standby or in read-only mode. Nothing changed; the pool looks for a writable one;
+    /// retry.
     #[error("database {database} ({place}) does not accept writes: {reason}")]
     ReadOnly {
         database: DatabaseName,
@@ -127,19 +132,23 @@ pub enum StoreError {
         /// The name in the database.
         bound_to: String,
     },
-    /// A restore is writing to the database, or was interrupted. Nothing changed; a restore must complete first.
+    /// A restore is writing to the database, or was interrupted. Nothing changed; a restore must complete
+    /// first.
     #[error("database {database} holds an unfinished restore")]
     RestoreUnfinished { database: DatabaseName },
-    /// The database is on another server, or lacks commits. Nothing changed; retry once a node has settled its timeline.
+    /// The database is on another server, or lacks commits. Nothing changed; retry once a node has settled
+    /// its timeline.
     #[error("database {database} has failed over or was restored")]
     ServerChanged { database: DatabaseName },
     /// The operation must wait for the repair after a rewind. Nothing changed; retry.
     #[error("the cluster is being repaired after a database went back in time")]
     RepairPending,
-    /// The operation would make a loss final that may still be undone. Nothing changed; retry once it is confirmed.
+    /// The operation would make a loss final that may still be undone. Nothing changed; retry once it is
+    /// confirmed.
     #[error("a database went back in time, and the loss has not been confirmed")]
     RewindUnconfirmed,
-    /// The database lacks the data that it should hold. Nothing changed; retry once the DSN is corrected or the data is loaded.
+    /// The database lacks the data that it should hold. Nothing changed; retry once the DSN is corrected or
+    /// the data is loaded.
     #[error("database {database} ({place}) {found}")]
     Empty {
         database: DatabaseName,
@@ -148,7 +157,8 @@ pub enum StoreError {
         /// What it lacks, as the predicate of a sentence.
         found: String,
     },
-    /// New journal rows would get IDs below the stored ones. Nothing changed; retry once the role may advance the sequence.
+    /// New journal rows would get IDs below the stored ones. Nothing changed; retry once the role may advance
+    /// the sequence.
     #[error(
         "database {database}: the sequence tim_journal_id_seq is behind its table, and this role may not advance it"
     )]
@@ -192,7 +202,8 @@ pub enum StoreError {
     /// The database was encrypted with another storage key. Nothing changed; needs action.
     #[error("database {database} is encrypted with a different storage key")]
     WrongStorageKey { database: DatabaseName },
-    /// The database was rotated to a key that this node's ring lacks. Nothing changed; retry once the ring has it.
+    /// The database was rotated to a key that this node's ring lacks. Nothing changed; retry once the ring
+    /// has it.
     #[error(
         "database {database} requires storage key {generation}, which is not on line {generation} of this node's key file"
     )]
@@ -234,8 +245,8 @@ pub enum StoreError {
         bytes: usize,
         limit: usize,
     },
-    /// A fence refused the operation: the caller's epoch is stale, or the range is closing or has moved. Nothing
-    /// changed; retry with a newer map.
+    /// A fence refused the operation: the caller's epoch is stale, or the range is closing or has moved.
+    /// Nothing changed; retry with a newer map.
     #[error("database {database}: the fence rejected access to slot {slot}")]
     FenceRefused {
         database: DatabaseName,
@@ -252,7 +263,8 @@ pub enum StoreError {
         /// The term of the step.
         term: Term,
     },
-    /// A step of a repartition does not match the state of the fence. Nothing changed; read the fences before retrying.
+    /// A step of a repartition does not match the state of the fence. Nothing changed; read the fences before
+    /// retrying.
     #[error("database {database}: {reason}")]
     StepRefused {
         database: DatabaseName,
@@ -266,7 +278,8 @@ pub enum StoreError {
         /// The migration, table, column or record.
         found: String,
     },
-    /// The source of a repartition is behind its target in a backfill. Nothing changed; retry when it is complete.
+    /// The source of a repartition is behind its target in a backfill. Nothing changed; retry when it is
+    /// complete.
     #[error("backfill {migration} is not complete on database {database}")]
     BackfillPending {
         /// The source database.
@@ -291,7 +304,8 @@ pub enum StoreError {
         key: String,
         reason: &'static str,
     },
-    /// A copy from or to a table could lack rows. Nothing changed; retry, which may need the remedy of its cause.
+    /// A copy from or to a table could lack rows. Nothing changed; retry, which may need the remedy of its
+    /// cause.
     #[error("database {database}: table {table} {problem}")]
     UnsafeTable {
         cause: &'static Cause,
@@ -339,7 +353,8 @@ impl StoreError {
         }
     }
 
-    /// Returns whether a row is damaged beyond recovery. One with an unknown key or level may be readable later.
+    /// Returns whether a row is damaged beyond recovery. One with an unknown key or level may be readable
+    /// later.
     pub(crate) fn is_permanent_damage(&self) -> bool {
         matches!(self, Self::DamagedRow { reason, .. } if *reason != Unsealable::Key.reason())
     }

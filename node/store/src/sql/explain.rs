@@ -1,5 +1,5 @@
-//! Records the query plans of statements, for the test that forbids table scans on the hot path. Needs the feature
-//! `explain`.
+//! Records the query plans of statements, for the test that forbids table scans on the hot path. Needs the
+//! feature `explain`.
 //!
 //! Each statement is explained before it runs, with its own parameters and in its own transaction.
 
@@ -40,8 +40,8 @@ impl Plans {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether to explain a statement. Each text is explained once, and an INSERT never, because its plan is
-    /// trivial.
+    /// Returns whether to explain a statement. Each text is explained once, and an INSERT never, because its
+    /// plan is trivial.
     fn wants(&self, summary: Summary, text: &str) -> bool {
         matches!(summary.operation, "SELECT" | "UPDATE" | "DELETE")
             && self

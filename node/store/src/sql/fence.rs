@@ -1,8 +1,9 @@
 //! Fences. A fence is the row that records the epoch and state of a range of slots in a database.
 //!
-//! Every transaction first takes the fences of its slots in shared mode and key order, and holds them until it ends. It
-//! reads them only once they are held, and compares them with the caller's epoch. Changing, or *raising*, a fence takes
-//! it exclusively, so afterwards no transaction that saw the old state is still running.
+//! Every transaction first takes the fences of its slots in shared mode and key order, and holds them until
+//! it ends. It reads them only once they are held, and compares them with the caller's epoch. Changing, or
+//! *raising*, a fence takes it exclusively, so afterwards no transaction that saw the old state is still
+//! running.
 //!
 //! | engine | shared | exclusive |
 //! |---|---|---|
@@ -72,8 +73,8 @@ pub struct Fence {
     pub state: FenceState,
     /// The repartition that is under way, or was the last to finish here.
     pub moving: Option<Moving>,
-    /// Whether writers record their changes in the change table. On a `moved` fence: whether its rows are retained for a
-    /// rollback and accept the reverse copy.
+    /// Whether writers record their changes in the change table. On a `moved` fence: whether its rows are
+    /// retained for a rollback and accept the reverse copy.
     pub copying: bool,
     /// The highest coordinator term seen.
     pub term: Term,
@@ -162,8 +163,8 @@ pub(crate) const STATE_CLOSING: i16 = 2;
 const STATE_MOVED: i16 = 3;
 const STATE_INCOMING: i16 = 4;
 
-// Bits of the `copying` column. Nodes of the first release read any non-zero value as `FLAG_COPYING`, and a plain split
-// sets no other bit.
+// Bits of the `copying` column. Nodes of the first release read any non-zero value as `FLAG_COPYING`, and a
+// plain split sets no other bit.
 const FLAG_COPYING: i16 = 1;
 const FLAG_REVERSIBLE: i16 = 1 << 1;
 const FLAG_REVERSE: i16 = 1 << 2;

@@ -19,7 +19,8 @@ pub enum Kind {
     Deletions = 4,
 }
 
-/// A row's version is at least that of its subject times this. The numbers in between count the changes of the row alone.
+/// A row's version is at least that of its subject times this. The numbers in between count the changes of
+/// the row alone.
 pub(crate) const VERSION_STEP: i64 = 1 << 12;
 
 /// A row of `tim_directory`. The default is in no list.

@@ -1,4 +1,5 @@
-//! Detects corrupt rows, so that a repartition neither copies them nor overwrites a good copy with them, and a backup counts them.
+//! Detects corrupt rows, so that a repartition neither copies them nor overwrites a good copy with them, and
+//! a backup counts them.
 
 use sea_orm::QueryResult;
 
@@ -14,7 +15,8 @@ use crate::sql::store::Database;
 const SHOWN_BYTES_MAX: usize = 32;
 
 impl Database {
-    /// Decodes whole rows of `table`. SQLite and PostgreSQL do not enforce the length of a key, nor SQLite a column's type.
+    /// Decodes whole rows of `table`. SQLite and PostgreSQL do not enforce the length of a key, nor SQLite a
+    /// column's type.
     pub(crate) fn decode_rows(
         &self,
         table: &'static Table,
@@ -60,7 +62,8 @@ impl Database {
     }
 }
 
-/// Returns why a row does not decrypt. Every table binds its encrypted cells to all of the row's [`Kind::Key`] columns, in order.
+/// Returns why a row does not decrypt. Every table binds its encrypted cells to all of the row's
+/// [`Kind::Key`] columns, in order.
 pub(crate) fn authenticate_row(
     seal: &SealKeys,
     table: &'static Table,

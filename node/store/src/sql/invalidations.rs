@@ -1,8 +1,9 @@
 //! Derives a transaction's record for the [journal](tim_core::journal).
 //!
-//! No operation has to remember this. A transaction changes served rows only in slots whose fence it has taken, and every statement
-//! belongs to an [entity](crate::sql::entity). By default, its invalidations are all those slots, with the kinds of change that the written
-//! entities declare. Frequent operations are more exact.
+//! No operation has to remember this. A transaction changes served rows only in slots whose fence it has
+//! taken, and every statement belongs to an [entity](crate::sql::entity). By default, its invalidations are
+//! all those slots, with the kinds of change that the written entities declare. Frequent operations are more
+//! exact.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 
@@ -31,7 +32,8 @@ pub(crate) const CONVERSATION_KINDS: &[Kind] = &[Kind::Activity, Kind::Membershi
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Invalidates {
     Nothing,
-    /// Nothing either, but an insert or update counts for [`Written::has_user_data`]. Nodes delete such rows by themselves.
+    /// Nothing either, but an insert or update counts for [`Written::has_user_data`]. Nodes delete such rows
+    /// by themselves.
     UncachedUserData,
     /// These kinds after an insert or upsert.
     OnInsert(&'static [Kind]),
@@ -59,7 +61,8 @@ pub(crate) struct Written {
     /// The kinds that `record` covers completely.
     reported: u8,
     record: Record,
-    /// Set if the database stops serving a range. A node with the old map would otherwise keep trusting its caches.
+    /// Set if the database stops serving a range. A node with the old map would otherwise keep trusting its
+    /// caches.
     pub(crate) resets_readers: bool,
     /// Whether any statement may have changed a row.
     pub(crate) has_changes: AtomicBool,
@@ -90,7 +93,8 @@ impl Written {
                 .any(|invalidation| invalidation.kind == Kind::Account)
     }
 
-    /// Names the IDs whose slots were taken last, in the same order. No other ID in those slots is then invalidated.
+    /// Names the IDs whose slots were taken last, in the same order. No other ID in those slots is then
+    /// invalidated.
     pub(crate) fn narrow<'a>(&mut self, ids: impl DoubleEndedIterator<Item = &'a [u8]>) {
         for ((slot, hash), id) in self.taken.iter_mut().rev().zip(ids.rev()) {
             if *slot == placement::slot(id) {
@@ -126,7 +130,8 @@ impl Written {
         }
     }
 
-    /// Records those of the written rows that wait in a queue, so that its reader finds them however old their times are.
+    /// Records those of the written rows that wait in a queue, so that its reader finds them however old
+    /// their times are.
     pub(crate) fn queue(&mut self, table: &Table, rows: &[Row]) {
         use Cell::Number;
         let table = table.code;
@@ -142,7 +147,8 @@ impl Written {
         }
     }
 
-    /// Stops deriving invalidations of some kinds. The caller adds all the transaction's changes of those kinds to the result.
+    /// Stops deriving invalidations of some kinds. The caller adds all the transaction's changes of those
+    /// kinds to the result.
     pub(crate) fn report(&mut self, kinds: &[Kind]) -> &mut Record {
         self.reported |= bits(kinds);
         &mut self.record

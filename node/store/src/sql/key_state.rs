@@ -74,8 +74,8 @@ impl Database {
 }
 
 impl Transaction {
-    /// Fails unless a value with an unknown key is really corrupt. Scans take no fence, and may discard corrupt rows.
-    /// `keys_before` is the size of the ring when the transaction began.
+    /// Fails unless a value with an unknown key is really corrupt. Scans take no fence, and may discard
+    /// corrupt rows. `keys_before` is the size of the ring when the transaction began.
     #[tim_macros::boxed]
     pub(crate) async fn rule_out_missing_key(&self, keys_before: u32) -> Result<(), StoreError> {
         if self.check_key_state().await?.required > keys_before {
@@ -100,7 +100,8 @@ impl Transaction {
         self.run(summary("INSERT", TABLE), text, values).await.map(drop)
     }
 
-    /// Reads and adopts the state. Fails if this node lacks the required key, or has retired one that rows may still have.
+    /// Reads and adopts the state. Fails if this node lacks the required key, or has retired one that rows
+    /// may still have.
     pub(crate) async fn check_key_state(&self) -> Result<KeyState, StoreError> {
         let text = "SELECT required, active, completed FROM tim_storage_key WHERE id = 1";
         self.adopt_key_state(self.first(summary("SELECT", TABLE), text, Vec::new()).await?)

@@ -1,7 +1,7 @@
 //! The keys that derive from the storage key, and the keyed hashes that replace IDs in the databases.
 //!
-//! The storage key comes from a Secret. IDs are always hashed with its first generation, so rows are still found after
-//! a rotation. Each key is derived with HKDF-SHA-256 and its own label.
+//! The storage key comes from a Secret. IDs are always hashed with its first generation, so rows are still
+//! found after a rotation. Each key is derived with HKDF-SHA-256 and its own label.
 
 use aws_lc_rs::{hkdf, hmac};
 use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass};
@@ -73,7 +73,8 @@ pub struct StorageKeys {
 }
 
 impl StorageKeys {
-    /// Derives from the generations of the storage key, oldest first. Each database decides which one encrypts.
+    /// Derives from the generations of the storage key, oldest first. Each database decides which one
+    /// encrypts.
     ///
     /// # Errors
     /// [`BadStorageKeys`] for none, too many, or one twice.
@@ -112,18 +113,20 @@ impl StorageKeys {
         Self::new(&[key])
     }
 
-    /// Returns the key with which nodes tag verified passwords. It is the same on every node, and is used for nothing
-    /// that is stored.
+    /// Returns the key with which nodes tag verified passwords. It is the same on every node, and is used for
+    /// nothing that is stored.
     pub fn password_tags(&self) -> &hmac::Key {
         &self.password_tags
     }
 
-    /// The key from which an external presence store's key names and encryption key derive. The same on every node.
+    /// The key from which an external presence store's key names and encryption key derive. The same on every
+    /// node.
     pub fn presence(&self) -> &hmac::Key {
         &self.presence
     }
 
-    /// Returns the key for `accounts.ids = "keyed"`. It is the same in every data centre, after a rotation and after a restore.
+    /// Returns the key for `accounts.ids = "keyed"`. It is the same in every data centre, after a rotation
+    /// and after a restore.
     pub fn login_names(&self) -> [u8; 16] {
         self.keyed(b"login names", &[])
     }
@@ -205,7 +208,8 @@ impl StorageKeys {
             .map(|fill| std::array::from_fn(|index| if index < KEY_BYTES / 2 { key[index] } else { fill }))
     }
 
-    /// The key of an encryption session. Its first half depends only on the sender, so that a deletion finds one range.
+    /// The key of an encryption session. Its first half depends only on the sender, so that a deletion finds
+    /// one range.
     pub(crate) fn session(&self, conversation: &ConversationId, sender: &AccountId, session: &str) -> RowKey {
         let mut key = self.keyed(
             b"session",
@@ -337,8 +341,8 @@ impl StorageKeys {
         self.keyed(b"departure event", &parts)
     }
 
-    /// The key that identifies a client's retry, from the conversation, sender, client ID and content hash. It begins
-    /// with the client ID: clients count upwards, so inserts into the index stay local.
+    /// The key that identifies a client's retry, from the conversation, sender, client ID and content hash.
+    /// It begins with the client ID: clients count upwards, so inserts into the index stay local.
     pub(crate) fn client(
         &self,
         conversation: &ConversationId,

@@ -1,7 +1,8 @@
 //! Limits how many transactions of a database hold large rows at once.
 //!
-//! A reader learns a row's length first, and reserves it before it reads the row. Beyond [`FREE_BYTES`], the transaction needs one
-//! of the database's permits and keeps it until it ends. It never needs a second one, so readers cannot deadlock.
+//! A reader learns a row's length first, and reserves it before it reads the row. Beyond [`FREE_BYTES`], the
+//! transaction needs one of the database's permits and keeps it until it ends. It never needs a second one,
+//! so readers cannot deadlock.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};

@@ -1,7 +1,7 @@
 //! Makes PostgreSQL look up each key of a join, whatever its statistics say.
 //!
-//! If it takes a table for empty, or a condition for selective, it scans the table and compares every row with every key.
-//! A connection keeps that plan while the table grows.
+//! If it takes a table for empty, or a condition for selective, it scans the table and compares every row
+//! with every key. A connection keeps that plan while the table grows.
 
 use std::fmt::Write as _;
 
@@ -11,8 +11,8 @@ const CLAUSES: [&str; 9] = [
     JOIN, " LEFT ", " CROSS ", " WHERE ", " GROUP ", " ORDER ", " LIMIT ", " FOR ", " UNION ",
 ];
 
-/// Turns every `JOIN tim_table alias ON condition` into a subquery that runs once per row on its left. `OFFSET 0` keeps the
-/// planner from flattening it.
+/// Turns every `JOIN tim_table alias ON condition` into a subquery that runs once per row on its left.
+/// `OFFSET 0` keeps the planner from flattening it.
 ///
 /// `FOR UPDATE` then locks in the order of the key rows, as on MySQL, so callers sort them.
 pub(crate) fn lateral_joins(mut text: &str) -> String {
@@ -51,8 +51,8 @@ fn condition_length(text: &str) -> usize {
     text.len()
 }
 
-/// Returns the condition that joins the target of an `UPDATE` or `DELETE`, which cannot be a subquery. `key` must match at most
-/// one row. A row that another transaction updates meanwhile may be skipped.
+/// Returns the condition that joins the target of an `UPDATE` or `DELETE`, which cannot be a subquery. `key`
+/// must match at most one row. A row that another transaction updates meanwhile may be skipped.
 pub(crate) fn target_row(table: &str, alias: &str, key: &str) -> String {
     // `IS TRUE` hides the key from the planner, but rechecks it after a wait for the row's lock.
     format!("{alias}.ctid = (SELECT ctid FROM {table} {alias} WHERE {key}) AND ({key}) IS TRUE")

@@ -1,7 +1,7 @@
 //! Derives a sea-orm entity and a [`Table`] from one declaration.
 //!
-//! The batch writer and the copies work on cells, so that they are compiled once for all tables. sea-orm's own conversion to
-//! values would clone every encrypted column, so [`Cells`] moves them instead.
+//! The batch writer and the copies work on cells, so that they are compiled once for all tables. sea-orm's
+//! own conversion to values would clone every encrypted column, so [`Cells`] moves them instead.
 
 use crate::sql::schema::{Column, Table};
 use crate::sql::statement::Row;

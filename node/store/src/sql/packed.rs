@@ -1,5 +1,6 @@
-//! Statements over thousands of rows. Drivers charge more for a row than a database does to find it, so PostgreSQL and
-//! SQLite return one aggregate per column. MySQL limits the size of aggregates, and returns ordinary rows.
+//! Statements over thousands of rows. Drivers charge more for a row than a database does to find it, so
+//! PostgreSQL and SQLite return one aggregate per column. MySQL limits the size of aggregates, and returns
+//! ordinary rows.
 
 use sea_orm::sea_query::ArrayType;
 use sea_orm::{DbErr, QueryResult, Value};
@@ -110,7 +111,8 @@ pub(crate) fn take_key(column: &mut &[u8]) -> Result<RowKey, DbErr> {
     RowKey::try_from(take(column, KEY_BYTES as i64)?).map_err(|_| damaged())
 }
 
-/// Returns a FROM item `k` with the columns `place`, which counts from 0, `slot` and `conversation`, and its parameters.
+/// Returns a FROM item `k` with the columns `place`, which counts from 0, `slot` and `conversation`, and its
+/// parameters.
 pub(crate) fn conversation_rows<'a>(
     engine: Engine,
     conversations: impl Iterator<Item = (Slot, &'a RowKey)>,

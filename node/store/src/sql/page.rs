@@ -1,8 +1,8 @@
 //! Reads a conversation's entries in pages with a byte limit.
 //!
-//! The sizes of entries are unknown in advance, and a page of the largest would exhaust the memory. So the first query
-//! returns the small entries, which completes most pages, and only the lengths of the large ones. A second query reads
-//! those that fit, after reserving their size with [`Transaction::reserve`].
+//! The sizes of entries are unknown in advance, and a page of the largest would exhaust the memory. So the
+//! first query returns the small entries, which completes most pages, and only the lengths of the large ones.
+//! A second query reads those that fit, after reserving their size with [`Transaction::reserve`].
 
 use sea_orm::Value;
 use tim_core::conversation::{Entry, EntryKind};
@@ -20,10 +20,12 @@ use crate::sql::transaction::Transaction;
 /// The cap on the entries that one call returns.
 pub(crate) const MAX_ENTRIES: u32 = 500;
 
-/// Entries up to this encrypted length come with the first query. A page of [`MAX_ENTRIES`] of them takes 4 MiB.
+/// Entries up to this encrypted length come with the first query. A page of [`MAX_ENTRIES`] of them takes
+/// 4 MiB.
 pub(crate) const SMALL_BYTES: usize = 8 << 10;
 
-/// [`ENTRY_COLUMNS`] without the content of a large entry, and its length. A query for many entries selects these.
+/// [`ENTRY_COLUMNS`] without the content of a large entry, and its length. A query for many entries selects
+/// these.
 pub(crate) const SIZED_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, \
      CASE WHEN LENGTH(m.sealed) <= 8192 THEN m.sealed END, LENGTH(m.sealed)";
 
@@ -147,7 +149,8 @@ impl Transaction {
         })
     }
 
-    /// Returns the entry in the [`SIZED_COLUMNS`] of a row. A large one takes a query, and may be gone by then.
+    /// Returns the entry in the [`SIZED_COLUMNS`] of a row. A large one takes a query, and may be gone by
+    /// then.
     pub(crate) async fn stored_entry(
         &self,
         conversation: &ConversationId,

@@ -1,4 +1,5 @@
-//! Bugs that tests plant in the conditional updates and unlocked reads, to show that the model finds them. Only with the feature `planted-bugs`.
+//! Bugs that tests plant in the conditional updates and unlocked reads, to show that the model finds them.
+//! Only with the feature `planted-bugs`.
 
 use crate::sql::admit::Admitted;
 use crate::sql::store::Database;

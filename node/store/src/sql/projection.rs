@@ -1,7 +1,7 @@
 //! Result columns of the queries that run for every message.
 //!
-//! SQLite's driver sends each row from its own thread through a channel, which can cost a context switch per row. There,
-//! these queries return all their rows as one text. PostgreSQL and MySQL return ordinary rows.
+//! SQLite's driver sends each row from its own thread through a channel, which can cost a context switch per
+//! row. There, these queries return all their rows as one text. PostgreSQL and MySQL return ordinary rows.
 
 use sea_orm::{DbErr, QueryResult};
 

@@ -1,8 +1,9 @@
 //! Sends several queries in one round trip.
 //!
-//! Each SQLite connection runs in its own thread, so a statement costs two context switches. On a busy machine they
-//! dominate a small transaction. Independent queries are therefore sent to SQLite as one text. PostgreSQL gets them
-//! as one batch, and MySQL one after the other. All keep their order, because they may take locks.
+//! Each SQLite connection runs in its own thread, so a statement costs two context switches. On a busy
+//! machine they dominate a small transaction. Independent queries are therefore sent to SQLite as one text.
+//! PostgreSQL gets them as one batch, and MySQL one after the other. All keep their order, because they may
+//! take locks.
 
 use sea_orm::{QueryResult, Statement, Value};
 use tim_core::id::{Epoch, Slot};
@@ -42,12 +43,12 @@ impl Query {
 }
 
 impl Transaction {
-    /// Takes the fences of `uses` like [`Self::admit`], and runs queries for the admitted ones. `queries` receives a
-    /// predicate for whether to read the use at an index. Returns the result of each use, and the rows of each query.
-    /// An error fails all uses.
+    /// Takes the fences of `uses` like [`Self::admit`], and runs queries for the admitted ones. `queries`
+    /// receives a predicate for whether to read the use at an index. Returns the result of each use, and the
+    /// rows of each query. An error fails all uses.
     ///
-    /// On SQLite the transaction already holds every lock, so fences and rows are read in one round trip, including the
-    /// rows of uses that turn out to be refused.
+    /// On SQLite the transaction already holds every lock, so fences and rows are read in one round trip,
+    /// including the rows of uses that turn out to be refused.
     pub(crate) async fn admit_and_read<const N: usize>(
         &mut self,
         uses: &[(Slot, Epoch)],

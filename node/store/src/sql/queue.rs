@@ -1,4 +1,5 @@
-//! Drives [`tim_core::schedule`]: every transaction waits here for its connection, with the priority of its task.
+//! Drives [`tim_core::schedule`]: every transaction waits here for its connection, with the priority of its
+//! task.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -30,7 +31,8 @@ tokio::task_local! {
 /// A future whose transactions have a priority.
 pub type Scoped<F> = TaskLocalFuture<(Priority, Option<u64>), F>;
 
-/// The [priority](schedule::Priority) of a task's transactions. It is `Commit` outside a scope, also in a newly spawned task.
+/// The [priority](schedule::Priority) of a task's transactions. It is `Commit` outside a scope, also in a
+/// newly spawned task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
     Commit,
@@ -161,7 +163,8 @@ impl Queues {
             .change(|scheduler| scheduler.resize(connections as usize));
     }
 
-    /// Fails all that wait for a connection, after the pool could not provide one. They would otherwise time out one by one.
+    /// Fails all that wait for a connection, after the pool could not provide one. They would otherwise time
+    /// out one by one.
     pub(crate) fn fail_waiting(&self, error: &StoreError) {
         for waiter in self.connections.lock().waiters().filter_map(Option::take) {
             let _ = waiter.send(Err(error.clone()));
@@ -207,7 +210,8 @@ impl Database {
         })
     }
 
-    /// Waits until a login or a repair may read `rows`. A task must not wait while it holds another such permit.
+    /// Waits until a login or a repair may read `rows`. A task must not wait while it holds another such
+    /// permit.
     ///
     /// # Errors
     /// [`StoreError::Overloaded`] after 60 s.
@@ -222,7 +226,8 @@ impl Database {
         permit.unwrap_or_else(|| Err(self.overloaded()))
     }
 
-    /// Returns how many requests of a priority wait for a connection or for rows, and how many have got a connection.
+    /// Returns how many requests of a priority wait for a connection or for rows, and how many have got a
+    /// connection.
     #[must_use]
     pub fn queue_counts(&self, priority: schedule::Priority) -> Counts {
         let queues = &self.inner.queues;

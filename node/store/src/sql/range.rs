@@ -11,7 +11,8 @@ use crate::sql::schema::Table;
 use crate::sql::transaction::{Transaction, summary};
 
 impl Transaction {
-    /// Prepares a scan in key order: takes the fence of `from` for reading, and returns the part of `[from, until)` that it covers.
+    /// Prepares a scan in key order: takes the fence of `from` for reading, and returns the part of
+    /// `[from, until)` that it covers.
     pub(crate) async fn admit_range(
         &mut self,
         from: Slot,
@@ -55,9 +56,9 @@ impl Transaction {
             .ok_or_else(|| self.database.damaged("tim_fence"))
     }
 
-    /// Makes PostgreSQL take the order of the following queries from an index. While its statistics show a small table, it would
-    /// scan the whole primary key and sort.
-    /// In [`crate::Database::read`], that lasts for the next round trip only.
+    /// Makes PostgreSQL take the order of the following queries from an index. While its statistics show a
+    /// small table, it would scan the whole primary key and sort. In [`crate::Database::read`], that lasts
+    /// for the next round trip only.
     pub(crate) async fn order_by_index(&self) -> Result<(), StoreError> {
         match self.engine() {
             Engine::Postgres => {

@@ -93,7 +93,8 @@ impl Database {
             .is_in_doubt(self.inner.shared.now())
     }
 
-    /// Gets a receipt after a retry that has rolled back, because it may have found the rows of a commit that has none.
+    /// Gets a receipt after a retry that has rolled back, because it may have found the rows of a commit that
+    /// has none.
     #[tim_macros::boxed]
     pub(crate) async fn cover_doubted_commits(&self) -> Result<(), StoreError> {
         if !self.is_in_doubt() {
@@ -107,7 +108,8 @@ impl Database {
 }
 
 impl Transaction {
-    /// Starts the receipt of a transaction that has checked the high-water mark and changed a row. Called before the commit.
+    /// Starts the receipt of a transaction that has checked the high-water mark and changed a row. Called
+    /// before the commit.
     pub(crate) fn begin_receipt(&self) -> Result<Option<PendingReceipt>, StoreError> {
         let database = &self.database;
         let mark = match self.written.checked_mark.load(Ordering::Relaxed) {

@@ -31,8 +31,8 @@ impl SlotRange {
     }
 }
 
-/// A position in a table's key order: after the row with this key, or at the start. The slot comes first, as in the
-/// table.
+/// A position in a table's key order: after the row with this key, or at the start. The slot comes first, as
+/// in the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Behind(pub(crate) Option<Row>);
 
@@ -93,8 +93,8 @@ impl Transaction {
         })
     }
 
-    /// Returns how many of the next rows fit in a piece, reading only their lengths. If the range ends sooner, it returns
-    /// one more than there are, so that the caller sees the end.
+    /// Returns how many of the next rows fit in a piece, reading only their lengths. If the range ends
+    /// sooner, it returns one more than there are, so that the caller sees the end.
     async fn piece_limit(
         &self,
         table: &'static Table,
@@ -313,7 +313,8 @@ impl Table {
         &row[..self.key_columns]
     }
 
-    /// Returns the primary key that a slot and a [`Table::row_key`] stand for, or `None` if the key is malformed.
+    /// Returns the primary key that a slot and a [`Table::row_key`] stand for, or `None` if the key is
+    /// malformed.
     pub(crate) fn parse_key(&self, slot: i64, row_key: &[u8]) -> Option<Row> {
         let mut key = vec![Cell::Number(slot)];
         key.extend(self.parse_row_key(row_key)?);

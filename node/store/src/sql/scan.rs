@@ -1,10 +1,11 @@
 //! Reads a table in the order in which it is stored, a bounded batch at a time.
 //!
-//! PostgreSQL stores rows in order of arrival, so a scan goes through its pages. On the other engines, and for a table that an
-//! administrator has partitioned, it follows the primary key.
+//! PostgreSQL stores rows in order of arrival, so a scan goes through its pages. On the other engines, and
+//! for a table that an administrator has partitioned, it follows the primary key.
 //!
-//! A row that nobody writes during a scan is returned exactly once. An update moves a row to any page, so unless the scan has one
-//! snapshot, it may miss such a row or return it again. If the whole table is rewritten, the scan starts over.
+//! A row that nobody writes during a scan is returned exactly once. An update moves a row to any page, so
+//! unless the scan has one snapshot, it may miss such a row or return it again. If the whole table is
+//! rewritten, the scan starts over.
 
 use sea_orm::Value;
 
@@ -18,7 +19,8 @@ use crate::sql::transaction::Transaction;
 /// Most pages in one batch: 2 MiB.
 pub(crate) const MAX_PAGES: u32 = 256;
 
-/// Identifies the server's data directory, which its standbys share. A dump that is restored elsewhere can get the same object IDs.
+/// Identifies the server's data directory, which its standbys share. A dump that is restored elsewhere can
+/// get the same object IDs.
 const SERVER: &str = "(SELECT system_identifier FROM pg_catalog.pg_control_system())";
 /// Replaces [`SERVER`] for a user who may not read it. A scan then starts over after each restart.
 const SERVER_START: &str = "extract(epoch FROM pg_postmaster_start_time())";
@@ -41,7 +43,8 @@ impl Scan {
         }
     }
 
-    /// Returns the condition for the rows in `[from, until)`. `IS TRUE` keeps the planner off the primary key.
+    /// Returns the condition for the rows in `[from, until)`. `IS TRUE` keeps the planner off the primary
+    /// key.
     fn between(self, from: Address, until: Address) -> (String, Vec<Value>) {
         let text = "ctid >= ?::text::tid AND ctid < ?::text::tid AND (slot >= ? AND slot < ?) IS TRUE";
         let mut values = vec![from.value(), until.value()];
@@ -94,8 +97,8 @@ pub(crate) enum Position {
 }
 
 impl Position {
-    /// Returns the columns `slot` and `row_key` of a checkpoint. A page has an odd length, which no key has, so a release that only
-    /// knows keys starts the table again.
+    /// Returns the columns `slot` and `row_key` of a checkpoint. A page has an odd length, which no key has,
+    /// so a release that only knows keys starts the table again.
     pub(crate) fn to_columns(&self, table: &Table) -> (i32, Vec<u8>) {
         match self {
             Self::Start => (0, Vec::new()),
@@ -154,7 +157,8 @@ impl Position {
     }
 }
 
-/// The pages of one batch. It is valid until its transaction ends, whose lock prevents a rewrite of the table.
+/// The pages of one batch. It is valid until its transaction ends, whose lock prevents a rewrite of the
+/// table.
 #[derive(Debug, Default)]
 pub(crate) struct Span {
     /// Selects the batch in SQL, if `rows` is above 0.
@@ -212,8 +216,9 @@ impl Transaction {
         })
     }
 
-    /// Reads up to `limit` primary keys in key order, on every engine. Unlike [`Self::scan`], it misses no row that is updated
-    /// meanwhile. PostgreSQL reads only the index for the pages that a vacuum has marked as visible to all.
+    /// Reads up to `limit` primary keys in key order, on every engine. Unlike [`Self::scan`], it misses no
+    /// row that is updated meanwhile. PostgreSQL reads only the index for the pages that a vacuum has marked
+    /// as visible to all.
     #[tim_macros::boxed]
     pub(crate) async fn scan_keys(
         &self,

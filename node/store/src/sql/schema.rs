@@ -1,8 +1,8 @@
 //! Describes a table to the code that works on any table. [`crate::sql::entity`] declares the tables.
 //!
-//! The inserts of the hot path and the copies of a repartition are generated from these descriptions, so neither can
-//! miss a column. A test compares them with the result of the migrations; see [`crate::migration`] for how to change
-//! the schema. For every [`Table`]:
+//! The inserts of the hot path and the copies of a repartition are generated from these descriptions, so
+//! neither can miss a column. A test compares them with the result of the migrations; see
+//! [`crate::migration`] for how to change the schema. For every [`Table`]:
 //!
 //! - the first column is the slot, so that a range of slots is contiguous;
 //! - keys are fixed-length binary, and every engine compares them bytewise;
@@ -32,7 +32,8 @@ pub(crate) enum Kind {
     KeyOptional,
     /// Encrypted bytes.
     Sealed,
-    /// The primary key of any table's row without its slot, at most 64 bytes. That of a member row has 16 + 16 + 2.
+    /// The primary key of any table's row without its slot, at most 64 bytes. That of a member row has 16 +
+    /// 16 + 2.
     RowKey,
 }
 
@@ -116,8 +117,9 @@ impl std::fmt::Debug for Table {
 pub(crate) enum Layout {
     /// Clustered by primary key (`WITHOUT ROWID`). That saves one tree, and keeps adjacent rows together.
     ByKey,
-    /// In insertion order, with a separate primary key index. In a clustered tree, large rows leave few entries per
-    /// inner page, so an insert in the middle rebalances every level. Here rows are appended, and only keys move.
+    /// In insertion order, with a separate primary key index. In a clustered tree, large rows leave few
+    /// entries per inner page, so an insert in the middle rebalances every level. Here rows are appended, and
+    /// only keys move.
     AsWritten,
 }
 
@@ -140,7 +142,8 @@ pub(crate) enum Over {
     All,
     /// The rows that satisfy this SQL condition.
     Where(&'static str),
-    /// Created as a partial index only on SQLite. On PostgreSQL, an online migration replaces it with a partial one.
+    /// Created as a partial index only on SQLite. On PostgreSQL, an online migration replaces it with a
+    /// partial one.
     AtSqliteWhere(&'static str),
 }
 
@@ -160,7 +163,8 @@ pub(crate) const ENCRYPTED: i16 = 0x400;
 /// Set in `relations` once a conversation has a row in `tim_signed_event`.
 pub(crate) const SIGNED: i16 = 0x800;
 
-/// The change table: the rows that were written in a range while it is being copied. It is a set of keys, not a log.
+/// The change table: the rows that were written in a range while it is being copied. It is a set of keys, not
+/// a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
     description: "The keys of the rows that were written while their range is being copied.",
@@ -177,7 +181,8 @@ pub(crate) static CHANGE: Table = Table {
     unique: &[],
 };
 
-/// The [change journal](tim_core::journal). Unlike the others, its rows have no slot or version, and never leave their database.
+/// The [change journal](tim_core::journal). Unlike the others, its rows have no slot or version, and never
+/// leave their database.
 pub(crate) static JOURNAL: Table = Table {
     name: "tim_journal",
     description: "The changes of recent commits, from which nodes invalidate their caches.",

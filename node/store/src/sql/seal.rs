@@ -1,12 +1,13 @@
 //! Encrypts (*seals*) content and identities before they reach a database (invariant I8).
 //!
-//! The cipher is AES-256-GCM with one key per row, derived by HKDF-Expand from the storage key's seal secret, the table
-//! and the row's key. A random 96-bit nonce is safe for about 2^32 encryptions per key. A row is encrypted only a few
-//! times, and message keys are random, so no cluster reaches that limit. The additional data repeats the table and row,
-//! so a value that was moved to another row fails to decrypt.
+//! The cipher is AES-256-GCM with one key per row, derived by HKDF-Expand from the storage key's seal secret,
+//! the table and the row's key. A random 96-bit nonce is safe for about 2^32 encryptions per key. A row is
+//! encrypted only a few times, and message keys are random, so no cluster reaches that limit. The additional
+//! data repeats the table and row, so a value that was moved to another row fails to decrypt.
 //!
-//! An encrypted value is: version (1 byte) ‖ key ID (4) ‖ nonce (12) ‖ ciphertext ‖ tag (16). The version is the
-//! feature level at which the value was written. From level 2 on it ends the additional data, so it cannot be changed.
+//! An encrypted value is: version (1 byte) ‖ key ID (4) ‖ nonce (12) ‖ ciphertext ‖ tag (16). The version is
+//! the feature level at which the value was written. From level 2 on it ends the additional data, so it
+//! cannot be changed.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -25,13 +26,15 @@ const BODY_START: usize = NONCE_START + aead::NONCE_LEN;
 /// Bytes that encryption adds to a value.
 pub const SEAL_OVERHEAD_BYTES: usize = BODY_START + 16;
 
-/// The largest plaintext of one value. It fits every engine's column, and a statement with it fits in a packet.
+/// The largest plaintext of one value. It fits every engine's column, and a statement with it fits in a
+/// packet.
 pub const MAX_SEALED_BYTES: usize = 8 << 20;
 
 const LABEL_SEAL: &[u8] = b"tim store seal v1";
 const LABEL_KEY_ID: &[u8] = b"tim store key id v1";
 
-/// Why a value cannot be decrypted: it has another key, belongs to another row, or is damaged. Retrying does not help.
+/// Why a value cannot be decrypted: it has another key, belongs to another row, or is damaged. Retrying does
+/// not help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Unsealable {
     #[error("unknown encryption format")]
@@ -113,7 +116,8 @@ impl SealKeys {
         Ok(keys)
     }
 
-    /// Adds the keys by which `ring` is longer, and returns the tag of its last. Must not run concurrently with itself.
+    /// Adds the keys by which `ring` is longer, and returns the tag of its last. Must not run concurrently
+    /// with itself.
     pub(crate) fn extend(&self, ring: &[StorageKey]) -> Result<KeyTag, BadStorageKeys> {
         let count = ring.len();
         if count > MAX_STORAGE_KEYS {
@@ -171,7 +175,8 @@ impl SealKeys {
         Some(generation)
     }
 
-    /// Re-encrypts a value with another generation. It keeps its feature level, which decides how it is decoded.
+    /// Re-encrypts a value with another generation. It keeps its feature level, which decides how it is
+    /// decoded.
     pub(crate) fn reseal(
         &self,
         generation: u32,

@@ -5,8 +5,9 @@ use crate::sql::error::StoreError;
 use crate::sql::store::Database;
 use crate::sql::transaction::summary;
 
-/// Returns the number of standbys whose position is hidden, the server's position, and that of the slowest standby. Without
-/// `pg_read_all_stats`, only a replication slot shows a position. A base backup's slot is no standby. Aurora's replicas share their storage.
+/// Returns the number of standbys whose position is hidden, the server's position, and that of the slowest
+/// standby. Without `pg_read_all_stats`, only a replication slot shows a position. A base backup's slot is no
+/// standby. Aurora's replicas share their storage.
 const POSTGRES: &str = "SELECT \
     (SELECT count(*) FROM pg_stat_replication r WHERE state IS NULL \
         AND NOT EXISTS (SELECT 1 FROM pg_replication_slots WHERE active_pid = r.pid)), \

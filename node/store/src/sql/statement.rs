@@ -1,10 +1,10 @@
 //! Builds SQL in three dialects: parameters, lookups by many keys, and multi-row writes.
 //!
-//! The hot path has few statements, each for many rows, and their texts are stable, so each connection prepares them once.
-//! Two techniques keep the number of statements independent of the number of rows:
+//! The hot path has few statements, each for many rows, and their texts are stable, so each connection
+//! prepares them once. Two techniques keep the number of statements independent of the number of rows:
 //!
-//! - **Key rows** ([`KeyRows`]): a statement takes many keys as one JSON text, which the engine unpacks into a table
-//!   and joins to the real one.
+//! - **Key rows** ([`KeyRows`]): a statement takes many keys as one JSON text, which the engine unpacks into
+//!   a table and joins to the real one.
 //! - **INSERTs** ([`Table::write`]) write many rows at once (see [`piece`]); on PostgreSQL as [`arrays`].
 
 use std::fmt::Write as _;
@@ -15,8 +15,8 @@ use super::arrays;
 use crate::sql::dsn::Engine;
 use crate::sql::schema::{Column, Kind, Table};
 
-/// Most rows that one INSERT writes: 256 rows of 10 columns stay under every engine's limit of parameters (SQLite has
-/// the lowest, 32,766).
+/// Most rows that one INSERT writes: 256 rows of 10 columns stay under every engine's limit of parameters
+/// (SQLite has the lowest, 32,766).
 pub(crate) const MAX_ROWS_PER_INSERT: usize = 256;
 
 /// The same limit on PostgreSQL, where the number of parameters does not depend on the rows.
@@ -101,8 +101,8 @@ pub(crate) fn row_source(engine: Engine, columns: &[Column], rows: Vec<Row>) -> 
     (key_rows(engine, &columns), vec![keys.finish()])
 }
 
-/// Returns the join keyword that makes the engine read the key rows first, and look each up in the table. On PostgreSQL,
-/// [`super::lookup`] enforces that.
+/// Returns the join keyword that makes the engine read the key rows first, and look each up in the table. On
+/// PostgreSQL, [`super::lookup`] enforces that.
 pub(crate) fn join(engine: Engine) -> &'static str {
     match engine {
         Engine::Sqlite => "CROSS JOIN",
@@ -222,7 +222,8 @@ impl Cell {
         Self::Bytes(bytes.to_vec())
     }
 
-    /// Returns the number, or 0 for another kind of cell. The table descriptions define which columns are numbers.
+    /// Returns the number, or 0 for another kind of cell. The table descriptions define which columns are
+    /// numbers.
     pub(crate) fn as_number(&self) -> i64 {
         match self {
             Self::Number(number) => *number,
@@ -275,9 +276,9 @@ pub(crate) fn read_cell(kind: Kind, result: &QueryResult, index: usize) -> Resul
     })
 }
 
-/// Returns how many of the next rows go into one INSERT: at most [`MAX_INSERT_BYTES`], unless it is a single row. Where
-/// the text depends on their number, a number above [`MAX_FEW_ROWS`] is rounded down to a power of two, so that few
-/// statements are prepared.
+/// Returns how many of the next rows go into one INSERT: at most [`MAX_INSERT_BYTES`], unless it is a single
+/// row. Where the text depends on their number, a number above [`MAX_FEW_ROWS`] is rounded down to a power of
+/// two, so that few statements are prepared.
 pub(crate) fn piece(engine: Engine, rows: &[Row]) -> usize {
     let mut size = MAX_ROWS_PER_INSERT.min(rows.len());
     if engine == Engine::Postgres {
@@ -331,7 +332,8 @@ impl Table {
         let text = match on_conflict {
             OnConflict::Upsert => self.upsert(engine, &sources),
             OnConflict::Absent => self.insert_absent(engine, &sources),
-            // The caller rolls back after any error. Without `OR FAIL`, SQLite copies every page that the statement changes.
+            // The caller rolls back after any error. Without `OR FAIL`, SQLite copies every page that the
+            // statement changes.
             OnConflict::New if engine == Engine::Sqlite => {
                 format!(
                     "INSERT OR FAIL INTO {} ({}) {sources}",
@@ -348,8 +350,8 @@ impl Table {
         }
     }
 
-    /// Passes small rows as key rows, so that one text serves any number of them. SQLite runs several statements as one
-    /// text, and the combinations would overflow the statement cache.
+    /// Passes small rows as key rows, so that one text serves any number of them. SQLite runs several
+    /// statements as one text, and the combinations would overflow the statement cache.
     fn write_small(&self, on_conflict: OnConflict, rows: Vec<Row>) -> (String, Vec<Value>) {
         let (source, values) = row_source(Engine::Sqlite, self.columns, rows);
         // Without a `WHERE`, SQLite would parse `ON CONFLICT` as a join condition.
@@ -377,8 +379,8 @@ impl Table {
         let mut text = self.insert_text(sources);
         let others = &self.columns[self.key_columns..];
         if engine == Engine::MySql {
-            // Assignments run from left to right, so the version, which all others read, is set last. Both MariaDB and
-            // MySQL support `VALUES()`.
+            // Assignments run from left to right, so the version, which all others read, is set last. Both
+            // MariaDB and MySQL support `VALUES()`.
             let set: Vec<String> = others
                 .iter()
                 .map(|column| {
@@ -425,8 +427,8 @@ impl Table {
         .collect()
     }
 
-    /// Encodes a row's key without its slot, for the change table and checkpoints. Numbers are big-endian with the sign
-    /// bit flipped, so that byte order is row order.
+    /// Encodes a row's key without its slot, for the change table and checkpoints. Numbers are big-endian
+    /// with the sign bit flipped, so that byte order is row order.
     pub(crate) fn row_key(&self, row: &[Cell]) -> Vec<u8> {
         let mut key = Vec::with_capacity(48);
         for (cell, column) in row.iter().zip(self.key()).skip(1) {

@@ -73,7 +73,8 @@ pub(crate) struct Shared {
     pub(crate) protections: OnceLock<Protections>,
 }
 
-/// Takes the numbers of the recorded settings. Returns those to record instead, or a list of those that the configuration omits.
+/// Takes the numbers of the recorded settings. Returns those to record instead, or a list of those that the
+/// configuration omits.
 pub type Protections = Box<dyn Fn(&BTreeSet<u16>) -> Result<BTreeSet<u16>, String> + Send + Sync>;
 
 /// Takes the bodies of a message and of its edit, and returns the message's new body.
@@ -82,14 +83,17 @@ pub(crate) type MergeEdit = fn(&bytes::Bytes, &bytes::Bytes) -> Option<bytes::By
 /// One database. Cloning is cheap.
 ///
 /// # Errors
-/// Every operation can fail with an error of the connection or the engine, such as [`StoreError::Unreachable`],
-/// [`StoreError::Timeout`] or [`StoreError::Contention`]. The documentation of a method lists only its other errors.
+/// Every operation can fail with an error of the connection or the engine, such as
+/// [`StoreError::Unreachable`], [`StoreError::Timeout`] or [`StoreError::Contention`]. The documentation of a
+/// method lists only its other errors.
 ///
-/// An operation that takes one [`Epoch`](tim_core::id::Epoch) fails with [`StoreError::FenceRefused`] if the fence of
-/// its range refuses it. One that returns [`Admitted`](crate::Admitted) items reports a refusal per item instead.
+/// An operation that takes one [`Epoch`](tim_core::id::Epoch) fails with [`StoreError::FenceRefused`] if the
+/// fence of its range refuses it. One that returns [`Admitted`](crate::Admitted) items reports a refusal per
+/// item instead.
 ///
-/// A failed transaction has changed nothing, except after [`StoreError::CommitInDoubt`], when it may have committed. An
-/// operation that is documented as safe to repeat can then be called again. For the others, read the state first.
+/// A failed transaction has changed nothing, except after [`StoreError::CommitInDoubt`], when it may have
+/// committed. An operation that is documented as safe to repeat can then be called again. For the others,
+/// read the state first.
 #[derive(Clone)]
 pub struct Database {
     pub(crate) inner: Arc<Inner>,
@@ -163,8 +167,8 @@ impl Store {
         Self::of(config, announce, None)
     }
 
-    /// Like [`Self::announcing`], for a store that creates accounts. It refuses a database whose account IDs derive
-    /// from another rule.
+    /// Like [`Self::announcing`], for a store that creates accounts. It refuses a database whose account IDs
+    /// derive from another rule.
     #[must_use]
     pub fn with_accounts(config: StoreConfig, announce: Announce, rule: &[u8]) -> Self {
         let rule = config.keys.account_rule(rule);
@@ -401,7 +405,8 @@ impl Database {
         }
     }
 
-    /// Returns the number of statements sent since it was opened. Tests use it to measure the cost of a batch.
+    /// Returns the number of statements sent since it was opened. Tests use it to measure the cost of a
+    /// batch.
     #[must_use]
     pub fn statements_sent(&self) -> u64 {
         self.inner.statements.load(Ordering::Relaxed)
@@ -429,7 +434,8 @@ impl Database {
         }
     }
 
-    /// Gives up some connections to a server that has run out of them. [`Self::limit_connections`] restores them after a minute.
+    /// Gives up some connections to a server that has run out of them. [`Self::limit_connections`] restores
+    /// them after a minute.
     pub fn shrink_pool(&self) {
         if let Connections::Server(pool) = &self.inner.connections {
             pool.shrink();
@@ -491,7 +497,8 @@ impl Database {
         })
     }
 
-    /// Only PostgreSQL commits from the cache, and only without other data centres, whose events need more state.
+    /// Only PostgreSQL commits from the cache, and only without other data centres, whose events need more
+    /// state.
     pub(crate) fn state_cache(&self) -> Option<&StateCache> {
         let is_used = self.engine() == Engine::Postgres && self.topology().is_none();
         is_used.then_some(&self.inner.shared.state_cache)
@@ -619,13 +626,13 @@ impl Database {
         }
     }
 
-    /// Converts a driver's error during the commit. A server that responds has rolled back; a broken connection leaves
-    /// the outcome unknown.
+    /// Converts a driver's error during the commit. A server that responds has rolled back; a broken
+    /// connection leaves the outcome unknown.
     pub(crate) fn commit_error(&self, reason: DriverError) -> StoreError {
         match reason.fault {
             Fault::Contention | Fault::Full | Fault::Denied | Fault::Stalled => self.driver_error(reason),
-            // The file is reachable, so nothing was committed: SQLite rejected one of the deferred writes that are sent
-            // with the commit.
+            // The file is reachable, so nothing was committed: SQLite rejected one of the deferred writes
+            // that are sent with the commit.
             Fault::Other if self.engine() == Engine::Sqlite => self.driver_error(reason),
             _ if reason.is_rejection() => self.driver_error(reason),
             _ => StoreError::CommitInDoubt {

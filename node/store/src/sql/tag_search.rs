@@ -9,7 +9,8 @@ const TAGS_PER_SEARCH: usize = 4_096;
 
 /// A query that returns the tags that it finds, and ends once it has all.
 pub(crate) struct TagSearch {
-    /// The first ID to read, and the one after the last. Without them, it reads backwards from the journal's end.
+    /// The first ID to read, and the one after the last. Without them, it reads backwards from the journal's
+    /// end.
     ids: Option<[u64; 2]>,
     pub(crate) tags: Vec<u64>,
 }

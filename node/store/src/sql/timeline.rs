@@ -1,4 +1,5 @@
-//! The row of `tim_timeline`, which every transaction checks together with its fences; see [`tim_core::rewind`].
+//! The row of `tim_timeline`, which every transaction checks together with its fences; see
+//! [`tim_core::rewind`].
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -45,7 +46,8 @@ fn recorded_server(engine: Engine) -> &'static str {
 fn server_id(engine: Engine) -> &'static str {
     match engine {
         Engine::Sqlite => "'sqlite'",
-        // Loading a dump gives the table another OID. Aurora has no write-ahead log to query, so only the mark shows a loss there.
+        // Loading a dump gives the table another OID. Aurora has no write-ahead log to query, so only the
+        // mark shows a loss there.
         Engine::Postgres => {
             "'tim_timeline'::regclass::oid::text || ' ' || CASE WHEN to_regproc('aurora_version') IS NULL \
              THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) ELSE '' END"
@@ -56,8 +58,9 @@ fn server_id(engine: Engine) -> &'static str {
 
 /// Returns the clause that selects the only row.
 ///
-/// An open snapshot makes PostgreSQL keep all versions of the row, and a search by ID visits each. The high-water mark only rises, so the
-/// current version comes first in a descending scan of `tim_timeline_mark`.
+/// An open snapshot makes PostgreSQL keep all versions of the row, and a search by ID visits each. The
+/// high-water mark only rises, so the current version comes first in a descending scan of
+/// `tim_timeline_mark`.
 pub(crate) fn current_row(engine: Engine) -> &'static str {
     match engine {
         Engine::Postgres => "FROM tim_timeline ORDER BY mark DESC LIMIT 1",
@@ -294,7 +297,8 @@ impl Transaction {
         self.mark.epoch()
     }
 
-    /// Makes the high-water mark rise, and records the first write of a user on each branch. Called before the commit.
+    /// Makes the high-water mark rise, and records the first write of a user on each branch. Called before
+    /// the commit.
     pub(crate) fn note_writes(&self) {
         let inner = &self.database.inner;
         let epoch = self.rewind_epoch();

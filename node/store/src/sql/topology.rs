@@ -13,8 +13,8 @@ pub struct Topology {
     pub own: DataCenterNumber,
     /// The other data centres that are not retired.
     pub peers: Vec<DataCenterNumber>,
-    /// Whether replication is switched on. Nodes learn this at different times, so until then only the conversations that
-    /// another node has started to replicate get events.
+    /// Whether replication is switched on. Nodes learn this at different times, so until then only the
+    /// conversations that another node has started to replicate get events.
     pub is_active: bool,
 }
 

@@ -1,8 +1,8 @@
-//! A transaction on one database. It runs statements with timeouts and spans, holds fences, records changes for a
-//! repartition, and reports when the outcome of its commit is unknown.
+//! A transaction on one database. It runs statements with timeouts and spans, holds fences, records changes
+//! for a repartition, and reports when the outcome of its commit is unknown.
 //!
-//! The methods that every operation awaits are boxed. Otherwise each crate that calls the store would compile them again, and
-//! prove for each of its own futures that the pool and the drivers are `Send`.
+//! The methods that every operation awaits are boxed. Otherwise each crate that calls the store would compile
+//! them again, and prove for each of its own futures that the pool and the drivers are `Send`.
 
 mod backoff;
 mod bulk;
@@ -225,7 +225,8 @@ impl Transaction {
         Ok(self.run_unexplained(summary, text, values).await?.touched)
     }
 
-    /// Defers a statement until the next query or the commit, which then reports its error. MySQL runs it at once.
+    /// Defers a statement until the next query or the commit, which then reports its error. MySQL runs it at
+    /// once.
     #[tim_macros::boxed]
     pub(crate) async fn run_later(
         &self,
@@ -288,8 +289,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// Writes rows of any table, and records the changes. Returns the number of affected rows, which is complete only if
-    /// [`OnConflict::counts`].
+    /// Writes rows of any table, and records the changes. Returns the number of affected rows, which is
+    /// complete only if [`OnConflict::counts`].
     pub(crate) async fn write(
         &mut self,
         table: &'static Table,
@@ -455,8 +456,8 @@ impl<T, B: for<'t> SendBody<'t, T> + Copy + Send + Sync> Work<T> for B {
 }
 
 impl Database {
-    /// Begins a transaction. On SQLite, a writer locks the file from its first statement on, and a reader sees one
-    /// snapshot.
+    /// Begins a transaction. On SQLite, a writer locks the file from its first statement on, and a reader
+    /// sees one snapshot.
     pub(crate) async fn begin(&self, access: Access) -> Result<Transaction, StoreError> {
         self.begin_isolated(access, Isolation::Session).await
     }
@@ -472,8 +473,9 @@ impl Database {
         self.begin_permitted(permit, access, isolation).await
     }
 
-    /// [`Self::begin`] for a caller that retries. Its first attempt trusts a recently used connection and the cached fences,
-    /// and fails at its first statement if either is wrong. The caller must pass its result through [`Transaction::confirmed`].
+    /// [`Self::begin`] for a caller that retries. Its first attempt trusts a recently used connection and the
+    /// cached fences, and fails at its first statement if either is wrong. The caller must pass its result
+    /// through [`Transaction::confirmed`].
     #[tim_macros::boxed]
     pub(crate) async fn begin_attempt(
         &self,
@@ -562,8 +564,8 @@ impl Database {
 
     /// Runs `body` in a transaction and commits it. An error of `body`, or dropping the future, rolls back.
     ///
-    /// It retries after contention, or if the connection broke before the commit. Each attempt runs a copy of `body`, which
-    /// therefore can only borrow what it captures.
+    /// It retries after contention, or if the connection broke before the commit. Each attempt runs a copy of
+    /// `body`, which therefore can only borrow what it captures.
     pub(crate) fn transact<'a, T: Send + 'a, B>(
         &'a self,
         access: Access,

@@ -1,4 +1,5 @@
-//! Database statistics: size, schema version and message count. They are queried rarely, and never on the message path.
+//! Database statistics: size, schema version and message count. They are queried rarely, and never on the
+//! message path.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use crate::sql::fence::{STATE_CLOSING, STATE_OPEN};
 use crate::sql::store::Database;
 use crate::sql::transaction::summary;
 
-/// The most conversations whose heads are summed. With more, the query would be slow, so the count stays unknown.
+/// The most conversations whose heads are summed. With more, the query would be slow, so the count stays
+/// unknown.
 pub const COUNTED_CONVERSATIONS_MAX: u64 = 500_000;
 
 /// Returns the database's size, including indexes. MySQL and MariaDB estimate it. Fails with
@@ -30,8 +32,8 @@ pub async fn size_bytes(database: &Database, timeout: Duration) -> Result<u64, S
     read(database, timeout, table, text).await
 }
 
-/// Returns the schema version, which is the number of applied migrations. Fails with [`StoreError::Timeout`] after
-/// `timeout`.
+/// Returns the schema version, which is the number of applied migrations. Fails with [`StoreError::Timeout`]
+/// after `timeout`.
 pub async fn schema_number(database: &Database, timeout: Duration) -> Result<u64, StoreError> {
     read(
         database,
@@ -42,10 +44,11 @@ pub async fn schema_number(database: &Database, timeout: Duration) -> Result<u64
     .await
 }
 
-/// Returns the number of messages, including friend requests. Fails with [`StoreError::Timeout`] after `timeout`.
+/// Returns the number of messages, including friend requests. Fails with [`StoreError::Timeout`] after
+/// `timeout`.
 ///
-/// Returns `None` where counting is expensive: in a large SQLite file, and on a server, where every node would run
-/// the same query.
+/// Returns `None` where counting is expensive: in a large SQLite file, and on a server, where every node
+/// would run the same query.
 pub async fn message_count(database: &Database, timeout: Duration) -> Result<Option<u64>, StoreError> {
     if database.engine() != Engine::Sqlite {
         return Ok(None);

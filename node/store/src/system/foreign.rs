@@ -1,6 +1,6 @@
-//! An external database on which the administrator's statements run. It has a bounded pool, binds parameters as text,
-//! and decodes a few result columns by their types. It holds none of the cluster's data, so there are no migrations,
-//! encryption or fences.
+//! An external database on which the administrator's statements run. It has a bounded pool, binds parameters
+//! as text, and decodes a few result columns by their types. It holds none of the cluster's data, so there
+//! are no migrations, encryption or fences.
 
 mod rejection;
 mod value;
@@ -153,7 +153,8 @@ impl Foreign {
         })
     }
 
-    /// Runs a query and returns the first `columns` columns of each row. Parameters are bound, never interpolated.
+    /// Runs a query and returns the first `columns` columns of each row. Parameters are bound, never
+    /// interpolated.
     pub async fn rows(
         &self,
         text: &str,
@@ -187,9 +188,9 @@ impl Foreign {
         read.await.map_err(|_| ForeignError::Timeout(self.timeout))?
     }
 
-    /// Checks that the database accepts a statement with this many parameters, and that its result has the columns in
-    /// `reads`. The statement is prepared, not run. Types that are unknown until it runs, as of SQLite's expressions,
-    /// are not checked.
+    /// Checks that the database accepts a statement with this many parameters, and that its result has the
+    /// columns in `reads`. The statement is prepared, not run. Types that are unknown until it runs, as of
+    /// SQLite's expressions, are not checked.
     pub async fn check(&self, text: &str, parameters: usize, reads: &[Reads]) -> Result<(), StatementError> {
         let text = placeholders(self.engine, text);
         let prepared = async {

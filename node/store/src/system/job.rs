@@ -1,5 +1,5 @@
-//! The stored positions of background jobs. A row of `tim_job` exists only while its job is unfinished, and stays in its database.
-//! Losing it only makes the job repeat work.
+//! The stored positions of background jobs. A row of `tim_job` exists only while its job is unfinished, and
+//! stays in its database. Losing it only makes the job repeat work.
 
 use tim_catalogue::Report;
 use tim_core::feature::Feature;
@@ -15,12 +15,13 @@ use crate::sql::store::{Database, Store};
 use crate::sql::transaction::summary;
 
 const TABLE: &str = "tim_job";
-/// A row that was not saved for 30 days belongs to a job that was turned off, or that has moved to another database.
+/// A row that was not saved for 30 days belongs to a job that was turned off, or that has moved to another
+/// database.
 const ABANDONED_MS: i64 = 30 * 86_400_000;
 
 result_columns! {
-    /// Where a job continues, since when it is due in Unix milliseconds, and how many items it has skipped before that position.
-    /// The position has at most 255 bytes, and is not encrypted.
+    /// Where a job continues, since when it is due in Unix milliseconds, and how many items it has skipped
+    /// before that position. The position has at most 255 bytes, and is not encrypted.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct JobRecord {
         position: Vec<u8>,
@@ -91,7 +92,8 @@ pub async fn find(database: &Database, job: [u8; 16]) -> Result<Option<JobRecord
         .await
 }
 
-/// Replaces a job's record. Does nothing while an older node could finish the job and leave the record behind.
+/// Replaces a job's record. Does nothing while an older node could finish the job and leave the record
+/// behind.
 pub async fn save(
     database: &Database,
     job: [u8; 16],

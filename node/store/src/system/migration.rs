@@ -1,13 +1,14 @@
 //! Prepares a database: migrates its schema and binds it to the cluster.
 //!
-//! One process migrates at a time, under an advisory lock on PostgreSQL, a named lock on MySQL and MariaDB, and `BEGIN
-//! IMMEDIATE` on SQLite. Before changing anything, it checks the database's cluster, name and storage key.
+//! One process migrates at a time, under an advisory lock on PostgreSQL, a named lock on MySQL and MariaDB,
+//! and `BEGIN IMMEDIATE` on SQLite. Before changing anything, it checks the database's cluster, name and
+//! storage key.
 //!
-//! MySQL commits every DDL statement by itself, so each one is idempotent. Migrations are additive: nodes of the
-//! previous version keep working with the new schema, unless `tim_binding.schema_minimum` is raised.
+//! MySQL commits every DDL statement by itself, so each one is idempotent. Migrations are additive: nodes of
+//! the previous version keep working with the new schema, unless `tim_binding.schema_minimum` is raised.
 //!
-//! These steps run before the node serves, within the pool's timeouts. Work that grows with a table belongs in
-//! [`online`]. `docs/contributing/recipes.md#change-the-schema` has the recipe for both kinds.
+//! These steps run before the node serves, within the pool's timeouts. Work that grows with a table belongs
+//! in [`online`]. `docs/contributing/recipes.md#change-the-schema` has the recipe for both kinds.
 
 mod account_rule;
 mod bind;
@@ -125,8 +126,8 @@ async fn is_ready(database: &Database) -> Result<bool, StoreError> {
     Ok(ready)
 }
 
-/// Creates the fences of this database's ranges in `map`, unless it has any fence. A founded cluster keeps its
-/// fences.
+/// Creates the fences of this database's ranges in `map`, unless it has any fence. A founded cluster keeps
+/// its fences.
 pub async fn create_fences(database: &Database, map: &PartitionMap) -> Result<(), StoreError> {
     let first: Vec<Fence> = map
         .ranges_of(database.name())
@@ -173,8 +174,9 @@ async fn lock_migrations(transaction: &Transaction) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// The name is shared by all databases of a server. Released nodes take only this lock, so a name per database would not
-/// exclude them. It is polled, because the statement timeout would cut a wait inside `GET_LOCK` short.
+/// The name is shared by all databases of a server. Released nodes take only this lock, so a name per
+/// database would not exclude them. It is polled, because the statement timeout would cut a wait inside
+/// `GET_LOCK` short.
 #[tim_macros::boxed]
 async fn take_named_lock(transaction: &Transaction) -> Result<(), StoreError> {
     transaction.release_named_locks_at_end().await;

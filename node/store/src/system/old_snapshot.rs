@@ -1,4 +1,5 @@
-//! Finds the session that keeps PostgreSQL from removing old row versions. Every read of a frequently updated row pays for those.
+//! Finds the session that keeps PostgreSQL from removing old row versions. Every read of a frequently updated
+//! row pays for those.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use crate::sql::error::StoreError;
 use crate::sql::store::Database;
 use crate::sql::transaction::summary;
 
-/// A standby's feedback belongs to no database. Later snapshots inherit the horizon of an open writer, which therefore sorts first.
+/// A standby's feedback belongs to no database. Later snapshots inherit the horizon of an open writer, which
+/// therefore sorts first.
 const OLDEST: &str = "SELECT pid, COALESCE(application_name, ''), COALESCE(backend_xmin, backend_xid)::text, \
     GREATEST(extract(epoch FROM clock_timestamp() - xact_start), 0)::bigint FROM pg_catalog.pg_stat_activity \
     WHERE (datname = current_database() OR datname IS NULL) AND COALESCE(backend_xmin, backend_xid) IS NOT NULL \
@@ -30,8 +32,8 @@ pub struct OpenSnapshot {
     found: Instant,
 }
 
-/// Returns the oldest snapshot on PostgreSQL. The server hides when another role's transaction began, so its age adds up
-/// from the `previous` result.
+/// Returns the oldest snapshot on PostgreSQL. The server hides when another role's transaction began, so its
+/// age adds up from the `previous` result.
 #[tim_macros::boxed]
 pub async fn find(
     database: &Database,

@@ -1,7 +1,8 @@
 //! Polls a queue from a remembered position.
 //!
-//! While any snapshot is open, a server keeps the deleted rows at the start of a queue, and a query from there reads them all. So a poll
-//! begins at the oldest row that it last saw. The journal reports each commit that adds an earlier row, and the position then goes back.
+//! While any snapshot is open, a server keeps the deleted rows at the start of a queue, and a query from
+//! there reads them all. So a poll begins at the oldest row that it last saw. The journal reports each commit
+//! that adds an earlier row, and the position then goes back.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,8 +27,8 @@ const OVERLAP_MS: i64 = 2_000;
 const JOURNAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The queries from a position that one poll tries, before it reads from the start.
 const ATTEMPTS: usize = 3;
-/// Polls from the start find the rows that the journal misses, such as those of other programs. They take about a hundredth of the
-/// time, within these intervals.
+/// Polls from the start find the rows that the journal misses, such as those of other programs. They take
+/// about a hundredth of the time, within these intervals.
 const INTERVAL_FACTOR: u32 = 100;
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
 const INTERVAL_MAX: Duration = Duration::from_mins(5);
@@ -97,9 +98,11 @@ pub(crate) struct Poll {
     pub(crate) limit: usize,
 }
 
-/// Returns the oldest rows in the served ranges, and advances the position. `decode` finds the time after the other columns.
+/// Returns the oldest rows in the served ranges, and advances the position. `decode` finds the time after the
+/// other columns.
 ///
-/// The result is that of a query from the start, except that it can be empty for [`JOURNAL_INTERVAL`] after a late commit.
+/// The result is that of a query from the start, except that it can be empty for [`JOURNAL_INTERVAL`] after a
+/// late commit.
 pub(crate) async fn next_rows<T: Send + 'static>(
     database: &Database,
     poll: &Poll,

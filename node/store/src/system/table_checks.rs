@@ -1,4 +1,5 @@
-//! What an administrator can do to a table without any statement failing: replace it, filter its rows, or make a crash empty it.
+//! What an administrator can do to a table without any statement failing: replace it, filter its rows, or
+//! make a crash empty it.
 //!
 //! Every job that copies rows checks these here.
 
@@ -124,7 +125,8 @@ impl Tables {
         self.states.contains_key(name)
     }
 
-    /// Returns a hash that changes when a table is replaced or rebuilt. On PostgreSQL, `TRUNCATE` and `SET LOGGED` change it too.
+    /// Returns a hash that changes when a table is replaced or rebuilt. On PostgreSQL, `TRUNCATE` and
+    /// `SET LOGGED` change it too.
     pub(crate) fn identity(&self, name: &str) -> i64 {
         self.states.get(name).map_or(0, |state| state.identity)
     }
@@ -172,11 +174,11 @@ impl Tables {
     }
 }
 
-/// Keeps the tables from being replaced until a snapshot transaction ends, and proves that it sees all their rows. A table that
-/// is built after a snapshot has begun looks empty in it.
+/// Keeps the tables from being replaced until a snapshot transaction ends, and proves that it sees all their
+/// rows. A table that is built after a snapshot has begun looks empty in it.
 ///
-/// On MySQL this must precede the transaction's first read, which fixes the snapshot. On PostgreSQL it may come later: behind
-/// a pooler, the statements that begin a transaction have already fixed it.
+/// On MySQL this must precede the transaction's first read, which fixes the snapshot. On PostgreSQL it may
+/// come later: behind a pooler, the statements that begin a transaction have already fixed it.
 ///
 /// # Errors
 /// [`StoreError::UnsafeTable`]. If a table was replaced, a new snapshot will see it.

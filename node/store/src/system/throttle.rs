@@ -1,4 +1,5 @@
-//! Paces a background job by the health of its database. [`Pace`] decides, and this module samples the database for it.
+//! Paces a background job by the health of its database. [`Pace`] decides, and this module samples the
+//! database for it.
 
 mod pace;
 
@@ -20,7 +21,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// The journal IDs in which a sample looks for changes.
 const RECENT_RECORDS: u32 = 256;
 
-// The age in microseconds of the oldest request that any node is running. What is older than the statement timeout is no request.
+// The age in microseconds of the oldest request that any node is running. What is older than the statement
+// timeout is no request.
 const OLDEST_POSTGRES: &str = "(SELECT (extract(epoch FROM MAX(clock_timestamp() - query_start)) * 1000000)::bigint \
     FROM pg_stat_activity WHERE datname = current_database() AND usename = session_user AND state = 'active' \
     AND pid <> pg_backend_pid() AND xact_start > clock_timestamp() - interval '5 s')";
@@ -28,7 +30,8 @@ const OLDEST_POSTGRES: &str = "(SELECT (extract(epoch FROM MAX(clock_timestamp()
 const OLDEST_MYSQL: &str = "(SELECT CAST((MAX(time) - 1) * 1000000 AS SIGNED) FROM information_schema.processlist \
     WHERE db = DATABASE() AND command IN ('Query', 'Execute') AND time BETWEEN 1 AND 5)";
 
-/// The pace of one job at one database: full speed while it is healthy, and at least a quarter of the time otherwise.
+/// The pace of one job at one database: full speed while it is healthy, and at least a quarter of the time
+/// otherwise.
 #[derive(Debug, Default)]
 pub struct Throttle {
     pace: Pace,

@@ -30,29 +30,33 @@ pub struct Account {
     pub password_hash: String,
     /// The creation time in Unix nanoseconds.
     pub created_ns: i64,
-    /// The encoded [profile](tim_core::border::account::profile). Empty for a new account. [`crate::account::update_profile`] changes
-    /// its fields; any other change counts as a write to all of them.
+    /// The encoded [profile](tim_core::border::account::profile). Empty for a new account.
+    /// [`crate::account::update_profile`] changes its fields; any other change counts as a write to all of
+    /// them.
     pub profile: Vec<u8>,
     /// When its sessions and login tokens were last revoked, in Unix milliseconds; 0 if never.
     pub revoked_ms: i64,
-    /// The login name that it belongs to. `None` if names are IDs, or until the first login of an account created without a name.
+    /// The login name that it belongs to. `None` if names are IDs, or until the first login of an account
+    /// created without a name.
     pub name: Option<NameBinding>,
     /// The login domain, which is its tenant. `None` for the default domain, or if none has been recorded.
     pub domain: Option<String>,
 }
 
-/// A value that rises whenever an account's access is revoked. A session or login token records the stamp under which it was
-/// granted and is revoked once the account has a higher one. No clock takes part in that.
+/// A value that rises whenever an account's access is revoked. A session or login token records the stamp
+/// under which it was granted and is revoked once the account has a higher one. No clock takes part in that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SecurityStamp(pub(crate) i64);
 
 impl SecurityStamp {
-    /// Includes the creation time, so that an external ID that is deleted and returns does not revive its old tokens.
+    /// Includes the creation time, so that an external ID that is deleted and returns does not revive its old
+    /// tokens.
     pub(crate) fn of(created_ns: i64, revoked_ms: i64) -> Self {
         Self(revoked_ms.max(created_ns / 1_000_000))
     }
 
-    /// Returns whether it seems to date from after a Unix time in seconds. Clocks differ, so this must not grant access.
+    /// Returns whether it seems to date from after a Unix time in seconds. Clocks differ, so this must not
+    /// grant access.
     #[must_use]
     pub fn is_after(self, seconds: u64) -> bool {
         self.0 / 1_000 > seconds.cast_signed()
@@ -81,8 +85,9 @@ pub(crate) struct Stored {
     pub(crate) version: i64,
 }
 
-/// The encrypted credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those bytes.
-/// The stamps, the name binding and the domain come last. A node that does not know a field drops it when it rewrites the row.
+/// The encrypted credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those
+/// bytes. The stamps, the name binding and the domain come last. A node that does not know a field drops it
+/// when it rewrites the row.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Credential {
     pub(crate) id: AccountId,

@@ -1,6 +1,7 @@
 //! The index of each message's edits and reactions: its stored form, and its removal.
 //!
-//! The group commit maintains the rows under the conversation's lock. [`crate::annotation::read()`] reads them for history.
+//! The group commit maintains the rows under the conversation's lock. [`crate::annotation::read()`] reads
+//! them for history.
 
 mod read;
 
@@ -91,8 +92,8 @@ pub(crate) fn encode_row(database: &Database, row: &AnnotationRow) -> Result<ent
     Ok(row.model(sealed))
 }
 
-/// Stores changed rows under their next version, and deletes those that have become empty. The caller holds the locks of
-/// their conversations.
+/// Stores changed rows under their next version, and deletes those that have become empty. The caller holds
+/// the locks of their conversations.
 pub(crate) async fn write(transaction: &mut Transaction, rows: Vec<AnnotationRow>) -> Result<(), StoreError> {
     let mut deleted = Vec::new();
     let mut updated = Vec::new();
@@ -122,8 +123,8 @@ pub(crate) async fn delete(
     transaction.delete(rows).await.map(drop)
 }
 
-/// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations of
-/// the `erased` ones among them. Returns the positions of the latter annotations' entries.
+/// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations
+/// of the `erased` ones among them. Returns the positions of the latter annotations' entries.
 pub(crate) async fn scrub(
     transaction: &mut Transaction,
     (slot, conversation): (Slot, &RowKey),

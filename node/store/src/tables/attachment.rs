@@ -1,7 +1,8 @@
 //! The records of uploaded files, stored with their uploader so that one statement sums up its quota.
 //!
-//! A record changes by compare-and-swap on its version. It is released before it is deleted, which frees the quota at once,
-//! even while a repartition keeps the row, and lets the sweep finish a deletion that a crash has interrupted.
+//! A record changes by compare-and-swap on its version. It is released before it is deleted, which frees the
+//! quota at once, even while a repartition keeps the row, and lets the sweep finish a deletion that a crash
+//! has interrupted.
 
 mod carriers;
 mod copies;
@@ -208,7 +209,8 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     }
 }
 
-/// Returns the name of an attachment's file. IDs begin with the time, so a random byte spreads the files over 256 directories.
+/// Returns the name of an attachment's file. IDs begin with the time, so a random byte spreads the files over
+/// 256 directories.
 #[must_use]
 pub fn object_name(id: MessageKey) -> String {
     format!("{:02x}/{id}", id.0[8])

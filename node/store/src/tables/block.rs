@@ -147,8 +147,8 @@ pub(crate) async fn write(
         account: KeyedId(key),
         until_ms,
         sealed: transaction.database.seal(place(&[&key]), account.as_bytes())?,
-        // The version is a timestamp, so it exceeds that of a swept row, whose copy in another database must not
-        // win.
+        // The version is a timestamp, so it exceeds that of a swept row, whose copy in another database must
+        // not win.
         version: before.map_or(now_ms, |before| now_ms.max(before.version + 1)),
     };
     transaction.upsert(vec![row]).await

@@ -1,7 +1,8 @@
-//! The counters of storage budgets, and the sums for the cluster's ceilings. [`tim_core::budget`] has the rules.
+//! The counters of storage budgets, and the sums for the cluster's ceilings. [`tim_core::budget`] has the
+//! rules.
 //!
-//! A counter is a row of `tim_remote_usage` in its account's slot. Its `bytes` are 0, so the sums for other clusters skip it. A lost
-//! or damaged one starts again at 0, and the next count corrects it.
+//! A counter is a row of `tim_remote_usage` in its account's slot. Its `bytes` are 0, so the sums for other
+//! clusters skip it. A lost or damaged one starts again at 0, and the next count corrects it.
 
 mod count;
 
@@ -159,7 +160,8 @@ async fn write_counter(
         version: version + 1,
     };
     match version {
-        // An absent row cannot be locked. If another transaction has created it meanwhile, this one is retried.
+        // An absent row cannot be locked. If another transaction has created it meanwhile, this one is
+        // retried.
         0 => transaction.insert_new(vec![row]).await,
         _ => transaction.upsert(vec![row]).await,
     }

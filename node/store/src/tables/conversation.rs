@@ -11,7 +11,8 @@ use crate::sql::read::{self, StoredState};
 use crate::sql::transaction::Transaction;
 use crate::tables::{key_epoch, replica};
 
-/// Locks and reads a conversation's row with its replica, but without its room. Also returns whether it is a room.
+/// Locks and reads a conversation's row with its replica, but without its room. Also returns whether it is a
+/// room.
 pub(crate) async fn lock(
     transaction: &Transaction,
     conversation: &ConversationId,
@@ -48,8 +49,8 @@ pub(crate) async fn lock(
     Ok(Some((state, row.relations.is_room())))
 }
 
-/// Returns the next version of a conversation's row, with new relations. Its home then gets a conflict and reloads
-/// it.
+/// Returns the next version of a conversation's row, with new relations. Its home then gets a conflict and
+/// reloads it.
 pub(crate) fn row(
     transaction: &Transaction,
     conversation: &ConversationId,

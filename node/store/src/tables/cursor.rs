@@ -1,4 +1,5 @@
-//! Advances delivery cursors in batches. Each update is a compare-and-swap on the value that its session saw last.
+//! Advances delivery cursors in batches. Each update is a compare-and-swap on the value that its session saw
+//! last.
 
 mod conditional;
 
@@ -34,7 +35,8 @@ pub struct CursorAdvance {
     pub class: DeviceClass,
     /// The value that the caller saw. If the class has no row yet, its starting position.
     pub from: Seq,
-    /// The new value. If it equals `from`, the row is only created, which fixes the class's starting position.
+    /// The new value. If it equals `from`, the row is only created, which fixes the class's starting
+    /// position.
     pub to: Seq,
 }
 

@@ -24,7 +24,8 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     }
 }
 
-/// Decodes the list, its credentials and its sign-ons. A row with sign-ons also names its account, for a joining data centre's index.
+/// Decodes the list, its credentials and its sign-ons. A row with sign-ons also names its account, for a
+/// joining data centre's index.
 pub(crate) fn decode(plain: &[u8]) -> postcard::Result<(DeviceList, Option<AccountId>)> {
     let mut fields = Fields(plain);
     let mut list: DeviceList = fields.required()?;
@@ -111,7 +112,8 @@ pub(crate) async fn write(
     version: i64,
 ) -> Result<(), StoreError> {
     let [owner, key] = row_keys(&transaction.database, account);
-    // The level rises in one data centre after the other, and a credential from one that is ahead must not be lost.
+    // The level rises in one data centre after the other, and a credential from one that is ahead must not be
+    // lost.
     let is_enabled = transaction.database.features().enables(Feature::Credentials);
     let keys = [&owner, &key];
     let sealed = if !list.sign_ons.is_empty() {

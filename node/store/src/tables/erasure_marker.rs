@@ -1,7 +1,8 @@
-//! The erasure marker of a conversation. It changes when an account's deletion erases content, because no notice announces that.
+//! The erasure marker of a conversation. It changes when an account's deletion erases content, because no
+//! notice announces that.
 //!
-//! It is a row of `tim_trimmed` in the conversation's slot, under a key of its own. Repartitions, backups and joins copy that table
-//! by slot, so they keep the marker, also on nodes of 0.3.0.
+//! It is a row of `tim_trimmed` in the conversation's slot, under a key of its own. Repartitions, backups and
+//! joins copy that table by slot, so they keep the marker, also on nodes of 0.3.0.
 
 use tim_core::id::{AccountId, ConversationId, Seq, Slot};
 use tim_core::placement;

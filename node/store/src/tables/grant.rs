@@ -74,7 +74,8 @@ fn primary_key((slot, conversation): ConversationKey, session: &RowKey, account:
     (slot, conversation, *session, *account)
 }
 
-/// Returns an account's grants for sessions, each named by its sender and ID, in order. Missing ones are left out.
+/// Returns an account's grants for sessions, each named by its sender and ID, in order. Missing ones are left
+/// out.
 pub async fn list(
     database: &Database,
     epoch: Epoch,
@@ -142,7 +143,8 @@ fn grant_contents(database: &Database, row: &entity::Grant) -> Result<Contents, 
     database.decrypt(place(&GRANT, &keys), row.sealed.clone())
 }
 
-/// Returns the key material of the entry at `seq`, without the parts that were stored earlier, replaced or deleted.
+/// Returns the key material of the entry at `seq`, without the parts that were stored earlier, replaced or
+/// deleted.
 #[tim_macros::boxed]
 pub(crate) async fn key_material(
     transaction: &Transaction,
@@ -179,7 +181,8 @@ pub(crate) async fn key_material(
     Ok(found.map(KeyMaterial::Grants))
 }
 
-/// Returns the next `seq` after `after` that has key material but no event, so that only a baseline carries it.
+/// Returns the next `seq` after `after` that has key material but no event, so that only a baseline carries
+/// it.
 pub(crate) async fn key_material_without_event(
     transaction: &Transaction,
     conversation: &RowKey,

@@ -1,7 +1,8 @@
-//! The newest host record of each address, and the local accounts that own the addresses that this cluster hosts.
+//! The newest host record of each address, and the local accounts that own the addresses that this cluster
+//! hosts.
 //!
-//! An address has one row in its own slot. Its owner has a *claim* in the owner's slot, which is written first. Either counts as
-//! ownership only together with the other.
+//! An address has one row in its own slot. Its owner has a *claim* in the owner's slot, which is written
+//! first. Either counts as ownership only together with the other.
 
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, Epoch};
@@ -126,8 +127,8 @@ pub async fn find_many(
         .await
 }
 
-/// Changes an address's row under its lock. The stored record is kept unless the new one supersedes it, and a row
-/// is never removed.
+/// Changes an address's row under its lock. The stored record is kept unless the new one supersedes it, and a
+/// row is never removed.
 pub async fn change(
     database: &Database,
     epoch: Epoch,

@@ -1,7 +1,8 @@
-//! The durable queue of work that follows from hosting an address: copying, announcing, restating and erasing.
+//! The durable queue of work that follows from hosting an address: copying, announcing, restating and
+//! erasing.
 //!
-//! A task is stored in the slot of its subject, so it can be queued in the transaction that causes it. Queuing a task again
-//! replaces it, and a worker that has read the older row cannot remove the newer one.
+//! A task is stored in the slot of its subject, so it can be queued in the transaction that causes it.
+//! Queuing a task again replaces it, and a worker that has read the older row cannot remove the newer one.
 
 mod task;
 
@@ -82,8 +83,8 @@ pub async fn queue(database: &Database, epoch: Epoch, task: &Task) -> Result<(),
         .await
 }
 
-/// Records the result of an attempt. It has no effect if the task has been replaced or finished since it was read.
-/// Safe to repeat.
+/// Records the result of an attempt. It has no effect if the task has been replaced or finished since it was
+/// read. Safe to repeat.
 pub async fn settle(
     database: &Database,
     epoch: Epoch,

@@ -1,7 +1,8 @@
 //! Finds out which entries still have their content.
 //!
-//! An entry is *live* unless it has been erased, retention has removed it, or its room has been cancelled. Whatever refers to an
-//! entry from outside its log, such as a queued webhook event or push notification, looks it up here before it acts.
+//! An entry is *live* unless it has been erased, retention has removed it, or its room has been cancelled.
+//! Whatever refers to an entry from outside its log, such as a queued webhook event or push notification,
+//! looks it up here before it acts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,8 +60,8 @@ pub async fn sizes(database: &Database, wanted: &[Wanted]) -> Result<Vec<Admitte
         .await
 }
 
-/// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others. The caller
-/// bounds their total with [`sizes`].
+/// Returns each entry if it is live. A damaged entry counts as erased, so that it does not hide the others.
+/// The caller bounds their total with [`sizes`].
 pub async fn entries(
     database: &Database,
     wanted: &[Wanted],

@@ -45,8 +45,8 @@ impl Location {
     }
 }
 
-/// Returns the secret behind a period's mailbox tokens. It derives from the first storage key, so it is the same in every data
-/// centre and after a rotation.
+/// Returns the secret behind a period's mailbox tokens. It derives from the first storage key, so it is the
+/// same in every data centre and after a rotation.
 #[must_use]
 pub fn token_seed(store: &Store, period: u32) -> Zeroizing<Vec<u8>> {
     store.shared.keys.mailbox_token_seed(period)

@@ -1,6 +1,7 @@
 //! Read positions and preferences: one row per conversation and account, in the conversation's partition.
 //!
-//! The rows are independent of the log. Changing one does not lock its conversation, and a message writes none of them.
+//! The rows are independent of the log. Changing one does not lock its conversation, and a message writes
+//! none of them.
 
 mod position;
 mod receipts;

@@ -23,8 +23,8 @@ pub(crate) fn entry_by(engine: Engine, column: &str) -> String {
         "m.conversation = k.conversation"
     };
     match engine {
-        // PostgreSQL keeps plans that it made for an empty table or index. `LIMIT` rules out a join that reads the
-        // whole index. The order rules out the primary key; with `=`, the planner would ignore it.
+        // PostgreSQL keeps plans that it made for an empty table or index. `LIMIT` rules out a join that
+        // reads the whole index. The order rules out the primary key; with `=`, the planner would ignore it.
         Engine::Postgres => format!(
             "LATERAL (SELECT * FROM tim_message m WHERE {within} \
              AND {column} BETWEEN k.wanted AND k.wanted ORDER BY {column} LIMIT 1) m ON true"

@@ -1,5 +1,5 @@
-//! The transactional outbox of events for webhook endpoints. A message's event is written in the message's transaction,
-//! and stays until it has been delivered.
+//! The transactional outbox of events for webhook endpoints. A message's event is written in the message's
+//! transaction, and stays until it has been delivered.
 //!
 //! An event is stored in the partition of its subject, and moves with it. Its content is encrypted.
 
@@ -424,13 +424,14 @@ pub async fn count_waiting_events(
         .await
 }
 
-/// Removes events that were delivered or abandoned. Those whose range has moved since they were read stay, and are
-/// delivered again from its new database.
+/// Removes events that were delivered or abandoned. Those whose range has moved since they were read stay,
+/// and are delivered again from its new database.
 pub async fn remove_events(database: &Database, events: &[Event]) -> Result<(), StoreError> {
     move_events(database, events, &[]).await
 }
 
-/// Like [`remove_events`], and queues `copies` of them for other recipients in the same transaction. Safe to repeat.
+/// Like [`remove_events`], and queues `copies` of them for other recipients in the same transaction. Safe to
+/// repeat.
 pub async fn move_events(
     database: &Database,
     events: &[Event],

@@ -1,7 +1,8 @@
-//! Owed rows: the conversations, cursors, member states, accounts and mailboxes that a peer has not acknowledged.
+//! Owed rows: the conversations, cursors, member states, accounts and mailboxes that a peer has not
+//! acknowledged.
 //!
-//! There is one row per peer and subject, however many messages it stands for. A row is marked in the transaction that changes
-//! its subject, and cleared only if it has not been marked since the sender read it.
+//! There is one row per peer and subject, however many messages it stands for. A row is marked in the
+//! transaction that changes its subject, and cleared only if it has not been marked since the sender read it.
 
 mod clear;
 mod list;
@@ -36,7 +37,8 @@ const ROUTER: RowKey = 256_u128.to_be_bytes();
 pub enum OwedPeer {
     /// Another data centre.
     DataCenter(DataCenterNumber),
-    /// The clusters that hold the subject. A commit cannot look them up, so [`crate::owed::route()`] replaces the row later.
+    /// The clusters that hold the subject. A commit cannot look them up, so [`crate::owed::route()`] replaces
+    /// the row later.
     Router,
     /// Another cluster in the network.
     Cluster(ClusterId),
@@ -63,7 +65,8 @@ pub enum Subject {
     },
     /// An account's read position and preferences in a conversation.
     MemberState(MemberStateId),
-    /// Makes [`OwedPeer::Router`] offer a conversation to one cluster, or to the usual ones, without a new event.
+    /// Makes [`OwedPeer::Router`] offer a conversation to one cluster, or to the usual ones, without a new
+    /// event.
     Offer(ConversationId, Option<ClusterId>),
     /// A mailbox's state and entries.
     Mailbox(MailboxId),

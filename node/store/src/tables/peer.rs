@@ -1,4 +1,5 @@
-//! Other clusters of the network: their newest records and keys, and the directory's peers for the next start.
+//! Other clusters of the network: their newest records and keys, and the directory's peers for the next
+//! start.
 
 use serde::Serialize;
 use tim_core::id::Epoch;
@@ -25,11 +26,13 @@ pub struct Peer {
     pub record: Option<Signed<ClusterRecord>>,
     /// Whether it hosts a contact of a local address, and therefore has a quota of its own.
     pub is_known: bool,
-    /// The newest certificate of its signing key, which pins its root key. Set it only from feature level 3 on.
+    /// The newest certificate of its signing key, which pins its root key. Set it only from feature level 3
+    /// on.
     pub key: Option<KeyCertificate>,
 }
 
-/// The stored record, [`Peer::is_known`] and the stored certificate. A row without a certificate has only the first two.
+/// The stored record, [`Peer::is_known`] and the stored certificate. A row without a certificate has only the
+/// first two.
 type Contents = (Option<Vec<u8>>, bool, Option<Vec<u8>>);
 
 type Decode<T> = fn(Fields<'_>) -> postcard::Result<T>;
@@ -59,8 +62,8 @@ pub async fn find(database: &Database, epoch: Epoch, cluster: &ClusterId) -> Res
     )
 }
 
-/// Merges the newer record of a cluster's identity key, and whether it is known. The certificate stays. Returns the result.
-/// Safe to repeat.
+/// Merges the newer record of a cluster's identity key, and whether it is known. The certificate stays.
+/// Returns the result. Safe to repeat.
 pub async fn merge(
     database: &Database,
     epoch: Epoch,

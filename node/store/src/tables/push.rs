@@ -1,4 +1,5 @@
-//! Push registrations: one encrypted row per device, in its account's partition. [`tim_core::push`] has the rules.
+//! Push registrations: one encrypted row per device, in its account's partition. [`tim_core::push`] has the
+//! rules.
 
 mod notices;
 
@@ -153,7 +154,8 @@ pub async fn due_wakes(
     Ok(due.into_iter().flatten().collect())
 }
 
-/// A damaged row counts as absent, so that it blocks no other wake. The device's next registration replaces it.
+/// A damaged row counts as absent, so that it blocks no other wake. The device's next registration replaces
+/// it.
 fn decrypt(database: &Database, (account, device, sealed): (RowKey, RowKey, Sealed)) -> Contents {
     database
         .decrypt(place(&PUSH, &[&account, &device]), sealed)
@@ -215,7 +217,8 @@ pub(crate) async fn remove(
     apply(transaction, &devices, &|_, _| None).await
 }
 
-/// Locks the account's row, as deleting the account or a device does, and returns whether neither has happened.
+/// Locks the account's row, as deleting the account or a device does, and returns whether neither has
+/// happened.
 async fn lock_live_device(transaction: &Transaction, device: &DeviceId) -> Result<bool, StoreError> {
     let text = format!(
         "SELECT LENGTH(credential) FROM tim_account WHERE slot = ? AND account = ?{}",

@@ -1,6 +1,7 @@
 //! The space that other clusters' data takes, in `tim_remote_usage`.
 //!
-//! A row lies in the slot of its data and changes in the same transaction, so repartitions and backups keep the sums right.
+//! A row lies in the slot of its data and changes in the same transaction, so repartitions and backups keep
+//! the sums right.
 //!
 //! | subject | item | bytes |
 //! |---|---|---|
@@ -152,7 +153,8 @@ pub async fn set_charges(
         .await
 }
 
-/// Returns the conversations from slot `from` on whose older events are not counted yet, and the slot to continue at.
+/// Returns the conversations from slot `from` on whose older events are not counted yet, and the slot to
+/// continue at.
 pub async fn uncounted_conversations(
     database: &Database,
     epoch: Epoch,
@@ -173,8 +175,9 @@ pub async fn uncounted_conversations(
         .await
 }
 
-/// Charges a piece of a conversation's uncounted events to their origins, except those of the `hosted` senders. Returns `after`
-/// for the next call, or `None` at the end. Every node must have stopped writing uncounted events. Safe to repeat.
+/// Charges a piece of a conversation's uncounted events to their origins, except those of the `hosted`
+/// senders. Returns `after` for the next call, or `None` at the end. Every node must have stopped writing
+/// uncounted events. Safe to repeat.
 pub async fn count_older_events(
     database: &Database,
     epoch: Epoch,
@@ -206,7 +209,8 @@ fn record_key(database: &Database, record: &RemoteRecord) -> Key {
     )
 }
 
-/// Applies the changes, except those that this cluster pays itself. The caller holds the conversations' locks.
+/// Applies the changes, except those that this cluster pays itself. The caller holds the conversations'
+/// locks.
 pub(crate) async fn write(transaction: &mut Transaction, changes: UsageChanges) -> Result<(), StoreError> {
     if changes.0.is_empty() {
         return Ok(());

@@ -143,7 +143,8 @@ pub(crate) fn event_record(
     database.decrypt(place(&EVENT, &[conversation, &id]), sealed)
 }
 
-/// Selects `k.place`, `sealed` and `version` of replicas by key rows of [`crate::sql::admit::BY_CONVERSATION`].
+/// Selects `k.place`, `sealed` and `version` of replicas by key rows of
+/// [`crate::sql::admit::BY_CONVERSATION`].
 pub(crate) fn query(transaction: &Transaction, keys: KeyRows) -> Option<Query> {
     let engine = transaction.engine();
     Query::over(keys, REPLICA.select(), || {

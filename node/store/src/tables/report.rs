@@ -1,5 +1,5 @@
-//! Users' reports of abuse. A report is stored in its reporter's slot, so one transaction checks the rate limit, detects a
-//! repeat and queues the webhook event.
+//! Users' reports of abuse. A report is stored in its reporter's slot, so one transaction checks the rate
+//! limit, detects a repeat and queues the webhook event.
 
 mod model;
 
@@ -80,8 +80,8 @@ pub async fn find(
         .await
 }
 
-/// Sets or replaces a report's resolution, and returns the report. A report about a deleted account expires at once. Safe to
-/// repeat.
+/// Sets or replaces a report's resolution, and returns the report. A report about a deleted account expires
+/// at once. Safe to repeat.
 pub async fn resolve(
     database: &Database,
     epoch: Epoch,
@@ -146,7 +146,8 @@ pub async fn list_in_range(
         .await
 }
 
-/// Counts up to `query.limit` open reports of `query.domain` between `from` and the end of its range, and returns that end.
+/// Counts up to `query.limit` open reports of `query.domain` between `from` and the end of its range, and
+/// returns that end.
 pub async fn count_open_in_range(
     database: &Database,
     epoch: Epoch,
@@ -173,8 +174,8 @@ pub async fn count_open_in_range(
     .await
 }
 
-/// For a deleted account, detaches a page of the open reports about it between `from` and the end of its range, and returns
-/// that end. The last page also deletes the resolved ones. Safe to repeat.
+/// For a deleted account, detaches a page of the open reports about it between `from` and the end of its
+/// range, and returns that end. The last page also deletes the resolved ones. Safe to repeat.
 pub async fn remove_in_range(
     database: &Database,
     epoch: Epoch,

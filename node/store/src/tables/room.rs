@@ -22,8 +22,9 @@ pub use invitations::invitations;
 pub use load::{StandingQuery, accounts, members, members_of_each, quiet_runs, standings};
 pub(crate) use load::{find_by, found, member_rows, members_by, members_found, query, quiet_runs_in};
 
-/// The encrypted part of a member's row. Fields that were added later follow it and may be missing: the pending join
-/// request, the registers, the mute with its register, the mute's lock, and the invitation with the pins.
+/// The encrypted part of a member's row. Fields that were added later follow it and may be missing: the
+/// pending join request, the registers, the mute with its register, the mute's lock, and the invitation with
+/// the pins.
 #[derive(Debug, Serialize, Deserialize)]
 struct Secret<'a> {
     account: &'a str,

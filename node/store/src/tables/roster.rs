@@ -1,8 +1,8 @@
 //! An account's list, stored in its partition: its conversations, and the device classes that have logged in.
 //!
-//! The conversations are a superset of those that the account takes part in: an entry is durable before a relation
-//! commits, and is removed only after the relation has ended. The conversation is authoritative for friendship and
-//! membership. A device class is listed once all its cursors exist.
+//! The conversations are a superset of those that the account takes part in: an entry is durable before a
+//! relation commits, and is removed only after the relation has ended. The conversation is authoritative for
+//! friendship and membership. A device class is listed once all its cursors exist.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -121,7 +121,8 @@ pub async fn list_classes(
     list(database, &owners.collect::<Vec<_>>(), &rows, &[], entries).await
 }
 
-/// `classes` holds the entries behind `rows` if those are device classes, which are replicated with their accounts.
+/// `classes` holds the entries behind `rows` if those are device classes, which are replicated with their
+/// accounts.
 async fn list(
     database: &Database,
     owners: &[(&AccountId, Epoch)],
@@ -341,7 +342,8 @@ async fn lists_of_in(
     let (rows, mut lists) = transaction
         .admit_rows::<AccountList, (RowKey, Sealed, i16), 1>(&wanted, &ACCOUNT_CONVERSATION, columns, &more)
         .await?;
-    // Rows of refused accounts count towards the limit and are then removed, which would hide that it was reached.
+    // Rows of refused accounts count towards the limit and are then removed, which would hide that it was
+    // reached.
     if rows_max.is_some_and(|rows_max| rows.len() > rows_max || lists.iter().any(Result::is_err)) {
         return Ok(None);
     }

@@ -1,9 +1,11 @@
 //! The index that leads from an account to the parts of a conversation's log that name it.
 //!
-//! A background job indexes each *segment* of a log once it is complete, so a message's commit does not pay for that. Only a reaction
-//! can add an account to a complete segment, and its commit writes the row. A needless row only costs a read.
+//! A background job indexes each *segment* of a log once it is complete, so a message's commit does not pay
+//! for that. Only a reaction can add an account to a complete segment, and its commit writes the row. A
+//! needless row only costs a read.
 //!
-//! A notice in a direct conversation does not name its recipient. Its segment is listed under the system's account, and every deletion reads it.
+//! A notice in a direct conversation does not name its recipient. Its segment is listed under the system's
+//! account, and every deletion reads it.
 
 use std::collections::BTreeSet;
 
@@ -54,8 +56,8 @@ impl Log {
         self.relations & ROOM_RELATIONS != 0
     }
 
-    /// A deletion removes a conversation between addresses in another way. It changes all of a replicated direct one, whose events
-    /// name their recipients.
+    /// A deletion removes a conversation between addresses in another way. It changes all of a replicated
+    /// direct one, whose events name their recipients.
     pub(crate) fn has_index(&self) -> bool {
         self.relations & SIGNED == 0 && (self.is_room() || self.relations & REPLICATED == 0)
     }
@@ -77,7 +79,8 @@ pub(crate) fn key_values((slot, conversation): (Slot, RowKey), positions: &[u64]
     values
 }
 
-/// Returns the conversations of the next page that have segments to index, and the cursor for the page after it.
+/// Returns the conversations of the next page that have segments to index, and the cursor for the page after
+/// it.
 pub async fn unindexed_logs(
     database: &Database,
     after: Option<KeyCursor>,
@@ -104,8 +107,8 @@ pub async fn unindexed_logs(
     Ok((unindexed.map(cursor).collect(), logs.last().map(cursor)))
 }
 
-/// Indexes a conversation's next segment without locking it. Returns `false` if there was none, or if its range accepts no
-/// writes here. Safe to repeat.
+/// Indexes a conversation's next segment without locking it. Returns `false` if there was none, or if its
+/// range accepts no writes here. Safe to repeat.
 pub async fn index(database: &Database, KeyCursor(key): KeyCursor) -> Result<bool, StoreError> {
     database
         .transact(Access::Write, async |transaction| {
@@ -122,7 +125,8 @@ pub async fn index(database: &Database, KeyCursor(key): KeyCursor) -> Result<boo
 
 /// Returns the row for an account's reaction to the message at `seq`, if its segment is complete in `state`.
 ///
-/// It does not wait for the feature level, because another node may already have seen that and begun to index.
+/// It does not wait for the feature level, because another node may already have seen that and begun to
+/// index.
 pub(crate) fn reaction_row(
     database: &Database,
     key: (Slot, RowKey),
@@ -194,7 +198,8 @@ async fn index_in(transaction: &mut Transaction, log: &Log) -> Result<(), StoreE
     transaction.upsert(vec![progress]).await
 }
 
-/// Returns the accounts whose deletion may change the entries in `(behind, until]`, their reactions or their events.
+/// Returns the accounts whose deletion may change the entries in `(behind, until]`, their reactions or their
+/// events.
 pub(crate) async fn accounts_in(
     transaction: &Transaction,
     log: &Log,
@@ -281,7 +286,8 @@ pub(crate) async fn unindex(
         .map(drop)
 }
 
-/// Returns the last position of the next page, which lies within one segment. It reads only the entries' lengths.
+/// Returns the last position of the next page, which lies within one segment. It reads only the entries'
+/// lengths.
 pub(crate) async fn end_of_piece(
     transaction: &Transaction,
     key: (Slot, RowKey),

@@ -1,4 +1,5 @@
-//! Conversations between addresses: the signed form of their events, and the host records that their logs contain.
+//! Conversations between addresses: the signed form of their events, and the host records that their logs
+//! contain.
 //!
 //! | table | one row per | changes when |
 //! |---|---|---|
@@ -22,7 +23,8 @@ use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
-/// How many of a group's events without a body are searched for a proof of erasure. The others may have expired.
+/// How many of a group's events without a body are searched for a proof of erasure. The others may have
+/// expired.
 const PROOFS_SEARCHED: usize = 64;
 
 /// A decrypted row of `tim_signed_event`.
@@ -33,7 +35,8 @@ pub(crate) struct SignedRow {
     pub(crate) event: RowKey,
     pub(crate) group: MessageGroup,
     pub(crate) transfer: Transfer,
-    /// The cluster that pays for a received event: this one if it hosts the sender. It follows the header, from feature level 3 on.
+    /// The cluster that pays for a received event: this one if it hosts the sender. It follows the header,
+    /// from feature level 3 on.
     pub(crate) charged_to: Option<ClusterId>,
     pub(crate) version: i64,
 }

@@ -1,7 +1,8 @@
-//! Login tokens. Any node can redeem a token that another has issued, once. The row of a used token can stay, to resume
-//! its session.
+//! Login tokens. Any node can redeem a token that another has issued, once. The row of a used token can stay,
+//! to resume its session.
 //!
-//! A token is stored in the partition of its hash, and is found by its value alone. Its owner is encrypted in the row.
+//! A token is stored in the partition of its hash, and is found by its value alone. Its owner is encrypted in
+//! the row.
 
 mod borrowed;
 mod lists;
@@ -78,8 +79,8 @@ fn token_row(
     })
 }
 
-/// Stores a token that can be redeemed until `expires_ms`. `owner` is encoded by the caller. `epoch` is that of the
-/// token's range.
+/// Stores a token that can be redeemed until `expires_ms`. `owner` is encoded by the caller. `epoch` is that
+/// of the token's range.
 pub async fn put(
     database: &Database,
     epoch: Epoch,
@@ -151,8 +152,8 @@ pub async fn take(database: &Database, epoch: Epoch, token: &[u8], now_ms: i64) 
         .await
 }
 
-/// Changes distinct tokens under their row locks, in one transaction. Returns each row as it is afterwards, expired
-/// or not, and `None` for a token without a row.
+/// Changes distinct tokens under their row locks, in one transaction. Returns each row as it is afterwards,
+/// expired or not, and `None` for a token without a row.
 pub async fn change(
     database: &Database,
     tokens: &[(Vec<u8>, Epoch)],

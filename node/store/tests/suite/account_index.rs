@@ -72,7 +72,8 @@ async fn settle(database: &Database, domain: &str) {
     account_index::settle(database, EPOCH, &settled).await.unwrap();
 }
 
-/// Frees all IDs as 0.4.0 does, which leaves their index rows. Those get the version of a subject that has changed often.
+/// Frees all IDs as 0.4.0 does, which leaves their index rows. Those get the version of a subject that has
+/// changed often.
 async fn free_as_older_node(fresh: &Fresh, tables: &[&str]) {
     let mut raw = Raw::open(fresh).await;
     raw.run("UPDATE tim_directory SET version = version * 10").await;
@@ -107,7 +108,8 @@ async fn scan(database: &Database) {
     }
 }
 
-/// A plan is recorded for the large tenant, where the primary key is most tempting, and may be reused for the small one.
+/// A plan is recorded for the large tenant, where the primary key is most tempting, and may be reused for the
+/// small one.
 async fn page_reads_its_own_index_in_order(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
@@ -247,7 +249,8 @@ async fn freed_room_id_is_listed_only_for_its_next_owner(engine: Engine) {
     assert_eq!(counts(&database, Kind::Rooms).await, [0, 1]);
 }
 
-/// Copies the large tenant's rows, spread over all slots. A row's encryption does not depend on its slot, so the copies are readable.
+/// Copies the large tenant's rows, spread over all slots. A row's encryption does not depend on its slot, so
+/// the copies are readable.
 async fn multiply(fresh: &Fresh, factor: u32) {
     let mut raw = Raw::open(fresh).await;
     let width = SLOT_COUNT / factor;
@@ -293,7 +296,8 @@ pub(crate) fn quartiles(values: impl Iterator<Item = f64>) -> String {
     format!("{median:.2} ({low:.2} to {high:.2})")
 }
 
-/// Reads from a small and a large database in turn, so that the machine's load slows both. `TIM_TEST_ACCOUNTS` replaces the million.
+/// Reads from a small and a large database in turn, so that the machine's load slows both.
+/// `TIM_TEST_ACCOUNTS` replaces the million.
 async fn full_page_time_by_number_of_accounts(engine: Engine) {
     const FEW: usize = 1_000;
     const PAIRS: u32 = 301;

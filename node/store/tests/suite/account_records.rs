@@ -248,7 +248,8 @@ async fn concurrent_changes_to_an_older_account_merge_and_are_relayed(engine: En
 }
 
 async fn concurrent_changes_to_different_profile_fields_both_survive(engine: Engine) {
-    // A Thrift text begins with 16 times the distance to the previous field's number, plus 8. These are the fields 2 and 7.
+    // A Thrift text begins with 16 times the distance to the previous field's number, plus 8. These are the
+    // fields 2 and 7.
     let nickname = b"\x28\x04Ally\0";
     let area = b"\x78\x04west\0";
     let both = b"\x28\x04Ally\x58\x04west\0";

@@ -464,8 +464,8 @@ async fn postgres_scans_no_table_or_conversation() {
     })
     .await;
     assert_eq!(fresh.sql(&counted("seq_tup_read")).await, "0");
-    // Duplicates are looked up by their own key. The primary key was scanned only for the entries requested above, not
-    // once per message.
+    // Duplicates are looked up by their own key. The primary key was scanned only for the entries requested
+    // above, not once per message.
     let read = "SELECT idx_tup_read FROM pg_stat_user_indexes WHERE indexrelname = 'tim_message_pkey'";
     let read: u64 = fresh.sql(read).await.parse().unwrap();
     assert!(read < 5_000, "{read} entries read in order");

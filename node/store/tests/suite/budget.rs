@@ -1,4 +1,5 @@
-//! The counters of storage budgets, counts and the sums for ceilings. Their rules are tested in `tim_core::budget`.
+//! The counters of storage budgets, counts and the sums for ceilings. Their rules are tested in
+//! `tim_core::budget`.
 
 use tim_core::budget::{Charge, Lease, Purpose, ROW_BYTES, Usage};
 use tim_core::conversation::Operation;

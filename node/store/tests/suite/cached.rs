@@ -1,4 +1,5 @@
-//! Commits and cursor updates that PostgreSQL runs without reading. `model.rs` compares their results with the pure decision.
+//! Commits and cursor updates that PostgreSQL runs without reading. `model.rs` compares their results with
+//! the pure decision.
 
 use tim_core::conversation::{
     ConversationOutcome, FenceRefusal, Refusal, RoomBody, RoomMute, RoomOperation, Verdict,

@@ -16,8 +16,8 @@ on_every_engine!(
     reads_see_no_gaps_during_writes,
 );
 
-/// Acts as a home and its sender. After a conflict it reloads the conversation and resends the pending messages in
-/// order, like a session's node.
+/// Acts as a home and its sender. After a conflict it reloads the conversation and resends the pending
+/// messages in order, like a session's node.
 async fn send_all(database: Database, pair: Pair, texts: Vec<Vec<u8>>) {
     let mut waiting: Vec<Submission> = texts.iter().map(|text| pair.message(text)).collect();
     let mut version = None;
@@ -139,7 +139,8 @@ async fn overlapping_batches_do_not_deadlock(engine: Engine) {
         homes.push(tokio::spawn(async move {
             let mut stored = vec![0_u64; pairs.len()];
             for round in 0..15 {
-                // Each home passes the conversations in a different order. The store still locks them in key order.
+                // Each home passes the conversations in a different order. The store still locks them in key
+                // order.
                 let mut order: Vec<usize> = (0..pairs.len()).collect();
                 order.rotate_left((home * 3 + round) % pairs.len());
                 if home % 2 == 1 {

@@ -143,7 +143,8 @@ async fn pool_stays_within_its_limit(engine: Engine) {
     until("all connections are closed", || async { proxy.open() == 0 }).await;
 }
 
-/// Creates a user who may use the database's tables, with a password that needs no encoding in libpq. Returns its DSN.
+/// Creates a user who may use the database's tables, with a password that needs no encoding in libpq. Returns
+/// its DSN.
 async fn user(fresh: &Fresh, connections: u32) -> String {
     let name = fresh.name();
     if fresh.engine == Engine::Postgres {

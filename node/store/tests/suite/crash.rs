@@ -1,5 +1,5 @@
-//! Kills databases, and kills or stops nodes, during writes. No acknowledged message is lost, duplicated or reordered
-//! (invariant I1).
+//! Kills databases, and kills or stops nodes, during writes. No acknowledged message is lost, duplicated or
+//! reordered (invariant I1).
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -16,8 +16,8 @@ use crate::support::{CLUSTER, EPOCH, KEY, NOW_NS, Pair, node_with, whole};
 /// Messages between two crashes.
 const BETWEEN: u32 = 15;
 
-/// Sends numbered messages one by one, like a session's node and its home. Calls `acknowledged` with the number and
-/// position of each message that is known to be stored.
+/// Sends numbered messages one by one, like a session's node and its home. Calls `acknowledged` with the
+/// number and position of each message that is known to be stored.
 async fn send(
     database: &Database,
     pair: &Pair,
@@ -74,7 +74,8 @@ async fn send(
     }
 }
 
-/// Returns the stored numbers in order, and checks that each acknowledged one is stored once, at its position.
+/// Returns the stored numbers in order, and checks that each acknowledged one is stored once, at its
+/// position.
 async fn check(database: &Database, pair: &Pair, acknowledged: &[(u32, Seq)]) -> Vec<u32> {
     let query = EntriesAfter {
         conversation: pair.id,
@@ -276,8 +277,8 @@ async fn writer_is_killed(fresh: crate::support::Fresh) {
     }
 }
 
-/// A node that is stopped inside a transaction holds its locks, until the server ends the transaction a few seconds
-/// later.
+/// A node that is stopped inside a transaction holds its locks, until the server ends the transaction a few
+/// seconds later.
 async fn stopped_node_loses_its_locks(engine: crate::support::Engine) {
     let fresh = crate::support::Fresh::new(engine).await;
     let database = fresh.node().await;

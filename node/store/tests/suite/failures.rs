@@ -1,5 +1,5 @@
-//! Databases that are unreachable, refuse the user, are full or time out. Each case has its own error code, and no
-//! error reveals a secret.
+//! Databases that are unreachable, refuse the user, are full or time out. Each case has its own error code,
+//! and no error reveals a secret.
 
 use std::future::poll_fn;
 use std::net::TcpListener;
@@ -61,8 +61,8 @@ async fn missing_database_is_reported_as_access_denied() {
     }
 }
 
-/// The server would end a connection that idles in a transaction, and the next request that takes it from the pool
-/// would fail.
+/// The server would end a connection that idles in a transaction, and the next request that takes it from the
+/// pool would fail.
 #[tokio::test]
 #[ignore = "needs a database server"]
 async fn cancellation_at_any_step_leaves_no_open_transaction() {
@@ -185,8 +185,8 @@ fn assert_resent_message_is_not_refused(outcomes: &[ConversationOutcome]) {
     );
 }
 
-/// Writes to a SQLite file on a small volume until it is full, then frees space. Without [`FULL_FOLDER`] it does
-/// nothing.
+/// Writes to a SQLite file on a small volume until it is full, then frees space. Without [`FULL_FOLDER`] it
+/// does nothing.
 #[tokio::test]
 #[ignore = "runs only as a child of another test"]
 async fn full_disk_process() {

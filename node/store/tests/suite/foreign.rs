@@ -39,7 +39,8 @@ impl Table {
         }
     }
 
-    /// Creates a table with the row `a`, which holds `literal`, and the row `null`. Returns the query for one row.
+    /// Creates a table with the row `a`, which holds `literal`, and the row `null`. Returns the query for one
+    /// row.
     async fn create(&mut self, of_type: &str, literal: &str) -> String {
         self.count += 1;
         let table = format!("t{}", self.count);
@@ -189,7 +190,8 @@ async fn unsupported_types_fail_the_check(engine: Engine) {
             "{of_type}: {checked:?}"
         );
     }
-    // The check is skipped if the database is down at startup, so a float must not become an ID at run time either.
+    // The check is skipped if the database is down at startup, so a float must not become an ID at run time
+    // either.
     let query = table.create("DOUBLE PRECISION", "1").await;
     assert_eq!(table.value(&query, "a").await.text(), None);
 }

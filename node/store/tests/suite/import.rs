@@ -224,7 +224,8 @@ async fn imported_messages_are_found_compared_and_retained_by_time(engine: Engin
         let results = Box::pin(import::commit(&database, &imports, options(true, late))).await;
         results.unwrap().remove(0).unwrap()
     };
-    // The two notices are newer than the messages. With 70 entries, a search reads the second one and then the fourth.
+    // The two notices are newer than the messages. With 70 entries, a search reads the second one and then
+    // the fourth.
     pair.befriend(&database).await;
     assert_eq!(
         run((1..=68).rev().map(direct).collect(), Late::Refuse).await,

@@ -271,7 +271,8 @@ async fn erasure_finds_an_account_that_only_events_name(engine: Engine) {
     );
 }
 
-/// Creates conversations with two notices, a message with a reaction, and another message. Returns the last messages.
+/// Creates conversations with two notices, a message with a reaction, and another message. Returns the last
+/// messages.
 async fn chats(database: &Database, count: i64) -> Vec<(ConversationId, Carrier)> {
     let mut batches = [Vec::new(), Vec::new()];
     let mut carriers = Vec::new();

@@ -1,4 +1,5 @@
-//! The store's tests. Most run on SQLite, PostgreSQL and MariaDB; the cases that need a server are ignored by default.
+//! The store's tests. Most run on SQLite, PostgreSQL and MariaDB; the cases that need a server are ignored by
+//! default.
 
 #![allow(
     clippy::unwrap_used,

@@ -36,7 +36,8 @@ async fn index_is_replaced_only_at_level_3() {
     assert!(has_indexes(&fresh, &partial).await);
 }
 
-/// PostgreSQL prefers to read the whole of a partial index that is empty, and keeps that plan when the index grows.
+/// PostgreSQL prefers to read the whole of a partial index that is empty, and keeps that plan when the index
+/// grows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
 async fn retries_are_found_by_index_with_plans_of_an_empty_table() {

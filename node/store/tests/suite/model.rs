@@ -1,4 +1,5 @@
-//! Compares group commits and cursor updates with a model in memory, under competing writers and changing fences.
+//! Compares group commits and cursor updates with a model in memory, under competing writers and changing
+//! fences.
 
 use std::collections::HashMap;
 

@@ -245,7 +245,8 @@ async fn search_reads_its_index_in_order(engine: Engine) {
     }
 }
 
-/// Replaces each account by copies in all parts of the slots. A row's encryption does not depend on its slot, so they are readable.
+/// Replaces each account by copies in all parts of the slots. A row's encryption does not depend on its slot,
+/// so they are readable.
 async fn multiply(fresh: &Fresh, factor: u32) {
     let mut raw = Raw::open(fresh).await;
     let width = SLOT_COUNT / factor;
@@ -274,7 +275,8 @@ async fn multiply(fresh: &Fresh, factor: u32) {
         .await;
 }
 
-/// Searches a small and a large database in turn, so that the machine's load slows both. `TIM_TEST_ACCOUNTS` replaces the million.
+/// Searches a small and a large database in turn, so that the machine's load slows both. `TIM_TEST_ACCOUNTS`
+/// replaces the million.
 async fn full_search_time_by_number_of_accounts(engine: Engine) {
     let most: u32 = std::env::var("TIM_TEST_ACCOUNTS").map_or(1_000_000, |count| count.parse().unwrap());
     let mut sides = Vec::new();

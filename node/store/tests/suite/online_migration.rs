@@ -92,7 +92,8 @@ impl Fresh {
     }
 }
 
-/// Generates 600 rows: 25 per conversation and three conversations per slot, so that batches end inside of both.
+/// Generates 600 rows: 25 per conversation and three conversations per slot, so that batches end inside of
+/// both.
 async fn generate(fresh: &Fresh) {
     let (divide, key): (_, fn(&str) -> String) = match fresh.engine {
         Engine::Sqlite => ("/", |number| format!("unhex(printf('%032x', {number}))")),
@@ -109,7 +110,8 @@ async fn generate(fresh: &Fresh) {
     fresh.sql(&text).await;
 }
 
-/// Stores messages one by one, from version 2 on, while `work` runs. Returns their number and the longest append.
+/// Stores messages one by one, from version 2 on, while `work` runs. Returns their number and the longest
+/// append.
 pub(crate) async fn chat_during(
     database: &Database,
     pair: &Pair,

@@ -1,5 +1,5 @@
-//! Checks the query plans of the hot path on every engine, in filled databases and on PostgreSQL in empty ones: no statement
-//! scans a whole table.
+//! Checks the query plans of the hot path on every engine, in filled databases and on PostgreSQL in empty
+//! ones: no statement scans a whole table.
 
 mod account_keys;
 mod encryption;

@@ -69,7 +69,8 @@ const TEXTS: [(&str, u64, &str); 7] = [
     ("room", 9, "hello room"),
 ];
 
-/// Tables without user data. `prepare`, `migrate_online`, `check_cluster`, `tenants` and the node test in `tim-cli` cover those that a cluster still reads.
+/// Tables without user data. `prepare`, `migrate_online`, `check_cluster`, `tenants` and the node test in
+/// `tim-cli` cover those that a cluster still reads.
 const CONTROL_TABLES: &str = "'tim_migration', 'tim_online_migration', 'tim_binding', 'tim_bootstrap', 'tim_account_rule', 'tim_fence', 'tim_copy', 'tim_change', 'tim_storage_key', 'tim_timeline', 'tim_rewind', 'tim_writer', 'tim_journal', 'tim_job'";
 
 /// The two databases of a fixture, and a count of the rows that have been read from them.
@@ -169,7 +170,8 @@ impl Released {
             let (store, database) = node_with("default.chat", *ring[0], name, &side.dsn);
             rotation::extend_keys(&store, &ring).unwrap();
             migration::prepare(&database).await.unwrap();
-            // Since schema 10, PostgreSQL reveals a loaded dump. A node then declares a rewind in the same way.
+            // Since schema 10, PostgreSQL reveals a loaded dump. A node then declares a rewind in the same
+            // way.
             let rewind = rewind::settle_timeline(&database, true).await.unwrap();
             assert!(rewind.is_none() || engine == Engine::Postgres, "{rewind:?}");
             assert_eq!(

@@ -111,7 +111,8 @@ async fn await_cached_commit(node: &Store, engine: Engine) {
     until("a commit from the cache", is_committed).await;
 }
 
-/// All writers run while a fence changes or changes are drained, and one per half during the scans of the tables.
+/// All writers run while a fence changes or changes are drained, and one per half during the scans of the
+/// tables.
 async fn a_range_moves_while_people_write(split: Split) {
     let store = split.node().await;
     let pairs = pairs(8);

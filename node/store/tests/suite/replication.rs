@@ -260,7 +260,8 @@ async fn concurrent_room_changes_converge(engine: Engine) {
     east.send(in_room(&room, "alice", "bob", RoomOperation::Pull))
         .await;
     two.exchange().await;
-    // The kick is older than the leave and return, and arrives in a later transaction: only stored registers make it lose.
+    // The kick is older than the leave and return, and arrives in a later transaction: only stored registers
+    // make it lose.
     east.send(in_room(&room, "alice", "bob", RoomOperation::Kick))
         .await;
     east.send(in_room(&room, "alice", "carol", RoomOperation::Pull))

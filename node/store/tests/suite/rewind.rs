@@ -1,4 +1,5 @@
-//! A database that has gone back in time: its detection, and what waits for the repair. `repartition/rewind.rs` has the fences.
+//! A database that has gone back in time: its detection, and what waits for the repair.
+//! `repartition/rewind.rs` has the fences.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;

@@ -31,7 +31,8 @@ async fn erased_ciphertext_is_not_left_in_a_sqlite_file() {
         let hex = fresh
             .sql(&format!("SELECT hex(sealed) FROM tim_message WHERE seq = {seq}"))
             .await;
-        // Searches for the end of the value, because SQLite writes its own header over the start of a free block.
+        // Searches for the end of the value, because SQLite writes its own header over the start of a free
+        // block.
         sealed.push(from_hex(&hex[hex.len() - 64..]));
     }
     assert_eq!(found_in_file(&fresh, &sealed).await, [true, true]);

@@ -27,8 +27,8 @@ pub(crate) enum Engine {
     MariaDb,
 }
 
-/// Declares one test per engine for each asynchronous function that takes the engine. Attributes apply to the SQLite
-/// case.
+/// Declares one test per engine for each asynchronous function that takes the engine. Attributes apply to the
+/// SQLite case.
 macro_rules! on_every_engine {
     ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
         mod sqlite { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] $(#[$attribute])*

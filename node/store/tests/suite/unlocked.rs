@@ -1,6 +1,7 @@
 //! Reads that PostgreSQL runs without a transaction.
 //!
-//! They need a connection that was used within the last second, so each test repeats until it has seen that path taken.
+//! They need a connection that was used within the last second, so each test repeats until it has seen that
+//! path taken.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -211,7 +212,8 @@ async fn reads_after_a_cutover(bug: Option<PlantedBug>) -> Vec<Admitted<String>>
     results.into_iter().flatten().collect()
 }
 
-/// Returns the result of a read during which the range moves and its rows vanish. A view makes the read's own query do that.
+/// Returns the result of a read during which the range moves and its rows vanish. A view makes the read's own
+/// query do that.
 async fn read_across_a_cutover(bug: Option<PlantedBug>) -> Admitted<String> {
     let fresh = Fresh::new(Engine::Postgres).await;
     let rows = Rows::create(&fresh.node().await).await;

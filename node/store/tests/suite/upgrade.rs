@@ -1,7 +1,7 @@
 //! Upgrades databases that older versions have written, without losing any row.
 //!
-//! `upgrade/NNNN.sql` holds the rows of a database of schema NNNN, recorded when that schema was new, and a checksum of
-//! its migration steps.
+//! `upgrade/NNNN.sql` holds the rows of a database of schema NNNN, recorded when that schema was new, and a
+//! checksum of its migration steps.
 
 mod account_keys;
 mod federation;

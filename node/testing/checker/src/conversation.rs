@@ -76,13 +76,15 @@ pub struct Violation<Key> {
 /// The result of checking a conversation.
 #[derive(Debug)]
 pub struct Verdict<Key> {
-    /// The counts. [`Fault::StoredOutOfOrder`] counts as reordered, and the faults listed after it have no count.
+    /// The counts. [`Fault::StoredOutOfOrder`] counts as reordered, and the faults listed after it have no
+    /// count.
     pub findings: Findings,
     /// Every violation.
     pub violations: Vec<Violation<Key>>,
 }
 
-/// Takes all sent messages, and then each member's deliveries. A `Key`, such as the text, identifies one message.
+/// Takes all sent messages, and then each member's deliveries. A `Key`, such as the text, identifies one
+/// message.
 #[derive(Debug, Default)]
 pub struct Conversation<Key> {
     messages: Vec<Message<Key>>,
@@ -119,8 +121,8 @@ impl<Key: Clone + Eq + Hash> Conversation<Key> {
         });
     }
 
-    /// Checks that a member has received the others' messages once and in order of `mid`. Takes all its deliveries, in
-    /// order of arrival.
+    /// Checks that a member has received the others' messages once and in order of `mid`. Takes all its
+    /// deliveries, in order of arrival.
     pub fn received(&mut self, member: usize, deliveries: &[Delivery<Key>]) {
         let mids = self.messages.iter().filter_map(|message| message.mid);
         let lowest = mids

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 const VACANT: i64 = i64::MIN;
 /// Marks a message without a `mid`.
 const UNNUMBERED: i64 = i64::MIN + 1;
-/// The most vacant entries that one insertion adds, so that a corrupt sequence number cannot exhaust the memory.
+/// The most vacant entries that one insertion adds, so that a corrupt sequence number cannot exhaust the
+/// memory.
 const GAP_MAX: usize = 256;
 
 /// Takes eight bytes per message if the sequence numbers count up from 0.

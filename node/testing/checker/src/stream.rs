@@ -17,8 +17,8 @@ pub struct Findings {
     pub duplicated: u64,
     /// Delivered after a later one.
     pub reordered: u64,
-    /// Delivered again with the same `mid` after a reconnect. Allowed, because the confirmation may not have been
-    /// durable.
+    /// Delivered again with the same `mid` after a reconnect. Allowed, because the confirmation may not have
+    /// been durable.
     pub redelivered: u64,
     /// Delivered without an acknowledgement. Allowed, because the echo may have been lost with a connection.
     pub unacknowledged: u64,

@@ -1,4 +1,5 @@
-//! Replays the committed inputs. The targets limit the memory of the whole process, so this must be its only test.
+//! Replays the committed inputs. The targets limit the memory of the whole process, so this must be its only
+//! test.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use std::fs;

@@ -1,7 +1,7 @@
 //! Checks the invariants of the chat simulation.
 //!
-//! The checker observes only what clients send and receive and what the databases store, not the state machines in
-//! between. It checks each invariant as early as it can, and the rest at the end of the run.
+//! The checker observes only what clients send and receive and what the databases store, not the state
+//! machines in between. It checks each invariant as early as it can, and the rest at the end of the run.
 
 mod departures;
 mod devices;
@@ -22,7 +22,8 @@ use crate::checker::rights::Relations;
 use crate::event::{ClientSubmission, Member};
 use crate::options::SECOND;
 
-/// Most entries that a session may hold in memory: the window, an offline batch, and entries buffered behind a gap.
+/// Most entries that a session may hold in memory: the window, an offline batch, and entries buffered behind
+/// a gap.
 const MAX_IN_MEMORY: usize = 256 + 10 + 64;
 /// Most entries that it may prefetch besides.
 const MAX_PREFETCHED: usize = 256;
@@ -121,8 +122,8 @@ struct SessionHistory {
     dropped_at: Option<u64>,
     confirms: bool,
     seen: BTreeMap<ConversationId, BTreeSet<u64>>,
-    /// When this session's confirmations became durable, and up to which entry. Another session of its class may be
-    /// ahead.
+    /// When this session's confirmations became durable, and up to which entry. Another session of its class
+    /// may be ahead.
     saved: BTreeMap<ConversationId, Vec<(u64, u64)>>,
 }
 
@@ -382,8 +383,8 @@ impl Checker {
         cursors.insert(member, vec![(now, cursor)]);
     }
 
-    /// Checks that a cursor passes only entries that the client confirmed, or that need no confirmation: entries hidden
-    /// from the account, and notices that another device has confirmed.
+    /// Checks that a cursor passes only entries that the client confirmed, or that need no confirmation:
+    /// entries hidden from the account, and notices that another device has confirmed.
     pub(crate) fn cursor_moved(&mut self, now: u64, conversation: ConversationId, member: Member, to: u64) {
         let held = self.conversations.entry(conversation).or_default();
         let moves = held.cursors.entry(member).or_default();

@@ -83,8 +83,9 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Creates the clients. Every account has a telephone, every third a laptop, and every sixth a tablet. The tablet
-    /// shares the laptop's cursor, so an entry that one has confirmed is not delivered to the other.
+    /// Creates the clients. Every account has a telephone, every third a laptop, and every sixth a tablet.
+    /// The tablet shares the laptop's cursor, so an entry that one has confirmed is not delivered to the
+    /// other.
     pub(crate) fn of_accounts(count: usize, with_tablets: bool, random: &mut ChaCha8Rng) -> Vec<Self> {
         let mut clients = Vec::new();
         for account in 0..count {

@@ -1,6 +1,7 @@
 //! Cuts between nodes and databases, the shell of each node's [`Monitor`], and the checks of I18.
 //!
-//! In a storm, cuts mix with all other faults. Between storms, a *drill* makes one cut alone, so that time limits apply.
+//! In a storm, cuts mix with all other faults. Between storms, a *drill* makes one cut alone, so that time
+//! limits apply.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -148,8 +148,8 @@ impl Row {
         SettledNotices::of(&self.cursors(accounts), account, class, self.state.relations)
     }
 
-    /// Returns a member's cursor, and whether its row was just created. Only a class at its first login gets a row
-    /// before it has confirmed anything, and only in a conversation with entries.
+    /// Returns a member's cursor, and whether its row was just created. Only a class at its first login gets
+    /// a row before it has confirmed anything, and only in a conversation with entries.
     fn cursor(&mut self, member: Member, is_new: bool, accounts: &[AccountId]) -> (Seq, bool) {
         if let Some(cursor) = self.members.get(&member) {
             return (*cursor, false);
@@ -175,7 +175,8 @@ pub(crate) struct Waiting {
 
 pub(crate) struct Database {
     pub(crate) name: DatabaseName,
-    /// With one home per database there is a single writer, as in SQLite. Otherwise locks are per conversation.
+    /// With one home per database there is a single writer, as in SQLite. Otherwise locks are per
+    /// conversation.
     pub(crate) homes: HomePlacement,
     pub(crate) fences: BTreeMap<Slot, Fence>,
     /// The change table: keys with the version that was written.
@@ -192,7 +193,8 @@ pub(crate) struct Database {
     waiting: VecDeque<Waiting>,
     locked: BTreeSet<ConversationId>,
     last_transaction: u64,
-    /// The committed rows. A row's ID is its transaction's number, so they commit out of order and leave gaps.
+    /// The committed rows. A row's ID is its transaction's number, so they commit out of order and leave
+    /// gaps.
     journal: BTreeMap<u64, journal::Row>,
     pub(crate) down: bool,
     pub(crate) slowness: u64,

@@ -249,7 +249,8 @@ pub(crate) enum ClientFrame {
     Confirm(u32),
     AskOffline,
     Ping,
-    /// The transport acknowledges the frames before a receipt request. The client application does not send this.
+    /// The transport acknowledges the frames before a receipt request. The client application does not send
+    /// this.
     Receipt(u32),
 }
 

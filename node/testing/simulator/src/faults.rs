@@ -162,8 +162,8 @@ impl World {
         }
     }
 
-    /// Resumes a stopped node, which handles its queued events at once. After a long stop it detects the stall at a
-    /// random point among them.
+    /// Resumes a stopped node, which handles its queued events at once. After a long stop it detects the
+    /// stall at a random point among them.
     fn wake(&mut self, node: NodeIndex, boot: u64) {
         if self.nodes[node].boot != boot || self.nodes[node].status != Status::Stopped {
             return;
@@ -244,8 +244,9 @@ impl World {
         self.later(length, Event::Fault(Fault::DatabaseWell { database }));
     }
 
-    /// Makes two accounts friends while one already sends a message, and stops their home node midway. The stop is too
-    /// short for the home to detect, but long enough for other nodes to fail over to the next home.
+    /// Makes two accounts friends while one already sends a message, and stops their home node midway. The
+    /// stop is too short for the home to detect, but long enough for other nodes to fail over to the next
+    /// home.
     fn race_for_friendship(&mut self) {
         let Some((place, race)) = self.find_race() else {
             return;
@@ -266,8 +267,8 @@ impl World {
             let after = start + self.between(0, lag + 15 * MILLISECOND);
             let away = self.between(SOONEST_SUSPICION, LATE_AFTER);
             self.later(after, Event::Fault(Fault::Stop { node: home, away }));
-            // The sender's node detects the failure first, so its message reaches the next home before the friendship
-            // does.
+            // The sender's node detects the failure first, so its message reaches the next home before the
+            // friendship does.
             let observer = self.clients[first].node;
             let subject = home;
             self.later(after + SOONEST_SUSPICION, Event::Opinion { observer, subject });

@@ -1,9 +1,9 @@
 //! Deterministic simulation of several nodes, with an invariant checker.
 //!
-//! Nodes are built from the sans-I/O state machines of `tim-core`. Clients, databases (with locks and unknown commit
-//! outcomes), the network (streams and datagrams) and membership (with temporarily different views) are models. All run
-//! in virtual time from one event queue, and every choice comes from one seeded generator, so a seed reproduces a run
-//! exactly.
+//! Nodes are built from the sans-I/O state machines of `tim-core`. Clients, databases (with locks and unknown
+//! commit outcomes), the network (streams and datagrams) and membership (with temporarily different views)
+//! are models. All run in virtual time from one event queue, and every choice comes from one seeded
+//! generator, so a seed reproduces a run exactly.
 //!
 //! The [`checker`] shares no code with the state machines. It observes only the clients and the databases.
 

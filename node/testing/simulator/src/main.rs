@@ -11,8 +11,8 @@ use clap::Parser;
 use tim_simulator::checker::Violation;
 use tim_simulator::{Mutation, Options, Part, Report, datacenters, registration, run, streaming};
 
-/// Simulates nodes, clients and databases in virtual time and checks the invariants. Each seed covers chat with
-/// repartitions, a live stream, and replication and registration in several data centres.
+/// Simulates nodes, clients and databases in virtual time and checks the invariants. Each seed covers chat
+/// with repartitions, a live stream, and replication and registration in several data centres.
 #[derive(Debug, Parser)]
 #[command(name = "tim-simulator", version)]
 struct Arguments {

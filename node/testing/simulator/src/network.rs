@@ -1,5 +1,5 @@
-//! The network between nodes: ordered streams that can break, and single messages that can be lost, duplicated or
-//! reordered.
+//! The network between nodes: ordered streams that can break, and single messages that can be lost,
+//! duplicated or reordered.
 
 use rand::Rng;
 use tim_core::engine::{Input, PeerMessage};
@@ -9,8 +9,8 @@ use crate::node::Status;
 use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
 
-/// Percentage of presence changes that reach the secondary replica late, by up to [`LATE_MAX`]. That delay is longer
-/// than most lookups after a login, and far shorter than a registry repair.
+/// Percentage of presence changes that reach the secondary replica late, by up to [`LATE_MAX`]. That delay is
+/// longer than most lookups after a login, and far shorter than a registry repair.
 const LATE_CHANGES: u32 = 20;
 const LATE_MAX: u64 = SECOND;
 

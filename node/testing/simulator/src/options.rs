@@ -48,8 +48,8 @@ pub enum Mutation {
     KeepMembers,
     /// A session does not record that its client waits for the echo of a stored submission.
     ForgetEchoes,
-    /// Device classes are not recorded, so wherever a class has no cursor it starts at the position of the account's
-    /// other devices.
+    /// Device classes are not recorded, so wherever a class has no cursor it starts at the position of the
+    /// account's other devices.
     ForgetClasses,
     /// Any client frame counts as confirming the copies of messages sent from the account's other devices.
     BelieveAnyFrame,
@@ -267,23 +267,23 @@ impl Options {
         }
     }
 
-    /// Returns whether clients also use rooms. Room traffic only slows the search for a bug that shows in direct
-    /// conversations.
+    /// Returns whether clients also use rooms. Room traffic only slows the search for a bug that shows in
+    /// direct conversations.
     #[must_use]
     pub(crate) fn has_rooms(&self) -> bool {
         self.mutation
             .is_none_or(|mutation| matches!(mutation, Mutation::KeepMembers | Mutation::IgnoredRemovals))
     }
 
-    /// Returns whether some devices share a cursor. This is off with a planted bug, so that the known seeds keep
-    /// finding it.
+    /// Returns whether some devices share a cursor. This is off with a planted bug, so that the known seeds
+    /// keep finding it.
     #[must_use]
     pub(crate) fn has_shared_cursors(&self) -> bool {
         self.mutation.is_none()
     }
 
-    /// Returns whether nodes behave as under load: they group homes, pace commits and defer cursors. Half of the seeds
-    /// do.
+    /// Returns whether nodes behave as under load: they group homes, pace commits and defer cursors. Half of
+    /// the seeds do.
     pub(crate) fn has_load(&self) -> bool {
         self.mutation.is_none() && self.seed % 4 >= 2
     }
@@ -293,29 +293,30 @@ impl Options {
         self.has_load() || self.mutation == Some(Mutation::LocationsTrusted)
     }
 
-    /// Returns whether friendships end, accounts are blocked and a room is private. No planted bug needs this.
+    /// Returns whether friendships end, accounts are blocked and a room is private. No planted bug needs
+    /// this.
     #[must_use]
     pub(crate) fn has_quarrels(&self) -> bool {
         self.mutation.is_none()
     }
 
-    /// Returns whether some devices first log in after others have read many messages. This is off with a planted bug
-    /// that does not need it, so that the known seeds keep finding the bug.
+    /// Returns whether some devices first log in after others have read many messages. This is off with a
+    /// planted bug that does not need it, so that the known seeds keep finding the bug.
     #[must_use]
     pub(crate) fn has_new_devices(&self) -> bool {
         self.mutation
             .is_none_or(|mutation| mutation == Mutation::ForgetClasses)
     }
 
-    /// Returns whether secondary replicas sometimes lag by up to a second. This is off with a planted bug that does not
-    /// need it, so that the known seeds keep finding the bug.
+    /// Returns whether secondary replicas sometimes lag by up to a second. This is off with a planted bug
+    /// that does not need it, so that the known seeds keep finding the bug.
     #[must_use]
     pub(crate) fn has_lagging_replicas(&self) -> bool {
         self.mutation.is_none() || self.mutation == Some(Mutation::OtherReplica)
     }
 
-    /// Returns whether the periods between storms last minutes and have little traffic. Otherwise the next message,
-    /// login or fault repairs a lost delivery before the journal or a periodic check has to.
+    /// Returns whether the periods between storms last minutes and have little traffic. Otherwise the next
+    /// message, login or fault repairs a lost delivery before the journal or a periodic check has to.
     pub(crate) fn has_idle_times(&self) -> bool {
         self.mutation.map_or(self.seed % 10 == 9, |mutation| {
             matches!(mutation, Mutation::IgnoredGaps | Mutation::MissingHead)
@@ -329,7 +330,8 @@ impl Options {
         })
     }
 
-    /// Returns when the feature level rises from 3 to 4. Most planted bugs stay at 3, where no journal hides a lost push.
+    /// Returns when the feature level rises from 3 to 4. Most planted bugs stay at 3, where no journal hides
+    /// a lost push.
     pub(crate) fn journal_from(&self) -> u64 {
         match self.mutation {
             None if self.seed % 3 == 1 => self.end() / 3,
@@ -346,8 +348,8 @@ impl Options {
         (self.mutation.is_none() && self.seed % 2 == 1).then_some(0.01)
     }
 
-    /// Returns whether ranges are split, moved and merged during the chat. This is off with a planted bug that does not
-    /// need it.
+    /// Returns whether ranges are split, moved and merged during the chat. This is off with a planted bug
+    /// that does not need it.
     pub(crate) fn has_repartitions(&self) -> bool {
         self.mutation.is_none_or(|mutation| {
             matches!(
@@ -360,16 +362,16 @@ impl Options {
         })
     }
 
-    /// Returns whether time passes between the transactions of a step that copies rows. In a quarter of the seeds it does
-    /// not, which leaves more time for cutovers.
+    /// Returns whether time passes between the transactions of a step that copies rows. In a quarter of the
+    /// seeds it does not, which leaves more time for cutovers.
     pub(crate) fn has_slow_copies(&self) -> bool {
         self.mutation.map_or(!self.seed.is_multiple_of(4), |mutation| {
             matches!(mutation, Mutation::ChangesAsLog | Mutation::StaleCopier)
         })
     }
 
-    /// An account has at most three devices, so only a connection that its client has abandoned exceeds these limits. Odd
-    /// seeds reach the limit per class, even ones also that per account.
+    /// An account has at most three devices, so only a connection that its client has abandoned exceeds these
+    /// limits. Odd seeds reach the limit per class, even ones also that per account.
     pub(crate) fn device_limits(&self) -> DeviceLimits {
         DeviceLimits {
             per_account: 3,
@@ -384,7 +386,8 @@ impl Options {
         self.minutes * 60 * SECOND
     }
 
-    /// Returns the start of the final phase, which has no faults and in which every client connects and stays online.
+    /// Returns the start of the final phase, which has no faults and in which every client connects and stays
+    /// online.
     #[must_use]
     pub fn calm(&self) -> u64 {
         self.end().saturating_sub(120 * SECOND).max(self.end() / 2)

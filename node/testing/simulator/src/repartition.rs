@@ -1,8 +1,9 @@
-//! Repartitions during the chat: `tim-core`'s coordinator and control state on the chat's nodes and databases.
+//! Repartitions during the chat: `tim-core`'s coordinator and control state on the chat's nodes and
+//! databases.
 //!
-//! The chat's checker needs no knowledge of them: a lost or duplicated write breaks its invariants. This module adds that
-//! every write finds the previous write to its key, and that every repartition ends as requested and leaves the fences, the
-//! map and the rows consistent (I9).
+//! The chat's checker needs no knowledge of them: a lost or duplicated write breaks its invariants. This
+//! module adds that every write finds the previous write to its key, and that every repartition ends as
+//! requested and leaves the fences, the map and the rows consistent (I9).
 
 mod administrator;
 mod leader;
@@ -129,8 +130,8 @@ impl World {
         self.repartition_later(after, RepartitionEvent::ReadMap { node, boot });
     }
 
-    /// Recovers from a failed coordinator, as any node does: aborts a stalled cutover, and opens the target of a
-    /// decided one.
+    /// Recovers from a failed coordinator, as any node does: aborts a stalled cutover, and opens the target
+    /// of a decided one.
     fn repair_fences(&mut self) {
         let marks_late = self.options.mutation == Some(Mutation::LateReverseMark);
         for database in 0..self.databases.len() {
@@ -272,8 +273,8 @@ impl World {
             })
     }
 
-    /// Checks that no repartition is still running at the end of the run, and that each key is in exactly one database,
-    /// with its last write. Only an abandoned target may keep a copy.
+    /// Checks that no repartition is still running at the end of the run, and that each key is in exactly one
+    /// database, with its last write. Only an abandoned target may keep a copy.
     pub(crate) fn finish_repartitions(&mut self) {
         if let Some(held) = self.repartitions.control.running() {
             self.violate_i9(format!("a repartition did not end: {held:?}"));

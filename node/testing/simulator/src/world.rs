@@ -199,8 +199,8 @@ impl World {
         }
     }
 
-    /// Creates the rooms, each with a different founder. Only the system admits members to the mirror room. Every
-    /// account's list includes every room, because a list may be a superset.
+    /// Creates the rooms, each with a different founder. Only the system admits members to the mirror room.
+    /// Every account's list includes every room, because a list may be a superset.
     fn make_rooms(&mut self) {
         for number in 0..ROOMS {
             let Ok(id) = RoomId::new(format!("r{number}")) else {

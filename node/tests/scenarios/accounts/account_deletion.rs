@@ -1,5 +1,5 @@
-//! Account deletion while one of three nodes is killed: sessions end at once, logins are refused, and the databases
-//! keep only what the deletion policy allows, on every engine.
+//! Account deletion while one of three nodes is killed: sessions end at once, logins are refused, and the
+//! databases keep only what the deletion policy allows, on every engine.
 
 #![allow(
     clippy::unwrap_used,
@@ -39,8 +39,8 @@ async fn start(nodes: usize, kind: Option<Kind>) -> (Administered, Option<Server
 }
 
 impl Databases {
-    /// Asserts that no cursor or entry of a conversation names the account. Returns the number of entries that still
-    /// have a body.
+    /// Asserts that no cursor or entry of a conversation names the account. Returns the number of entries
+    /// that still have a body.
     async fn nothing_in(&self, conversation: ConversationId, account: &AccountId) -> usize {
         let (database, epoch) = self.at(&conversation.0);
         let query = PositionQuery {

@@ -1,4 +1,5 @@
-//! The people directory's settings, its backfill and default rooms. The model in `model/people.rs` decides who finds whom.
+//! The people directory's settings, its backfill and default rooms. The model in `model/people.rs` decides
+//! who finds whom.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

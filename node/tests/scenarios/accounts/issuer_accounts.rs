@@ -362,7 +362,8 @@ async fn binding_holds_in_every_data_center() {
         sites[site].extra = format!("{MANY_SESSIONS}{}domain_claim = \"org\"", issuer(&sites[site]));
     }
     sites.run_all().await;
-    // East is the registrar. The binding reaches the other side by a creation, by a lookup, and by replication.
+    // East is the registrar. The binding reaches the other side by a creation, by a lookup, and by
+    // replication.
     for (domain, first, other) in [
         ("created", WEST, EAST),
         ("fetched", EAST, WEST),

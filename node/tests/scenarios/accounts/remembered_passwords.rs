@@ -1,5 +1,5 @@
-//! The password cache: a password that one node has verified is not hashed again on the others, even after that node
-//! has crashed.
+//! The password cache: a password that one node has verified is not hashed again on the others, even after
+//! that node has crashed.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -17,8 +17,8 @@ use tokio::time::Instant;
 
 /// Enough accounts that each pair of nodes owns some.
 const ACCOUNTS: usize = 24;
-/// How long a login waits for the account's owners. On a busy machine a response can come later, which costs a hash. A
-/// faster login had all responses.
+/// How long a login waits for the account's owners. On a busy machine a response can come later, which costs
+/// a hash. A faster login had all responses.
 const ASK_LIMIT: Duration = Duration::from_millis(150);
 /// The calls that an older node does not implement.
 const IS_REMEMBERED: &str = "/tim.peer.v1.Passwords/IsRemembered";
@@ -91,7 +91,8 @@ fn owners(account: &str, nodes: usize) -> Vec<usize> {
         .collect()
 }
 
-/// Logs in on a node that has not cached the password. Returns whether an owner had, and the duration of the login.
+/// Logs in on a node that has not cached the password. Returns whether an owner had, and the duration of the
+/// login.
 async fn known_by_owners(cluster: &TestCluster, node: usize, name: &str) -> (bool, Duration) {
     let counts = async || {
         let mut counts = [0; 3];
@@ -275,8 +276,8 @@ async fn an_older_node_costs_a_hash_and_nothing_else() {
     cluster.spawn(0);
     let older = OlderNode::join(&cluster, 1).await;
     cluster.see_each_other_at(0, 2).await;
-    // The first password may be hashed before the peer link is up. The link is up once the node has sent the tag to the
-    // owners.
+    // The first password may be hashed before the peer link is up. The link is up once the node has sent the
+    // tag to the owners.
     let (known, _) = known_by_owners(&cluster, 0, &accounts[0]).await;
     assert!(!known);
     older.until_heard(REMEMBER, 1).await;

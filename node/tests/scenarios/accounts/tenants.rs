@@ -1,5 +1,5 @@
-//! Tenants: the boundary for tim's clients, turning it on over existing relations, and the domain across data centres. The
-//! reference model covers every operation and route.
+//! Tenants: the boundary for tim's clients, turning it on over existing relations, and the domain across data
+//! centres. The reference model covers every operation and route.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,5 +1,5 @@
-//! External users: `users = "anyone"`, an external user database on every engine, and accounts imported with upstream
-//! tim's password hashes.
+//! External users: `users = "anyone"`, an external user database on every engine, and accounts imported with
+//! upstream tim's password hashes.
 
 #![allow(
     clippy::unwrap_used,
@@ -122,7 +122,8 @@ async fn fill(operators: &Operators) {
     }
 }
 
-/// Checks that an invalid statement stops the start, and that the log names the key, the cause and the remedy.
+/// Checks that an invalid statement stops the start, and that the log names the key, the cause and the
+/// remedy.
 async fn invalid_statements_stop_the_start(cluster: &mut TestCluster) {
     let right = cluster.extra.clone();
     let login = "SELECT id FROM people WHERE name = ? AND secret = ?";
@@ -174,8 +175,8 @@ async fn presence_reaches(anna: &mut Raw, friends: [&mut Raw; 2]) {
     }
 }
 
-/// Checks that a presence gets no error while the user database is down. An error would end clients that greet every
-/// new user.
+/// Checks that a presence gets no error while the user database is down. An error would end clients that
+/// greet every new user.
 async fn presence_gets_no_error_during_an_outage(cluster: &TestCluster, anna: &mut Raw) {
     let greeting = TimPresence {
         to_tid: Some(Tid::of("stranger")),

@@ -32,7 +32,8 @@ struct Console(WebSocketStream<MaybeTlsStream<TcpStream>>);
 const TINY_BUFFER_BYTES: u32 = 4_096;
 /// The number of clients that log in and out concurrently.
 const GUESTS: usize = 2;
-/// The time limit for causing enough presence events to overflow a console's queue. It takes 30 s on two idle cores.
+/// The time limit for causing enough presence events to overflow a console's queue. It takes 30 s on two idle
+/// cores.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(300);
 /// The pings per batch of a console that does not read the responses.
 const PINGS_TOGETHER: usize = 500;

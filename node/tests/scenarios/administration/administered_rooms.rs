@@ -1,5 +1,5 @@
-//! Rosters, rooms and history through the admin APIs. A call on behalf of an account has the same notices, permissions
-//! and order as its client's request.
+//! Rosters, rooms and history through the admin APIs. A call on behalf of an account has the same notices,
+//! permissions and order as its client's request.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 #![allow(

@@ -156,7 +156,8 @@ async fn unread(it: &Administered, name: &str) -> [usize; 2] {
     })
 }
 
-/// Asserts that a conversation's history holds exactly these imported messages, in order and with their times.
+/// Asserts that a conversation's history holds exactly these imported messages, in order and with their
+/// times.
 async fn has_history(person: &mut Person, (rtype, of): (i32, &str), live: usize, expected: &[Said]) {
     let mut all = Vec::new();
     let mut number = 0;

@@ -1,4 +1,5 @@
-//! Reports from the client to the admin API. The reference model checks who may report what, and that no one else notices.
+//! Reports from the client to the admin API. The reference model checks who may report what, and that no one
+//! else notices.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 

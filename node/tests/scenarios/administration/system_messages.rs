@@ -1,5 +1,5 @@
-//! System messages from the admin APIs reach online and offline devices once and in order. Also covers messages on
-//! behalf of a connection.
+//! System messages from the admin APIs reach online and offline devices once and in order. Also covers
+//! messages on behalf of a connection.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 

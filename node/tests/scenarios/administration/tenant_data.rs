@@ -1,4 +1,5 @@
-//! Lists during a split, an export's round trip, and what an erasure leaves. The reference model covers the lists' contents.
+//! Lists during a split, an export's round trip, and what an erasure leaves. The reference model covers the
+//! lists' contents.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

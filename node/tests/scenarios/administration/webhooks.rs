@@ -191,7 +191,8 @@ async fn account_deletion_reports_its_room_changes() {
     assert!(of_type(&receiver, "room.changed").iter().any(left));
 }
 
-/// Counts distinct events. An event that was accepted just before its node crashed is sent again with the same ID.
+/// Counts distinct events. An event that was accepted just before its node crashed is sent again with the
+/// same ID.
 fn count_of(receiver: &Receiver, kind: &str, account: &str) -> usize {
     let events = of_type(receiver, kind).into_iter();
     let events = events.filter(|event| event["account"] == account);

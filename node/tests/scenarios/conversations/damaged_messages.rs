@@ -1,4 +1,5 @@
-//! A stored message that cannot be decoded is skipped. It blocks neither later messages nor its batch or page.
+//! A stored message that cannot be decoded is skipped. It blocks neither later messages nor its batch or
+//! page.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

@@ -1,4 +1,5 @@
-//! Retention deletes old messages during a chat. History and offline delivery continue with the remaining ones.
+//! Retention deletes old messages during a chat. History and offline delivery continue with the remaining
+//! ones.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 

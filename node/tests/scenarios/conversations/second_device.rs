@@ -1,5 +1,5 @@
-//! A device misses nothing after its first login, including the account's own messages from other devices. It does not
-//! get messages that were read before that login.
+//! A device misses nothing after its first login, including the account's own messages from other devices. It
+//! does not get messages that were read before that login.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -93,7 +93,8 @@ async fn a_laptop_misses_nothing() {
         [""; 0],
         "a new device begins where the other is"
     );
-    // The laptop has confirmed nothing. While it is offline, the phone keeps reading and new conversations begin.
+    // The laptop has confirmed nothing. While it is offline, the phone keeps reading and new conversations
+    // begin.
     let mut texts: Vec<String> = (0..12).map(|number| number.to_string()).collect();
     for text in &texts {
         alice.say(&bob, text).await;

@@ -218,8 +218,8 @@ async fn oversized_big_data_in_pieces_is_refused_and_skipped() {
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut one = cluster.login(0, "alice").await;
     let mut other = cluster.login(0, "bob").await;
-    // Parsed as a frame, each piece after the first would be an unknown command. The first piece alone may exceed the
-    // limit.
+    // Parsed as a frame, each piece after the first would be an unknown command. The first piece alone may
+    // exceed the limit.
     for piece_length in [1_000, LENGTH_MAX + 1] {
         let frame = big_frame(Command::BigBinary, &bob, &[1; 4 * LENGTH_MAX]);
         for piece in frame.chunks(piece_length) {

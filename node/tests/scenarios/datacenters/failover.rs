@@ -79,7 +79,8 @@ async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     deployment.in_sync().await;
 
-    // The latency leaves acknowledged messages behind in east, and makes west store some of the resent ones as twins.
+    // The latency leaves acknowledged messages behind in east, and makes west store some of the resent ones
+    // as twins.
     deployment.delay(EAST, WEST, Duration::from_millis(200));
     let mut receipts = std::collections::VecDeque::new();
     for number in EARLY..ALL {

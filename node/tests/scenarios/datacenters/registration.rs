@@ -1,4 +1,5 @@
-//! Registration with a majority of the data centres. The simulator covers the orders of messages and of changes.
+//! Registration with a majority of the data centres. The simulator covers the orders of messages and of
+//! changes.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

@@ -206,7 +206,8 @@ async fn erase(sender: &mut User, recipient: &mut User, (command, od_type): (Com
 
 async fn block(one: &mut User, other: &mut User) {
     assert!(other.business(business::BLOCK_ROSTER, &one.id, None).await.ok);
-    // A friend gets no notice of a block. Its cluster accepts messages until the block arrives, and the other voids them.
+    // A friend gets no notice of a block. Its cluster accepts messages until the block arrives, and the other
+    // voids them.
     eventually("the block reaches the sender's cluster", async || {
         let message = one.encrypt(&other.id, "blocked").await;
         let refusal = one.submit(&message).await.err();

@@ -81,7 +81,8 @@ async fn leave(net: &Federation, owner: &mut Owner) {
     owner.client.call(leave).await;
 }
 
-/// Waits for an obstacle, and checks that the move is still waiting later. Returns the copied and the total files.
+/// Waits for an obstacle, and checks that the move is still waiting later. Returns the copied and the total
+/// files.
 async fn until_stalled(owner: &mut Owner, text: &str) -> (Option<i32>, Option<i32>) {
     eventually(text, async || {
         let obstacle = owner.network().await.files_obstacle.unwrap_or_default();

@@ -1,4 +1,5 @@
-//! What a cluster accepts from a peer that breaks the rules. The simulator covers each admission rule; these tests cover the link.
+//! What a cluster accepts from a peer that breaks the rules. The simulator covers each admission rule; these
+//! tests cover the link.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
@@ -132,8 +133,8 @@ async fn forged_events_in_a_room_have_no_effect() {
     Box::pin(check_that_naming_a_member_reveals_nothing(&net, name)).await;
 }
 
-/// A local user requests a copy of a room that they are not in, and names an accomplice on another cluster as its
-/// member.
+/// A local user requests a copy of a room that they are not in, and names an accomplice on another cluster as
+/// its member.
 async fn check_that_naming_a_member_reveals_nothing(net: &Federation, name: RoomName) {
     let outsider = TestPeer::connect(net, ALPHA, 3).await;
     let accomplice = Master(6);

@@ -39,7 +39,8 @@ fn rows(net: &Federation, site: usize, table: &str) -> usize {
     crate::support::sqlite::sum(&data, &format!("SELECT COUNT(*) FROM {table}"))
 }
 
-/// Alice on alpha and Bob on beta are friends, and each has founded a room with the other. Both have written everywhere.
+/// Alice on alpha and Bob on beta are friends, and each has founded a room with the other. Both have written
+/// everywhere.
 async fn acquainted(net: &Federation) -> (Owner, User, User, [String; 2]) {
     let (owner, mut alice) = join(net, ALPHA, "alice", ALICE).await;
     let (_, mut bob) = join(net, BETA, "bob", BOB).await;
@@ -181,7 +182,8 @@ async fn standby_takes_over_and_a_restored_host_gives_the_address_up() {
     for is_restored in [false, true] {
         if is_restored {
             net.restore(ALPHA, &backup);
-            // On the same server, the restore is noticed only if the killed node had saved its high-water mark.
+            // On the same server, the restore is noticed only if the killed node had saved its high-water
+            // mark.
             let file = net[ALPHA].directory.path().join("data/d0.db");
             Snapshot::take(&file).await.promote().await;
         }

@@ -1,5 +1,6 @@
-//! The memory that clients can make a node hold is bounded, whatever they send and however slowly. Each test checks a
-//! row of the table in docs/explanation/threat-model.md, most of them against the memory of a node's process.
+//! The memory that clients can make a node hold is bounded, whatever they send and however slowly. Each test
+//! checks a row of the table in docs/explanation/threat-model.md, most of them against the memory of a node's
+//! process.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -35,7 +36,8 @@ async fn partial_frames_before_login_stay_within_the_documented_memory() {
     let mut alice = cluster.login(0, "alice").await;
     let port = cluster.port(0);
     let before = peak_kib(&cluster);
-    // A 1 MiB login is sent up to the login frame limit, or well beyond it. A registration lacks only its last byte.
+    // A 1 MiB login is sent up to the login frame limit, or well beyond it. A registration lacks only its
+    // last byte.
     let login = socket::message(&vec![16; 1 << 20]);
     let request = b"POST /tim2 HTTP/1.1\r\nHost: a\r\nContent-Length: 8192\r\n\r\n";
     let registration = [&request[..], &[14; 8 * KIB - 1]].concat();
@@ -60,14 +62,14 @@ async fn partial_frames_before_login_stay_within_the_documented_memory() {
     );
 }
 
-/// The frame limit of the next two tests, and how much of a frame they send. With the default they would have to send
-/// gigabytes.
+/// The frame limit of the next two tests, and how much of a frame they send. With the default they would have
+/// to send gigabytes.
 const FRAME_BYTES_MAX: usize = 1 << 20;
 const SENT_BYTES: usize = 900 * KIB;
 const SENDERS: usize = 200;
 
-/// Returns the memory bound for a limit: the limit plus the frames that each core is processing, doubled for freed
-/// memory that the allocator retains.
+/// Returns the memory bound for a limit: the limit plus the frames that each core is processing, doubled for
+/// freed memory that the allocator retains.
 fn stated_kib(limit_mib: usize) -> usize {
     let cores = std::thread::available_parallelism().unwrap().get();
     2 * (limit_mib * KIB + cores * 5 * FRAME_BYTES_MAX / KIB)
@@ -155,8 +157,8 @@ impl Drop for Lock {
     }
 }
 
-/// Whether a message was refused because of the memory limit. An accepted one gets no response while the database is locked,
-/// or a database timeout on a slow machine.
+/// Whether a message was refused because of the memory limit. An accepted one gets no response while the
+/// database is locked, or a database timeout on a slow machine.
 async fn is_refused(sender: &mut Raw, command: Command) -> bool {
     let answer = tokio::time::timeout(Duration::from_millis(50), sender.ack(command)).await;
     let Ok(ack) = answer else { return false };
@@ -298,7 +300,8 @@ async fn oldest_stalled_request_is_evicted() {
         let mut left = Vec::new();
         for mut client in asking {
             match tokio::time::timeout(Duration::from_millis(20), client.closed()).await {
-                // If part of the frame is unread, the kernel resets the connection, and there is no close code.
+                // If part of the frame is unread, the kernel resets the connection, and there is no close
+                // code.
                 Ok(code) => assert!(code.is_none_or(|code| code == 1013), "{code:?}"),
                 Err(_) => left.push(client),
             }
@@ -321,7 +324,8 @@ async fn unread_live_streams_stay_within_the_documented_memory() {
     /// Nearly the largest frame, and more than a socket buffers.
     const FRAME: usize = 8 * MIB - KIB;
     const UNREAD_MAX: usize = 32 * MIB;
-    /// From docs/explanation/threat-model.md: stream frames in flight, and the frames that each core is processing.
+    /// From docs/explanation/threat-model.md: stream frames in flight, and the frames that each core is
+    /// processing.
     const IN_FLIGHT: usize = 16 * MIB;
     const PER_CORE: usize = 40 * MIB;
     let extra = format!("[limits]\noutbound_bytes_per_node_max = {UNREAD_MAX}\n");
@@ -344,7 +348,8 @@ async fn unread_live_streams_stay_within_the_documented_memory() {
         }
         viewers.push(viewer);
     }
-    // The last viewer is not evicted. It receives its frame only after all earlier pushes have been forwarded.
+    // The last viewer is not evicted. It receives its frame only after all earlier pushes have been
+    // forwarded.
     let heard = viewers.last_mut().unwrap().stream().await;
     assert_eq!(heard.body.len(), FRAME);
     let more = peak_kib(&cluster) - before;

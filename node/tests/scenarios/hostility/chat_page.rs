@@ -6,14 +6,15 @@ use crate::support;
 use crate::support::{TestCluster, http};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The stages of start-up, each with the first file that it adds, and the uncompressed bytes that 0.4.0 had loaded by its end.
-/// The first shows the chats. The others follow without a user's action.
+/// The stages of start-up, each with the first file that it adds, and the uncompressed bytes that 0.4.0 had
+/// loaded by its end. The first shows the chats. The others follow without a user's action.
 const STAGES: [(&str, usize); 3] = [
     ("/chat", 204_105),
     ("/chat/parts/panels-", 238_322),
     ("/chat/parts/zh-", 270_653),
 ];
-/// 15 requests, less `/chat/about`, `/route` and the WebSocket, plus the service worker, which is linked but optional.
+/// 15 requests, less `/chat/about`, `/route` and the WebSocket, plus the service worker, which is linked but
+/// optional.
 const START_FILES_MAX: usize = 13;
 
 fn policy(headers: &BTreeMap<String, String>) -> Vec<&str> {

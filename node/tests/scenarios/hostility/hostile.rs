@@ -1,5 +1,5 @@
-//! Hostile and broken clients get the protocol's error or are disconnected. Other clients keep chatting, and nothing is
-//! logged above INFO.
+//! Hostile and broken clients get the protocol's error or are disconnected. Other clients keep chatting, and
+//! nothing is logged above INFO.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -324,7 +324,8 @@ async fn idle_unauthenticated_connection_is_evicted_at_limit() {
     }
     peaceful.cluster.login(0, "mallory").await.ping().await;
     assert_eq!(close_code(&strangers.remove(0).rest().await), Some(1013));
-    // Each registration arrives at the limit. Only as many of the oldest connections as necessary are evicted.
+    // Each registration arrives at the limit. Only as many of the oldest connections as necessary are
+    // evicted.
     for number in 0..3 {
         peaceful.cluster.register(0, &format!("user{number}")).await;
     }
@@ -380,8 +381,8 @@ async fn connection_with_a_pending_login_is_not_evicted() {
     assert!(first.ack(Command::Auth).await.ok);
     answer_second.send(()).unwrap();
     assert!(!second.ack(Command::Auth).await.ok);
-    // After its failed login, the second can be evicted. One new connection takes the first's slot, and the next evicts
-    // the second.
+    // After its failed login, the second can be evicted. One new connection takes the first's slot, and the
+    // next evicts the second.
     let _newcomer = Raw::connect(port).await;
     let _another = Raw::connect(port).await;
     assert_eq!(second.closed().await, Some(1013));
@@ -609,7 +610,8 @@ async fn node_stops_reading_from_a_client_that_does_not_read() {
     let mut peaceful =
         Peaceful::begin("[limits]\noutbound_bytes_max = 65536\nframe_bytes_max = 1024\nsession_requests_per_second = 0\naccount_requests_per_second = 0\n").await;
     let mut mallory = peaceful.cluster.login(0, "mallory").await;
-    // Each frame gets an error of about 100 bytes. Unread errors fill the socket buffers, and then the node's queue.
+    // Each frame gets an error of about 100 bytes. Unread errors fill the socket buffers, and then the node's
+    // queue.
     let mut stream = TimMessage::direct("", operation::STREAM);
     stream.data_string = Some("x".repeat(500));
     let frame: Bytes = client_frame(

@@ -132,8 +132,8 @@ async fn offline_batches_fit_small_frames() {
     assert_eq!(batches, [3, 1, 1, 2]);
 }
 
-/// Reconnects until the 2 KiB message has arrived, closing on every frame above `frame_bytes_max`. Returns the sizes of
-/// the received messages, in KiB.
+/// Reconnects until the 2 KiB message has arrived, closing on every frame above `frame_bytes_max`. Returns
+/// the sizes of the received messages, in KiB.
 async fn read_in_small_frames(cluster: &TestCluster, frame_bytes_max: usize) -> Vec<usize> {
     /// Confirmations are saved after a session ends, so the next login may get the same messages again.
     const LOGINS_MAX: usize = 100;
@@ -344,7 +344,8 @@ async fn a_client_that_reads_slowly_gets_a_large_message_once() {
     alice.message().await;
     let mut bob = cluster.login(0, "bob").await;
     bob.ask_offline().await;
-    // Twice the confirmation timeout passes while the message, which exceeds the socket buffers, is still in flight.
+    // Twice the confirmation timeout passes while the message, which exceeds the socket buffers, is still in
+    // flight.
     cluster.advance(Duration::from_secs(22)).await;
     let frame = bob.frame(Command::OfflineMessages).await;
     bob.confirm(frame.sync_id.unwrap()).await;

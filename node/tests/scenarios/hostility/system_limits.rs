@@ -29,7 +29,8 @@ async fn session_limit(cluster: &TestCluster) -> usize {
     line.unwrap().rsplit(' ').next().unwrap().parse().unwrap()
 }
 
-/// Checks that a login is refused, that the metric and the status name the limit, and that the node is healthy.
+/// Checks that a login is refused, that the metric and the status name the limit, and that the node is
+/// healthy.
 async fn assert_full(cluster: &TestCluster, limit: &str, code: &str) {
     let mut late = Raw::connect(cluster.port(0)).await;
     late.send_struct(Command::Auth, &raw::auth("alice", "secret"))

@@ -83,7 +83,8 @@ async fn copy(client: &mut Raw, (peer, mid): (&str, i64), own_id: &str) -> Resul
         .ok_or_else(|| response.error.unwrap().code.unwrap())
 }
 
-/// Sends an upload to the sender's own conversation, and returns the message's `mid` and the path of its file.
+/// Sends an upload to the sender's own conversation, and returns the message's `mid` and the path of its
+/// file.
 async fn keep(client: &mut Raw, own_id: &str, upload: &str) -> (i64, String) {
     let message = carrying(TimMessage::direct(own_id, operation::NORMAL), upload);
     let mid = client.echo_of(&message).await.mid.unwrap();
@@ -674,7 +675,8 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     }
 }
 
-/// Returns a partial upload once the node has read all that was sent. No part is then in flight, which S3 may store after an abort.
+/// Returns a partial upload once the node has read all that was sent. No part is then in flight, which S3 may
+/// store after an abort.
 async fn settled_upload(cluster: &TestCluster, client: &mut Raw, own_id: &str) -> TcpStream {
     const SENT: usize = 12_000_000;
     let received = async || -> usize {

@@ -1,4 +1,5 @@
-//! A node with so many active accounts that it batches their requests and defers their `typing` and `read` events.
+//! A node with so many active accounts that it batches their requests and defers their `typing` and `read`
+//! events.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

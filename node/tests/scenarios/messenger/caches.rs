@@ -54,7 +54,8 @@ impl Device {
         SCOPES[scope.unwrap()]
     }
 
-    /// Syncs, and returns the conversations that the node has read and the items that it has sent to peers, apart from its heartbeats.
+    /// Syncs, and returns the conversations that the node has read and the items that it has sent to peers,
+    /// apart from its heartbeats.
     async fn cost_of_sync(&mut self) -> [u64; 2] {
         let port = self.admin_port;
         let totals = async || {
@@ -195,7 +196,8 @@ impl Scene {
         self.bob.session.performs(business::KICK_ROOM, room, alice).await;
     }
 
-    /// Asserts that a sync with the cached token shows Bob's read position and the removal, and that Alice may not type.
+    /// Asserts that a sync with the cached token shows Bob's read position and the removal, and that Alice
+    /// may not type.
     async fn assert_current(&mut self) {
         let alice = &mut self.alice;
         alice.list.clone_from(&self.cached);

@@ -53,7 +53,8 @@ async fn total(cluster: &TestCluster, node: usize, metric: &str, label: &str) ->
     counted(cluster.nodes[node].admin_port, &[metric, label]).await
 }
 
-/// Reads up to a message, and asserts that its `typing` event comes first or not at all. Returns whether it has come.
+/// Reads up to a message, and asserts that its `typing` event comes first or not at all. Returns whether it
+/// has come.
 pub(super) async fn typing_precedes(receiver: &mut Raw, typist: &str) -> bool {
     let is_typing = |frame: &ServerFrame| {
         let decode = || TimResponse::decode_payload(&frame.payload, Encoding::Thrift).unwrap();

@@ -1,4 +1,5 @@
-//! Edits, reactions, member states, mutes and attachments through a split, across data centres, and when they are deleted.
+//! Edits, reactions, member states, mutes and attachments through a split, across data centres, and when they
+//! are deleted.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
@@ -35,7 +36,8 @@ fn data_center() -> TestCluster {
     cluster
 }
 
-/// Ends the grace period of an account's uploads. Until then the sweep keeps a file without a message, as not sent yet.
+/// Ends the grace period of an account's uploads. Until then the sweep keeps a file without a message, as not
+/// sent yet.
 async fn end_grace_period(cluster: &TestCluster, owner: &AccountId) {
     let (database, epoch) = Databases::of(cluster).await.at(owner.as_bytes());
     for mut attachment in attachment::scan(&database, None).await.unwrap().0 {

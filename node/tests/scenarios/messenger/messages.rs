@@ -17,7 +17,8 @@ use tim_wire::structs::business;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
 use tim_wire::{Command, Encoding, TimMessage, WireStruct};
 
-/// Alice (JSON) and Bob (Thrift) have opted in, and Carol has not. Alice is the founder of the room that all three are in.
+/// Alice (JSON) and Bob (Thrift) have opted in, and Carol has not. Alice is the founder of the room that all
+/// three are in.
 struct Scene {
     admin: Administered,
     alice: Person,

@@ -1,4 +1,5 @@
-//! The order of one connection's requests and messages while a background request waits for a locked database.
+//! The order of one connection's requests and messages while a background request waits for a locked
+//! database.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

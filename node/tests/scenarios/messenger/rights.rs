@@ -1,5 +1,5 @@
-//! Invitations and links end with their creator's permission, moderation has no side door, and an author can always remove its
-//! own reaction.
+//! Invitations and links end with their creator's permission, moderation has no side door, and an author can
+//! always remove its own reaction.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 

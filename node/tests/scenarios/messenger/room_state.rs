@@ -1,4 +1,5 @@
-//! Pins, invitations, links, personal views and credentials through a split and a restore into another layout.
+//! Pins, invitations, links, personal views and credentials through a split and a restore into another
+//! layout.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

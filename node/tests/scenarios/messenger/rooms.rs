@@ -1,5 +1,5 @@
-//! Invitations, links, announcement rooms and pins through the admin API and a restart, and their limits. The reference model
-//! checks the permissions.
+//! Invitations, links, announcement rooms and pins through the admin API and a restart, and their limits. The
+//! reference model checks the permissions.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 

@@ -160,7 +160,8 @@ async fn upload_resumes_on_s3_and_leaves_one_object() {
     eventually("one object is left", async || s3.contents().unwrap() == (1, 0)).await;
 }
 
-/// Uploads 100 MB over a connection that breaks once. Returns the most memory that this adds to the node, in KiB.
+/// Uploads 100 MB over a connection that breaks once. Returns the most memory that this adds to the node, in
+/// KiB.
 async fn memory_of_large_upload(mut cluster: TestCluster) -> u64 {
     const SIZE: usize = 100_000_000;
     const BROKEN: usize = SIZE / 2;
@@ -296,7 +297,8 @@ async fn client_resumes_while_it_makes_progress_and_otherwise_gives_up() {
     let proxy = Proxy::spawn(ANY_PORT, Link::mobile(), vec![cluster.port(0)]).unwrap();
     proxy.limit(350_000);
     let (client, _events, chat) = connect(&[proxy.port()]).await;
-    // Two requests' worth, with more breaks in the first than the client has attempts. The download breaks as often.
+    // Two requests' worth, with more breaks in the first than the client has attempts. The download breaks as
+    // often.
     let size = 4 * PART + 400_000;
     for size in [size, 0] {
         upload_and_read_back(&client, &chat, &content(size)).await;

@@ -1,4 +1,5 @@
-//! The vocabulary of histories. A history's `Debug` form is valid Rust, so a failure can be pasted into a test.
+//! The vocabulary of histories. A history's `Debug` form is valid Rust, so a failure can be pasted into a
+//! test.
 
 /// One of [`USERS`] accounts.
 pub(crate) type User = usize;
@@ -6,13 +7,14 @@ pub(crate) const USERS: usize = 4;
 /// The number of federated clusters.
 pub(crate) const CLUSTERS: usize = 3;
 
-/// [`PRIVATE`] or [`OPEN`]. At the start, the user with the same number is the room's founder and only member.
+/// [`PRIVATE`] or [`OPEN`]. At the start, the user with the same number is the room's founder and only
+/// member.
 pub(crate) type RoomNumber = usize;
 pub(crate) const PRIVATE: RoomNumber = 0;
 pub(crate) const OPEN: RoomNumber = 1;
 
-/// Numbers a step. Any text that the step sends carries this number, and later steps refer to a message, a link or a
-/// credential by it.
+/// Numbers a step. Any text that the step sends carries this number, and later steps refer to a message, a
+/// link or a credential by it.
 pub(crate) type Marker = usize;
 
 /// Whether a message carries a file, which holds the message's first text.
@@ -205,7 +207,8 @@ pub(crate) enum Request {
     AddFriend(User, Text),
     RemoveFriend(User),
     Block(User),
-    /// Quotes the conversation's previous message. With a room, a direct message is private between two of its members.
+    /// Quotes the conversation's previous message. With a room, a direct message is private between two of
+    /// its members.
     Send(Chat, Option<RoomNumber>),
     /// Sends a message with a copy of another message's file.
     Forward(Marker, Chat),
@@ -251,7 +254,8 @@ pub(crate) enum Request {
     Forget,
     Receipts(Chat),
     List,
-    /// Reads what an export holds besides the list and the histories: friends, blocks, rooms and their leaders.
+    /// Reads what an export holds besides the list and the histories: friends, blocks, rooms and their
+    /// leaders.
     Export,
     In(RoomNumber, RoomRequest),
 }

@@ -16,8 +16,8 @@ fn profile_path(checker: &Checker<'_>, user: User) -> String {
     format!("/accounts/{}/profile", checker.driver.accounts[user])
 }
 
-/// Ends a cut: both sites change every profile, and one user on each site tries to read every message. The other users keep
-/// their unread ones.
+/// Ends a cut: both sites change every profile, and one user on each site tries to read every message. The
+/// other users keep their unread ones.
 pub(crate) async fn diverge(checker: &mut Checker<'_>) -> Checked {
     for user in &BTreeSet::from_iter(0..USERS) - &checker.model.deleted {
         let subject = checker.driver.subject;
@@ -97,7 +97,8 @@ fn comparable(item: &TimConversation) -> String {
     format!("{item:?} with {preview:?}")
 }
 
-/// In a room that hides its history, a message that is concurrent with a join or leave may be visible on one site only.
+/// In a room that hides its history, a message that is concurrent with a join or leave may be visible on one
+/// site only.
 async fn histories_differ(checker: &mut Checker<'_>, user: User, chat: Chat) -> bool {
     let histories = Box::pin(on_both_sites(checker, user, Request::Newer(chat, 0))).await;
     let [east, west] = histories.map(|response| {

@@ -73,7 +73,8 @@ pub(crate) struct Checker<'a> {
     pub(crate) blockers: BTreeSet<User>,
     /// The steps that can be retried.
     pub(crate) accepted: BTreeMap<Marker, Accepted>,
-    /// Until then, nodes may reuse the permission and the recipients of a transient message or a `typing` event.
+    /// Until then, nodes may reuse the permission and the recipients of a transient message or a `typing`
+    /// event.
     cached_until: Instant,
 }
 
@@ -295,7 +296,8 @@ impl<'a> Checker<'a> {
         };
         let pause = match action.destination() {
             Some((chat, _)) if is_muted(chat) => PUSH_DELAY,
-            // An event for an offline device is queued too, and would reach it if it connected in the next step.
+            // An event for an offline device is queued too, and would reach it if it connected in the next
+            // step.
             _ if expected.0.is_empty() => Duration::ZERO,
             _ => BATCH_PAUSE,
         };
@@ -337,7 +339,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A new message or reaction reaches all online devices of its recipients, and an edit at least those of its author.
+    /// A new message or reaction reaches all online devices of its recipients, and an edit at least those of
+    /// its author.
     async fn await_delivery(&mut self, marker: Marker, action: Action) -> Checked {
         let Some(text) = self.model.texts.get(&marker) else {
             return Ok(());

@@ -1,5 +1,5 @@
-//! The default seeds, and what their histories must contain. A generator that has stopped producing an allowed or a refused form of
-//! an action would check nothing about it.
+//! The default seeds, and what their histories must contain. A generator that has stopped producing an
+//! allowed or a refused form of an action would check nothing about it.
 
 use crate::model::QUICK_SEEDS;
 use crate::model::action::{Action, Policy, Request};

@@ -1,5 +1,6 @@
-//! An administrator changes the accounts and rooms of three tenants, and erases tenants. After each step, the lists equal the model's,
-//! and after each erasure so do the messages of every export. Every history runs on a new node.
+//! An administrator changes the accounts and rooms of three tenants, and erases tenants. After each step, the
+//! lists equal the model's, and after each erasure so do the messages of every export. Every history runs on
+//! a new node.
 
 mod checker;
 mod model;

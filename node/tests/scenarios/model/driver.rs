@@ -311,7 +311,8 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Sends a request, and waits until the node has processed it. Returns the response if it is one of command 98.
+    /// Sends a request, and waits until the node has processed it. Returns the response if it is one of
+    /// command 98.
     pub(crate) async fn send(
         &mut self,
         model: &Model,
@@ -436,7 +437,8 @@ async fn encrypt(client: &mut Raw, message: &mut TimMessage) {
         .map(Into::into);
 }
 
-/// Uploads a message's text as a file, and returns its ID. Returns `None` if the sender may not write to the conversation.
+/// Uploads a message's text as a file, and returns its ID. Returns `None` if the sender may not write to the
+/// conversation.
 async fn upload(client: &mut Raw, port: u16, message: &TimMessage) -> Option<String> {
     let content = text(message.id? as Marker);
     let request = TimRequest {

@@ -1,7 +1,7 @@
 //! Runs a history on federated clusters, with cuts and wrong clocks.
 //!
-//! All users start as friends and as members of user 0's room. After each [`Fault::Heal`], the clusters agree and the acknowledged
-//! changes hold. The protocol makes one exception, which [`Races`] tracks.
+//! All users start as friends and as members of user 0's room. After each [`Fault::Heal`], the clusters agree
+//! and the acknowledged changes hold. The protocol makes one exception, which [`Races`] tracks.
 
 use crate::model::action::{
     Action, CLUSTERS, Call, Chat, Device, Fault, Marker, PRIVATE, Request, Role, RoomRequest, Setting, Step,
@@ -34,8 +34,8 @@ fn host(user: User) -> usize {
 /// Changes that may be concurrent with the loss of their permission.
 #[derive(Default)]
 struct Races {
-    /// Since the clusters last agreed: the users that lost write permission, by conversation, and those that left the
-    /// room.
+    /// Since the clusters last agreed: the users that lost write permission, by conversation, and those that
+    /// left the room.
     restricted: BTreeSet<(User, Chat)>,
     departed: BTreeSet<User>,
     /// Since the clusters last agreed: the users that wrote to each message.
@@ -356,7 +356,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Every participant reads the promised messages that it has not cleared and no others, in the same order. Half of them page forwards.
+    /// Every participant reads the promised messages that it has not cleared and no others, in the same
+    /// order. Half of them page forwards.
     async fn compare_histories(&mut self, chat: Chat, users: &BTreeSet<User>) -> Checked {
         let open = self.races.maybe_void.clone();
         let messages = self.promised.messages.iter();

@@ -1,4 +1,5 @@
-//! Devices miss generated runs of messages, changes and application messages. With or without gaps, their stores must agree with a model.
+//! Devices miss generated runs of messages, changes and application messages. With or without gaps, their
+//! stores must agree with a model.
 
 use super::action::Policy;
 use super::seeds_or;

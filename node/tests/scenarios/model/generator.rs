@@ -12,7 +12,8 @@ use rand::seq::IteratorRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
 pub(crate) const STEPS: usize = 60;
-/// The share of refused actions that is kept. Uniform actions would mostly be refused, and the state would stay shallow.
+/// The share of refused actions that is kept. Uniform actions would mostly be refused, and the state would
+/// stay shallow.
 pub(crate) const REFUSALS_KEPT: f64 = 0.2;
 /// Nodes date events by a clock that is less than a minute wrong, and dispute a larger jump.
 const SKEWS_SECONDS: [i64; 7] = [0, 5, -5, 50, -50, 86_400, -86_400];
@@ -50,7 +51,8 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
     steps
 }
 
-/// Returns a [`history`] with call signals and retries between its steps. Retries prefer the messages that the previous step has changed.
+/// Returns a [`history`] with call signals and retries between its steps. Retries prefer the messages that
+/// the previous step has changed.
 pub(crate) fn history_with_retries(seed: u64) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut generator = Generator::new(seed);
@@ -73,7 +75,8 @@ pub(crate) fn history_with_retries(seed: u64) -> Vec<Step> {
     steps
 }
 
-/// After every third step in a conversation, one of its users sends a call signal there. Nodes accept those in rooms too.
+/// After every third step in a conversation, one of its users sends a call signal there. Nodes accept those
+/// in rooms too.
 fn signal_after(model: &Model, (marker, action): Step) -> Option<Step> {
     let chat = model.chat_of(action).filter(|_| marker.is_multiple_of(3))?;
     let user = *model.participants(chat).iter().cycle().nth(marker / 3)?;
@@ -93,7 +96,8 @@ pub(crate) fn history_with_wrong_clocks(seed: u64) -> Vec<Step> {
     steps
 }
 
-/// Returns rounds of the requests that addresses support. Each round has a wrong clock and up to two cut links.
+/// Returns rounds of the requests that addresses support. Each round has a wrong clock and up to two cut
+/// links.
 pub(crate) fn federated_history(seed: u64) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut generator = Generator::new(seed);

@@ -5,7 +5,8 @@ use crate::model::driver::{markers, text};
 use axum::body::Bytes;
 use serde_json::{Value, json};
 
-/// Clients add this text to every message and edit, and the hook removes it. No step has its number, so no user may see it.
+/// Clients add this text to every message and edit, and the hook removes it. No step has its number, so no
+/// user may see it.
 pub(crate) const CENSORED: Marker = 999;
 
 /// Starts the endpoint, and returns its port.

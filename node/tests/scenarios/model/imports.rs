@@ -1,5 +1,5 @@
-//! An administrator imports in any order and restarts with a setting missing or wrong, beside chat, calls, a bot, retention and deletion.
-//! Every history runs on a new node.
+//! An administrator imports in any order and restarts with a setting missing or wrong, beside chat, calls, a
+//! bot, retention and deletion. Every history runs on a new node.
 
 mod checker;
 mod driver;

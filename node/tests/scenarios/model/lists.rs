@@ -1,4 +1,5 @@
-//! Compares the conversation list with the model, both as loaded without a token and as kept current by syncs.
+//! Compares the conversation list with the model, both as loaded without a token and as kept current by
+//! syncs.
 
 use crate::model::action::{Chat, DEVICES, Device, USERS, User};
 use crate::model::checker::{Checked, Checker, Violation, check};
@@ -35,7 +36,8 @@ impl Driver<'_> {
 }
 
 impl Checker<'_> {
-    /// A list that was loaded without a token agrees with the model, and a sync of the device's copy has the same result.
+    /// A list that was loaded without a token agrees with the model, and a sync of the device's copy has the
+    /// same result.
     pub(crate) async fn check_loaded_list(
         &mut self,
         caller: (User, Device),
@@ -55,8 +57,8 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// One sync makes a copy that differs from the model agree with it. It must come before the conversation's next change, which
-    /// would hide that a node has missed this one.
+    /// One sync makes a copy that differs from the model agree with it. It must come before the
+    /// conversation's next change, which would hide that a node has missed this one.
     pub(crate) async fn sync_outdated_lists(&mut self) -> Checked {
         for user in 0..USERS {
             let caller = (user, syncing_device(user));
@@ -101,7 +103,8 @@ impl Checker<'_> {
         self.check_previews(user, list)
     }
 
-    /// The list holds the user's rooms and contacts, with its preference and the read positions that it may see.
+    /// The list holds the user's rooms and contacts, with its preference and the read positions that it may
+    /// see.
     fn check_listings(&self, user: User, list: &[TimConversation]) -> Checked {
         let chat_of =
             |item: &TimConversation| self.driver.chat(user, item.peer.as_deref(), item.room.as_deref());
@@ -148,7 +151,8 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// Order, previews and the counts of unread messages and mentions follow from the messages that the user can read.
+    /// Order, previews and the counts of unread messages and mentions follow from the messages that the user
+    /// can read.
     fn check_previews(&self, user: User, list: &[TimConversation]) -> Checked {
         let mut found = Vec::from_iter(list.iter().map(|item| {
             let chat = self.driver.chat(user, item.peer.as_deref(), item.room.as_deref());

@@ -1,4 +1,5 @@
-//! Runs the second half of a history while two data centres are cut off from each other and have wrong clocks.
+//! Runs the second half of a history while two data centres are cut off from each other and have wrong
+//! clocks.
 
 use crate::model::action::{
     Action, Call, Chat, DEVICES, Fault, Marker, Request, Role, RoomRequest, Step, USERS,

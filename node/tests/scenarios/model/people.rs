@@ -1,5 +1,5 @@
-//! People of two tenants rename, unlist and block each other, and change their rooms. After each step, the searches of users and of an
-//! administrator return what the model does.
+//! People of two tenants rename, unlist and block each other, and change their rooms. After each step, the
+//! searches of users and of an administrator return what the model does.
 
 use crate::model::seeds_or;
 use crate::support::TestCluster;

@@ -126,7 +126,8 @@ fn room_rows(room: RoomNumber) -> Vec<(&'static str, Request)> {
     rows
 }
 
-/// Whether the caller may send a request after both users have written to `chat` and `column` has been applied.
+/// Whether the caller may send a request after both users have written to `chat` and `column` has been
+/// applied.
 fn allows(chat: Chat, room: RoomNumber, column: &Column, request: Request) -> bool {
     let mut model = Model::new(Policy::Plain);
     model.rooms[room].members.extend([CALLER, OTHER]);

@@ -1,4 +1,5 @@
-//! Follows the acknowledged changes while sites decide on their own, when the model cannot predict the responses.
+//! Follows the acknowledged changes while sites decide on their own, when the model cannot predict the
+//! responses.
 
 use crate::model::action::{Action, Call, Chat, DEVICES, Device, Marker, Request, RoomRequest, User};
 use crate::model::checker::{Checker, POLL_INTERVAL};
@@ -19,7 +20,8 @@ pub(crate) struct Promised {
     pub(crate) hidden: BTreeSet<(User, Chat)>,
     /// The links and credentials that all sites knew when one revoked them.
     pub(crate) revoked: BTreeSet<Marker>,
-    /// The reactions that a leader has removed on another site. With a wrong clock, that can win against a later one.
+    /// The reactions that a leader has removed on another site. With a wrong clock, that can win against a
+    /// later one.
     contested: BTreeSet<(Marker, Option<User>)>,
     /// The requests that end a block. With a wrong clock, one can win against a later block on another site.
     unblocks: BTreeSet<(User, User, Device)>,
@@ -167,8 +169,8 @@ fn can_name(user: User, chat: Chat) -> bool {
     matches!(chat, Chat::Room(_)) || chat.peer_of(user).is_some()
 }
 
-/// Performs an action, and returns whether it was acknowledged. Skips deleting an account or a room, which would void
-/// the other side's promises, and actions that close connections.
+/// Performs an action, and returns whether it was acknowledged. Skips deleting an account or a room, which
+/// would void the other side's promises, and actions that close connections.
 pub(crate) async fn is_acknowledged(checker: &mut Checker<'_>, marker: Marker, action: Action) -> bool {
     let Checker { driver, model, .. } = checker;
     let is_known = action

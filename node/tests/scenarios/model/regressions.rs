@@ -22,7 +22,8 @@ use crate::model::action::{Action, Path, Policy, Step};
 use crate::model::generator::STEPS;
 use crate::model::{Mode, Runner};
 
-/// The steps are numbered from 4. Before them, users 1 and 2 join the private room, and user 1 sends message 3.
+/// The steps are numbered from 4. Before them, users 1 and 2 join the private room, and user 1 sends
+/// message 3.
 const HISTORIES: [&[Action]; 12] = [
     // A report keeps its text and its file, whatever the author and the room's founder do.
     &[
@@ -82,7 +83,8 @@ const HISTORIES: [&[Action]; 12] = [
         Api(Admin, DeleteAccount(0)),
         As(1, Modern, Send(Room(0), None)),
     ],
-    // Pieces follow the members, and a writer that is muted midway stores nothing. A repeat on the other side stores nothing either.
+    // Pieces follow the members, and a writer that is muted midway stores nothing. A repeat on the other side
+    // stores nothing either.
     &[
         As(1, Classic, Start(Room(0), 7)),
         As(0, Modern, In(0, Remove(2))),
@@ -319,7 +321,8 @@ async fn full_known_histories_hold_across_data_centers() {
     check_histories(runner, &START, &HISTORIES).await;
 }
 
-/// Each side revokes what the other goes on using. The second half starts at step 31, with the other side's clock a day ahead.
+/// Each side revokes what the other goes on using. The second half starts at step 31, with the other side's
+/// clock a day ahead.
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn revocations_hold_after_a_cut() {

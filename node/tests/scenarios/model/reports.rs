@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 const INTERVAL: usize = 3;
 
 impl Checker<'_> {
-    /// Returns a report about the subject of a step that has just run. It draws no random number, so seeds keep their histories.
+    /// Returns a report about the subject of a step that has just run. It draws no random number, so seeds
+    /// keep their histories.
     pub(crate) fn report_after(&self, (marker, action): Step) -> Option<Step> {
         let user = marker / INTERVAL % USERS;
         let target = action.target().unwrap_or(marker);
@@ -28,8 +29,8 @@ impl Checker<'_> {
         is_due.then_some((0, Action::As(user, Device::Modern, request)))
     }
 
-    /// Each report is open once, with the text and the file that its reporter could read then, whatever has happened to its subject.
-    /// Only the reporter's deletion removes it.
+    /// Each report is open once, with the text and the file that its reporter could read then, whatever has
+    /// happened to its subject. Only the reporter's deletion removes it.
     pub(crate) async fn check_reports(&self) -> Checked {
         let mut found = Vec::new();
         for site in 0..self.driver.subject.sites.len() {
@@ -64,7 +65,8 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// Erasing a user's recent messages removes all that it has sent to others, and nothing else. This ends a history.
+    /// Erasing a user's recent messages removes all that it has sent to others, and nothing else. This ends a
+    /// history.
     pub(crate) async fn check_erasure_of_recent_messages(&mut self) -> Checked {
         let Some(user) = self.model.messages.values().map(|message| message.author).next() else {
             return Ok(());

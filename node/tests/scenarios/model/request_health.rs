@@ -1,4 +1,5 @@
-//! The status agrees with the clients: it names the requests that keep failing, for each table and external service.
+//! The status agrees with the clients: it names the requests that keep failing, for each table and external
+//! service.
 
 mod postgres;
 mod services;

@@ -1,4 +1,5 @@
-//! Retries. One ID names one message on every path, a retry stores nothing, and it delivers only what is stored.
+//! Retries. One ID names one message on every path, a retry stores nothing, and it delivers only what is
+//! stored.
 
 use crate::model::action::{Action, Call, Chat, Device, Marker, Path, Request, Role, User};
 use crate::model::calls::escape;

@@ -1,5 +1,6 @@
-//! Takes one or all databases back in time under connected clients, also during a repartition. The steps between the faults are
-//! those of the reference model, with its checks. Other histories point a DSN at a wrong database and back. Each runs on new nodes.
+//! Takes one or all databases back in time under connected clients, also during a repartition. The steps
+//! between the faults are those of the reference model, with its checks. Other histories point a DSN at a
+//! wrong database and back. Each runs on new nodes.
 
 mod checker;
 mod continuity;

@@ -1,8 +1,8 @@
-//! Counts the serial database round trips of every operation and admin route, and compares them with their limits and with
-//! docs/reference/round-trips.md.
+//! Counts the serial database round trips of every operation and admin route, and compares them with their
+//! limits and with docs/reference/round-trips.md.
 //!
-//! The requests are those of `tenants/probes.txt` and `round_trips/requests.txt`. `TIM_TEST_ROUND_TRIPS=TEXT` prints the
-//! statements of the rows whose name contains that text.
+//! The requests are those of `tenants/probes.txt` and `round_trips/requests.txt`. `TIM_TEST_ROUND_TRIPS=TEXT`
+//! prints the statements of the rows whose name contains that text.
 
 mod page;
 mod relay;

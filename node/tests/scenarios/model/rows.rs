@@ -31,7 +31,8 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// A text that was refused, erased or replaced is in no entry and no annotation. A room that has ended keeps its rows.
+    /// A text that was refused, erased or replaced is in no entry and no annotation. A room that has ended
+    /// keeps its rows.
     pub(crate) async fn check_rows(&self, exists: impl Fn(Marker) -> bool) -> Checked {
         let sites = &self.driver.subject.sites[usize::from(!self.is_replicated())..];
         for (site, chat) in sites.iter().flat_map(|site| {

@@ -1,4 +1,5 @@
-//! The events, notices, transient messages and push notifications that an allowed action causes. A refused one causes none.
+//! The events, notices, transient messages and push notifications that an allowed action causes. A refused
+//! one causes none.
 
 use crate::model::action::{
     Action, Call, Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, Text, USERS, User,
@@ -174,8 +175,8 @@ impl Expected {
         }
     }
 
-    /// Adds the signals of a streamed message. Pieces go to its current recipients, unless a hook has yet to see it.
-    /// Users that will not get the message are notified.
+    /// Adds the signals of a streamed message. Pieces go to its current recipients, unless a hook has yet to
+    /// see it. Users that will not get the message are notified.
     pub(crate) fn of_stream(&mut self, before: &Model, after: &Model, (marker, action): (Marker, Action)) {
         let Some(Stream { id, writer, chat, .. }) = after.stream.or(before.stream) else {
             return;
@@ -255,8 +256,8 @@ impl Expected {
         }
     }
 
-    /// A user whose view of a conversation changes gets `changed`, except that a block can be silent. Members may get it for any
-    /// operation on their room.
+    /// A user whose view of a conversation changes gets `changed`, except that a block can be silent. Members
+    /// may get it for any operation on their room.
     fn of_views(&mut self, before: &Model, after: &Model, action: Action) {
         for (user, chat) in (0..USERS).flat_map(|user| Chat::all().map(move |chat| (user, chat))) {
             let view = |model: &Model| {

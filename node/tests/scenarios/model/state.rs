@@ -261,7 +261,8 @@ impl Model {
         })
     }
 
-    /// The visibility rule: a text that still exists may reach its recipients, and the users whose history holds it.
+    /// The visibility rule: a text that still exists may reach its recipients, and the users whose history
+    /// holds it.
     pub(crate) fn may_see(&self, user: User, marker: Marker) -> bool {
         let holds =
             |message: &Message| self.can_read(user, message) && message.markers().any(|own| own == marker);
@@ -271,7 +272,8 @@ impl Model {
             || self.messages.values().any(holds)
     }
 
-    /// Counts the messages from others since the user joined, last wrote or last read, and those of them that mention it.
+    /// Counts the messages from others since the user joined, last wrote or last read, and those of them that
+    /// mention it.
     pub(crate) fn unread(&self, user: User, chat: Chat) -> (usize, usize) {
         let since = self.read.get(&(user, chat)).max(self.joined.get(&(user, chat)));
         let is_unread = |message: &&Message| message.author != user && Some(&message.id) > since;
@@ -284,7 +286,8 @@ impl Model {
         mentioned(message.id).contains(&user) && !self.blocks(user, message.author)
     }
 
-    /// A hidden conversation stays out of the list until it has a newer message, request, invitation or membership.
+    /// A hidden conversation stays out of the list until it has a newer message, request, invitation or
+    /// membership.
     pub(crate) fn is_hidden(&self, user: User, chat: Chat) -> bool {
         let is_asking = chat
             .peer_of(user)

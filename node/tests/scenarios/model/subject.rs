@@ -28,7 +28,8 @@ pub(crate) enum Topology {
     Federation,
 }
 
-/// One node. Without federation, a user's classic device connects to the first, and its modern device to the second.
+/// One node. Without federation, a user's classic device connects to the first, and its modern device to the
+/// second.
 pub(crate) struct Site {
     pub(crate) client_port: u16,
     pub(super) admin_port: u16,
@@ -115,7 +116,8 @@ impl Subject {
         }
     }
 
-    /// Reads the fences of [`Topology::Cluster`] again for a site, after a range has moved or a database has gone back.
+    /// Reads the fences of [`Topology::Cluster`] again for a site, after a range has moved or a database has
+    /// gone back.
     pub(crate) async fn reload_fences(&self, site: usize) {
         let databases = Box::pin(Databases::of(self.cluster.as_ref().unwrap())).await;
         *self.sites[site].databases.borrow_mut() = databases;

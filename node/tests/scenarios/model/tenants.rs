@@ -1,6 +1,8 @@
-//! Tenants: an ID of another tenant looks like one that has never existed, and nothing crosses between tenants.
+//! Tenants: an ID of another tenant looks like one that has never existed, and nothing crosses between
+//! tenants.
 //!
-//! [`histories`] adds outsiders to the model's histories, and [`sweep`] tries every operation and admin route.
+//! [`histories`] adds outsiders to the model's histories, and [`sweep`] tries every operation and admin
+//! route.
 
 pub(super) mod app;
 pub(super) mod exchange;
@@ -70,7 +72,8 @@ async fn no_operation_or_route_crosses_tenants() {
     assert_none(&Box::pin(sweep::run(plan)).await);
 }
 
-/// The caller is a friend and a room's manager in the default tenant, so that no other rule refuses its requests.
+/// The caller is a friend and a room's manager in the default tenant, so that no other rule refuses its
+/// requests.
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn no_operation_or_route_uses_a_relation_from_before_tenants() {

@@ -1,6 +1,8 @@
-//! Every way to withdraw access, against every kind of login, with open and closed clients on both nodes or sites.
+//! Every way to withdraw access, against every kind of login, with open and closed clients on both nodes or
+//! sites.
 //!
-//! The rule is the table in docs/design/sign-on.md. Each way has an account of its own, with all kinds of login at once.
+//! The rule is the table in docs/design/sign-on.md. Each way has an account of its own, with all kinds of
+//! login at once.
 
 use super::action::{Policy, Role};
 use super::subject::{Subject, Topology};

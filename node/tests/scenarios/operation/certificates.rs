@@ -1,5 +1,5 @@
-//! Certificates from an external CA: clients that do not trust the cluster's CA connect with TLS, and a renewal needs
-//! no restart.
+//! Certificates from an external CA: clients that do not trust the cluster's CA connect with TLS, and a
+//! renewal needs no restart.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 

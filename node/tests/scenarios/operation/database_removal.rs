@@ -1,4 +1,5 @@
-//! Databases leave the configuration of running nodes: unused ones are closed, and the cluster outlives its first one.
+//! Databases leave the configuration of running nodes: unused ones are closed, and the cluster outlives its
+//! first one.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 

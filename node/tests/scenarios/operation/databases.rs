@@ -1,4 +1,5 @@
-//! Databases that are added while a node runs, or are unavailable when it starts. The other databases keep serving.
+//! Databases that are added while a node runs, or are unavailable when it starts. The other databases keep
+//! serving.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,

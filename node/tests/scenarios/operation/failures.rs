@@ -1,5 +1,5 @@
-//! Invalid input and infrastructure failures: each has an error code, shows in readiness and status, and clears with
-//! its cause.
+//! Invalid input and infrastructure failures: each has an error code, shows in readiness and status, and
+//! clears with its cause.
 
 use crate::support;
 use crate::support::load::{Pair, TRICKLE, more_of_each, pace_each};
@@ -147,7 +147,8 @@ async fn a_full_disk_refuses_writes_while_reads_go_on() {
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut sender = cluster.login(0, "alice").await;
     let large = "x".repeat(100_000);
-    // Every message gets an echo or an error: the one that fills the disk, those right after it, and those that test for space.
+    // Every message gets an echo or an error: the one that fills the disk, those right after it, and those
+    // that test for space.
     let mut refused = 0;
     while refused < 6 {
         sender.say(&bob, &large).await;

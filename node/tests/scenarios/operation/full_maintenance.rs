@@ -1,4 +1,5 @@
-//! The operations of `docs/how-to/maintenance.md` on real servers, in every [`Case`]. Each test prints its pause.
+//! The operations of `docs/how-to/maintenance.md` on real servers, in every [`Case`]. Each test prints its
+//! pause.
 //!
 //! The work on the servers blocks only the test's own thread, so the chat goes on meanwhile.
 
@@ -105,7 +106,8 @@ async fn lag(standby: &Server, workload: &mut Workload) {
     workload.chat_on().await;
 }
 
-/// Lets `work` act on a server behind one address. To lose commits, it gets the files of a moment earlier, on the same timeline.
+/// Lets `work` act on a server behind one address. To lose commits, it gets the files of a moment earlier, on
+/// the same timeline.
 async fn in_place(case: Case, successor: Successor, mut server: Server, work: fn(&mut Server)) {
     let address = Proxy::start(server.port()).unwrap();
     let mut workload =
@@ -201,7 +203,8 @@ async fn synchronous_failover(case: Case) {
     workload.check(case, Trusted).await;
 }
 
-/// Stops writes, takes the last step of a move, and changes the DSNs. It loses commits if that step comes first.
+/// Stops writes, takes the last step of a move, and changes the DSNs. It loses commits if that step comes
+/// first.
 async fn finish_move(case: Case, mut workload: Workload, step: String, old: &Server, new: &Server) {
     let [stop_writes] = manual::steps::<1>("Stop writes");
     if case.is_lost {

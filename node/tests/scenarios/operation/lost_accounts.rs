@@ -1,4 +1,5 @@
-//! The DSN of d1 leads to an old copy. The accounts that it lacks come back with the real database, or are deleted on request.
+//! The DSN of d1 leads to an old copy. The accounts that it lacks come back with the real database, or are
+//! deleted on request.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -22,7 +23,8 @@ fn is_in_d1(id: &[u8]) -> bool {
     placement::slot(id).0 >= SLOT_COUNT / 2
 }
 
-/// Registers accounts until one is in d1, and its conversation with `friend` would be in d0. Returns it with its name.
+/// Registers accounts until one is in d1, and its conversation with `friend` would be in d0. Returns it with
+/// its name.
 pub(super) async fn person_in_d1(cluster: &TestCluster, prefix: &str, friend: &str) -> (String, Person) {
     for name in (0..100).map(|number| format!("{prefix}{number}")) {
         let id = cluster.register(0, &name).await;

@@ -1,4 +1,5 @@
-//! The data decides whether a database has lost commits, also on the same server and after nodes have restarted.
+//! The data decides whether a database has lost commits, also on the same server and after nodes have
+//! restarted.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -9,8 +10,8 @@ use crate::support::rewind::await_scanned;
 use crate::support::{TestCluster, eventually};
 use std::time::Duration;
 
-/// With these options and `innodb_flush_log_at_trx_commit = 0`, MariaDB keeps its log in memory for minutes instead of a second.
-/// Its data must be on a disk: in `/dev/shm`, the log survives the crash.
+/// With these options and `innodb_flush_log_at_trx_commit = 0`, MariaDB keeps its log in memory for minutes
+/// instead of a second. Its data must be on a disk: in `/dev/shm`, the log survives the crash.
 pub(super) const RARE_FLUSHES: [&str; 2] = ["--skip-log-bin", "--innodb-flush-log-at-timeout=2700"];
 const TABLES: [&str; 3] = ["tim_conversation", "tim_message", "tim_member"];
 

@@ -9,7 +9,8 @@ use crate::support::{TestCluster, eventually, sqlite, virtual_time};
 use std::path::Path;
 use std::time::Duration;
 
-/// Defines the test `ROW::COMMITS::NODES` for each combination. `ROW` is an async function that takes the [`Case`].
+/// Defines the test `ROW::COMMITS::NODES` for each combination. `ROW` is an async function that takes the
+/// [`Case`].
 macro_rules! matrix {
     ($attributes:tt $($row:ident: [$($commits:ident),+],)+) => {
         $(mod $row {
@@ -41,7 +42,8 @@ pub(super) enum Nodes {
     OneStops,
     OneRestarts,
     AllRestart,
-    /// Node 0 stops first and starts first, after the database has returned. Only node 1's volume has its receipts.
+    /// Node 0 stops first and starts first, after the database has returned. Only node 1's volume has its
+    /// receipts.
     AllStartAfterwards,
     OneCrashes,
 }

@@ -123,7 +123,8 @@ impl Chat {
         self.bob.ping().await;
     }
 
-    /// Alice logs out. Hers must be the only offline event so far. Returns the cluster and Bob, who stays online.
+    /// Alice logs out. Hers must be the only offline event so far. Returns the cluster and Bob, who stays
+    /// online.
     async fn assert_only_a_logout_is_reported(mut self) -> (Administered, Raw) {
         assert!(self.bob.silent(Command::Presence, POLL).await);
         self.alice.close().await;

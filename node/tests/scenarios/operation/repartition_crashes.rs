@@ -1,7 +1,7 @@
 //! Three nodes split, move, merge and roll back ranges under checked load, while coordinators are killed.
 //!
-//! A fail point stops the coordinator after a step of the chosen phase and before it records the result. The test then
-//! kills that process.
+//! A fail point stops the coordinator after a step of the chosen phase and before it records the result. The
+//! test then kills that process.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -29,8 +29,8 @@ const WINDOW_SECONDS: u32 = 3_600;
 /// Kills and a busy machine abort some cutovers, but not this many.
 const CUTOVERS_MAX: u32 = 20;
 
-/// Every phase of `tim_core::repartition::Phase` that is not final, as `Debug` prints it, and both moments at which
-/// neither database serves the range.
+/// Every phase of `tim_core::repartition::Phase` that is not final, as `Debug` prints it, and both moments at
+/// which neither database serves the range.
 const EVERY_PHASE: &[&str] = &[
     "Preparing",
     "Marking",
@@ -64,8 +64,8 @@ struct Scenario {
 }
 
 impl Scenario {
-    /// Starts a cluster with all slots in d0, and a conversation in every quarter of them. A database without a server
-    /// is a SQLite file.
+    /// Starts a cluster with all slots in d0, and a conversation in every quarter of them. A database without
+    /// a server is a SQLite file.
     async fn start(servers: [Option<&Server>; 4], phases: &[&str]) -> Self {
         let mut cluster = TestCluster::prepare(NODES, &DATABASES);
         cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
@@ -145,7 +145,8 @@ impl Scenario {
         true
     }
 
-    /// Waits until every node reports what is wanted, killing coordinators on the way. Returns the last node's report.
+    /// Waits until every node reports what is wanted, killing coordinators on the way. Returns the last
+    /// node's report.
     async fn until(&mut self, id: &str, wanted: impl Fn(&Repartition) -> bool) -> Repartition {
         let mut wait = Wait::start();
         let mut index = 0;
@@ -183,7 +184,8 @@ impl Scenario {
         }
     }
 
-    /// Every pair keeps writing, but only those in the moving range do so at the full rate, from the end of the copy.
+    /// Every pair keeps writing, but only those in the moving range do so at the full rate, from the end of
+    /// the copy.
     fn pace_for(&self, repartition: &Repartition) {
         for pair in &self.pairs {
             let moves = (repartition.from..repartition.until).contains(&slot(pair));

@@ -1,4 +1,5 @@
-//! The control API for repartitions: its parameters, its measurements, and a split that outlives the Raft quorum.
+//! The control API for repartitions: its parameters, its measurements, and a split that outlives the Raft
+//! quorum.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -381,8 +382,8 @@ async fn split_on_mariadb_cuts_over_while_clients_send_without_a_pause() {
     }
 }
 
-/// Lets one client outrun the drains on any machine. Each message changes 300 rows, and a drain ends only after the next message,
-/// unless writes are blocked.
+/// Lets one client outrun the drains on any machine. Each message changes 300 rows, and a drain ends only
+/// after the next message, unless writes are blocked.
 const OUTRUN_DRAINS: &str = "
     CREATE FUNCTION amplify() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         INSERT INTO tim_change SELECT NEW.slot, 22, decode(md5(n::text), 'hex'), NEW.seq FROM generate_series(1, 300) n

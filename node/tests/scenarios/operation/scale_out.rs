@@ -1,6 +1,8 @@
-//! Scales a cluster from 1 to 16 nodes and back under load, and prints how long sessions take to be found again.
+//! Scales a cluster from 1 to 16 nodes and back under load, and prints how long sessions take to be found
+//! again.
 //!
-//! The default load suits sixteen unoptimised nodes on two cores. `docs/how-to/scale.md` shows how to run it as a benchmark.
+//! The default load suits sixteen unoptimised nodes on two cores. `docs/how-to/scale.md` shows how to run it
+//! as a benchmark.
 
 #![allow(
     clippy::unwrap_used,
@@ -143,7 +145,8 @@ impl Scaling {
         }
     }
 
-    /// Waits until all views have changed and `sessions` are found without a new login. Returns the time since `changed`.
+    /// Waits until all views have changed and `sessions` are found without a new login. Returns the time
+    /// since `changed`.
     async fn measure(&self, before: usize, changed: Instant, sessions: Vec<usize>) -> Duration {
         self.admin.cluster.see_each_other(self.serving).await;
         let converged = changed.elapsed();

@@ -1,4 +1,5 @@
-//! Telemetry export: one trace spans two nodes and holds no personal data, and an unavailable collector delays nothing.
+//! Telemetry export: one trace spans two nodes and holds no personal data, and an unavailable collector
+//! delays nothing.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -220,8 +221,8 @@ async fn spans_account_for_the_acknowledgement_latency() {
         assert!(wait.progresses(|| pairs.len()), "{} traces", pairs.len());
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
-    // The trace agrees with the metrics for at least half the messages. A busy machine can delay one measurement but
-    // not the other.
+    // The trace agrees with the metrics for at least half the messages. A busy machine can delay one
+    // measurement but not the other.
     let mut off: Vec<f64> = pairs
         .iter()
         .zip(measured)
@@ -235,8 +236,8 @@ async fn spans_account_for_the_acknowledgement_latency() {
     assert!((0.0..MILLISECOND).contains(&smallest), "{smallest} s");
 }
 
-/// The collector never responds, and an export's timeout is ten times the limit of any wait here. So a node that waited for an
-/// export, or for room in the queue, would fail. Only a process exports telemetry.
+/// The collector never responds, and an export's timeout is ten times the limit of any wait here. So a node
+/// that waited for an export, or for room in the queue, would fail. Only a process exports telemetry.
 #[tokio::test]
 #[ignore = "starts processes"]
 async fn unavailable_collector_delays_nothing() {

@@ -211,8 +211,8 @@ async fn messages_go_on_arriving_at_a_node_that_waits_for_load_balancers_to_leav
     let mut control = operator::connect(&cluster, 1).await;
     control.drain(DrainRequest::default()).await.unwrap();
     cluster.see_each_other(2).await;
-    // This outlasts the search for undelivered messages after a view change, so only live delivery can bring the later
-    // ones.
+    // This outlasts the search for undelivered messages after a view change, so only live delivery can bring
+    // the later ones.
     for number in 0..20 {
         sender.say(&bob, &number.to_string()).await;
         let message = receiver.message().await;

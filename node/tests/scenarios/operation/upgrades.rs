@@ -253,7 +253,8 @@ async fn roll(cluster: &mut TestCluster, traffic: &mut Traffic, nodes: &[usize],
     }
 }
 
-/// Chats for longer than it takes to raise the feature level, and checks that the given nodes are still at the level.
+/// Chats for longer than it takes to raise the feature level, and checks that the given nodes are still at
+/// the level.
 async fn level_stays(cluster: &TestCluster, traffic: &mut Traffic, nodes: &[usize], level: u8) {
     let end = Instant::now() + 2 * Duration::from_millis(tim_core::feature::upgrade::SETTLE_MS);
     while Instant::now() < end {
@@ -345,8 +346,8 @@ async fn elect_current_node(cluster: &mut TestCluster, traffic: &mut Traffic, re
     }
 }
 
-/// Versions with the same feature level store the same data, so they can repartition together. Only a node that knows
-/// the schema accepts the request, or coordinates it.
+/// Versions with the same feature level store the same data, so they can repartition together. Only a node
+/// that knows the schema accepts the request, or coordinates it.
 async fn mixed_cluster_splits(cluster: &mut TestCluster, traffic: &mut Traffic, release: Release) {
     repartition::await_control_group(cluster).await;
     if !release.knows_schema {

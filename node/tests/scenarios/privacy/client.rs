@@ -351,7 +351,8 @@ async fn devices_removed_on_both_sides_of_a_cut_both_stay_removed() {
             .await
             .unwrap();
         devices.push(device);
-        // Replicates this login before the next: concurrent ones can get the same class, which logs one device out.
+        // Replicates this login before the next: concurrent ones can get the same class, which logs one
+        // device out.
         cluster.advance(Duration::from_secs(2)).await;
         until_all_list(&devices, devices.len()).await;
     }

@@ -1,4 +1,5 @@
-//! Erased content and revoked access stay gone on every path: delivery, history, lists, attachments and webhooks.
+//! Erased content and revoked access stay gone on every path: delivery, history, lists, attachments and
+//! webhooks.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 

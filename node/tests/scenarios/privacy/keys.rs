@@ -1,4 +1,5 @@
-//! The server's side of end-to-end encryption. Nodes do not parse key material, so these clients send arbitrary bytes.
+//! The server's side of end-to-end encryption. Nodes do not parse key material, so these clients send
+//! arbitrary bytes.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
@@ -95,7 +96,8 @@ impl User {
         self.call(self.request(op::CONVERSATION_KEYS)).await.epoch
     }
 
-    /// Grants a session, named after the epoch, to every member. Each box holds its account's ID. Returns the epoch.
+    /// Grants a session, named after the epoch, to every member. Each box holds its account's ID. Returns the
+    /// epoch.
     async fn start_session(&mut self) -> String {
         loop {
             let keys = self.call(self.request(op::CONVERSATION_KEYS)).await;
@@ -171,7 +173,8 @@ impl User {
         }
     }
 
-    /// Sends like a real client: the same bytes after a transient error, and under a new session after a stale epoch.
+    /// Sends like a real client: the same bytes after a transient error, and under a new session after a
+    /// stale epoch.
     async fn send(&mut self, id: i64, epoch: &mut String) {
         eventually("an echo", async || {
             match self.submit(&self.message(id, epoch)).await {
@@ -435,7 +438,8 @@ async fn epoch_changes_lose_nothing(engines: &[Kind]) {
     for id in 1..=40 {
         let send = async {
             if id % 10 == 5 {
-                // The client dies without learning whether its message was stored, and returns on another node.
+                // The client dies without learning whether its message was stored, and returns on another
+                // node.
                 let message = alice.message(id, &epoch);
                 alice.client.send_struct(Command::Message, &message).await;
                 let node = usize::from(id % 20 == 5);
@@ -527,7 +531,8 @@ async fn keys_join_merge_and_are_restored_across_data_centers() {
     assert_eq!(bob.epoch().await.unwrap(), copied);
     assert!(bob.has_grant(&alice.id, &copied).await);
 
-    // A removed device wins over a concurrent new one, and the data centre that learns of it changes the epoch again.
+    // A removed device wins over a concurrent new one, and the data centre that learns of it changes the
+    // epoch again.
     deployment.cut(EAST, WEST);
     east_bob.put_keys("removed", "east", true).await;
     let cut_off = alice.epoch().await;

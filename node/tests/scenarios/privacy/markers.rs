@@ -1,7 +1,7 @@
 //! Each operation carries only the fields of its allow-list, and only to those who may see them.
 //!
-//! Requests and logins are generated from the wire schema, with a unique marker in every string, binary and map. A field
-//! that no list below names must therefore arrive nowhere.
+//! Requests and logins are generated from the wire schema, with a unique marker in every string, binary and
+//! map. A field that no list below names must therefore arrive nowhere.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 

@@ -140,7 +140,8 @@ impl Device {
     }
 }
 
-/// Returns Alice's laptop and phone, and Bob's device. Adds to `records` before a restart replaces a node's log.
+/// Returns Alice's laptop and phone, and Bob's device. Adds to `records` before a restart replaces a node's
+/// log.
 async fn chat(net: &mut Federation, alice: &User, bob: &User, records: &mut Vec<Record>) -> [Device; 3] {
     let mut laptop = Box::pin(alice.device("laptop")).await;
     let mut bobs = Box::pin(bob.device("only")).await;

@@ -93,7 +93,8 @@ async fn pending(database: &Database) -> Vec<Registration> {
     found.into_iter().map(|(_, registration)| registration).collect()
 }
 
-/// Waits until all notices are checked and at most `deferred` wakes are pending. Returns the devices that were woken.
+/// Waits until all notices are checked and at most `deferred` wakes are pending. Returns the devices that
+/// were woken.
 async fn settled(cluster: &TestCluster, receiver: &PushReceiver, deferred: usize) -> Vec<String> {
     let (database, _) = Databases::of(cluster).await.at(b"any");
     let wait = async {

@@ -22,7 +22,8 @@ for file in sys.argv[1:]:
                     print(cell[1:5].hex())
 "#;
 
-/// Pauses a process while holding the files' write locks. One that was paused with a lock would block all writers.
+/// Pauses a process while holding the files' write locks. One that was paused with a lock would block all
+/// writers.
 const PAUSE: &str = r#"
 import glob, os, signal, sqlite3, sys, time
 databases = [sqlite3.connect(file, timeout=30) for file in sys.argv[2:]]

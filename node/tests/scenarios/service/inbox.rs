@@ -1,4 +1,5 @@
-//! The budgets and limits of search, how hiding and clearing show in the list, and the cost of an unchanged list.
+//! The budgets and limits of search, how hiding and clearing show in the list, and the cost of an unchanged
+//! list.
 
 use super::{create_room, membership, roster, start_with, user};
 use crate::support::caches::SyncedList;

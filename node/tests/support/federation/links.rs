@@ -1,7 +1,7 @@
 //! The links between clusters.
 //!
-//! The proxy in front of a border terminates TLS with the test's cluster keys, which tells it the caller and lets it record the
-//! plaintext.
+//! The proxy in front of a border terminates TLS with the test's cluster keys, which tells it the caller and
+//! lets it record the plaintext.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! A scripted cluster that signs and ships whatever the test gives it. It does not listen, and has no cluster record.
+//! A scripted cluster that signs and ships whatever the test gives it. It does not listen, and has no cluster
+//! record.
 
 use super::users::{Master, User};
 use super::{Federation, NETWORK};

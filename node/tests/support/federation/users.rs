@@ -136,7 +136,8 @@ pub async fn token_login(port: u16, token: &str, device: &str) -> (Raw, TimAck) 
     Raw::attempt(port, &auth).await
 }
 
-/// Registers `name`, joins with this cluster as the only host (record version 1), logs in as the device "phone" and stores keys.
+/// Registers `name`, joins with this cluster as the only host (record version 1), logs in as the device
+/// "phone" and stores keys.
 pub async fn join(net: &Federation, site: usize, name: &str, master: Master) -> (Owner, User) {
     let mut owner = Owner::register(net, site, name).await;
     let join = owner.join_request(master, 1, &[owner.cluster]);
@@ -340,7 +341,8 @@ pub fn assert_error(error: Option<TimError>, text: &str) {
     assert!(error.info.as_ref().unwrap().contains(text), "{error:?}");
 }
 
-/// Adds the cluster `second` as a standby of an address that only `first` hosts, under the local account `name`.
+/// Adds the cluster `second` as a standby of an address that only `first` hosts, under the local account
+/// `name`.
 pub async fn add_standby(
     net: &Federation,
     (first, second): (usize, usize),

@@ -33,7 +33,8 @@ pub enum BenchLoad {
     Mailboxes,
     /// Latency between two private contacts, with their encryption, one message at a time
     Private,
-    /// A chat app's traffic: room and one-to-one messages with typing, read receipts and conversation list syncs
+    /// A chat app's traffic: room and one-to-one messages with typing, read receipts and conversation list
+    /// syncs
     App,
 }
 
@@ -134,7 +135,8 @@ pub struct BenchArguments {
     /// Make all bare clients of the app workload sync their lists at once, a quarter into the measurement
     #[arg(long, value_enum, value_name = "KIND")]
     pub sync_burst: Option<BenchSyncBurst>,
-    /// Skip the app workload's first message to each conversation, if an earlier run has filled the nodes' caches
+    /// Skip the app workload's first message to each conversation, if an earlier run has filled the nodes'
+    /// caches
     #[arg(long)]
     pub no_probes: bool,
     /// In the reconnect workload, count a session as restored once it has also synced its conversation list
@@ -149,7 +151,8 @@ pub struct BenchArguments {
         value_parser = clap::value_parser!(u32).range(0..=60_000)
     )]
     pub strangers: u32,
-    /// Total messages or logins per second, sent without waiting for responses (default: limited only by --window; 300 for app)
+    /// Total messages or logins per second, sent without waiting for responses (default: limited only by
+    /// --window; 300 for app)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub rate: Option<u32>,
     /// Maximum in-flight messages per sender when --rate is not set
@@ -173,7 +176,8 @@ pub struct BenchArguments {
     /// CA certificates to trust for wss URLs (default: the system CAs, or the cluster's own)
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// Use existing accounts; a JSON file with the prefix of their numbered names, their password, and optionally domain and rooms
+    /// Use existing accounts; a JSON file with the prefix of their numbered names, their password, and
+    /// optionally domain and rooms
     #[arg(long, value_name = "FILE", conflicts_with = "absent")]
     pub accounts: Option<PathBuf>,
     /// Skip friend requests, for servers that allow messages between non-friends

@@ -35,7 +35,8 @@ pub struct LoginArguments {
 /// `tim chat`.
 #[derive(Debug, Clone, Args)]
 pub struct ChatArguments {
-    /// Account, address or invitation to chat with; without one, /requests lists friend requests and /chat selects a peer
+    /// Account, address or invitation to chat with; without one, /requests lists friend requests and /chat
+    /// selects a peer
     #[arg(value_name = "PEER")]
     pub peer: Option<String>,
     #[command(flatten)]
@@ -44,13 +45,15 @@ pub struct ChatArguments {
     /// Encrypt the conversation end to end, permanently, and never send plain text
     #[arg(long)]
     pub encrypt: bool,
-    /// Replace a lost recovery key; earlier encrypted messages become unreadable for you, and contacts are warned
+    /// Replace a lost recovery key; earlier encrypted messages become unreadable for you, and contacts are
+    /// warned
     #[arg(long, requires = "encrypt")]
     pub reset_identity: bool,
     /// Chat as your address; PEER can then be a name that you have given with /name
     #[arg(long)]
     pub network: bool,
-    /// Chat with private contacts, which servers do not store; PEER is then a private invitation or a contact's name
+    /// Chat with private contacts, which servers do not store; PEER is then a private invitation or a
+    /// contact's name
     #[arg(long)]
     pub private: bool,
 }

@@ -496,7 +496,8 @@ pub struct RotateArguments {
     /// For federation-key: the root key that certifies the new key. The first rotation creates it
     #[arg(long, value_name = "FILE", required_if_eq("kind", "federation-key"))]
     pub root_key_file: Option<PathBuf>,
-    /// For federation-key: change this key file instead of a cluster's, for nodes without the operator or a Secret from a vault
+    /// For federation-key: change this key file instead of a cluster's, for nodes without the operator or a
+    /// Secret from a vault
     #[arg(long, value_name = "FILE", requires_all = ["root_key_file", "network"], conflicts_with = "cluster")]
     pub key_file: Option<PathBuf>,
     /// With --key-file: the name of the cluster's network
@@ -516,7 +517,8 @@ pub struct ScaleArguments {
     /// Number of nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000), required_unless_present = "databases")]
     pub replicas: Option<i32>,
-    /// Number of databases of a local cluster. Adds SQLite files or empties the last databases, in Balanced mode
+    /// Number of databases of a local cluster. Adds SQLite files or empties the last databases, in Balanced
+    /// mode
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16), conflicts_with = "replicas")]
     pub databases: Option<u8>,
     /// Wait until all nodes are serving, or the data has moved

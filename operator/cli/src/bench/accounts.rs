@@ -1,7 +1,7 @@
 //! Numbered benchmark accounts, registered once per server and reused.
 //!
-//! All passwords derive from one random seed in an owner-only file, which therefore stays small for any number of
-//! accounts.
+//! All passwords derive from one random seed in an owner-only file, which therefore stays small for any
+//! number of accounts.
 
 use super::existing::Existing;
 use crate::failure::{Failure, Outcome};
@@ -28,8 +28,8 @@ const UNDER_WAY_MAX: usize = 16;
 const REGISTRATIONS_MAX: u32 = 5;
 /// Delay between attempts.
 const REGISTRATION_PAUSE: Duration = Duration::from_millis(200);
-/// How long a rate-limited registration is retried. Nodes limit registrations per address by default, and concurrent
-/// ones compete for that limit.
+/// How long a rate-limited registration is retried. Nodes limit registrations per address by default, and
+/// concurrent ones compete for that limit.
 const THROTTLED_MAX: Duration = Duration::from_secs(60);
 /// How long to wait for an earlier session of the same account, or an overload, to end.
 const PLACE_MAX: Duration = Duration::from_secs(45);
@@ -212,7 +212,8 @@ impl BenchAccounts {
         self.save(&known)
     }
 
-    /// Registers an account and returns its ID. Returns `None` if it already exists or the server has no account store.
+    /// Registers an account and returns its ID. Returns `None` if it already exists or the server has no
+    /// account store.
     ///
     /// # Errors
     /// The server does not respond, or refuses.
@@ -366,7 +367,8 @@ impl BenchAccounts {
             return Credentials::password(&self.name(number), &existing.password, &existing.domain);
         }
         let seed = self.known.lock().seed;
-        // Upstream tim accepts at most 21 bytes. These passwords protect nothing, so a non-cryptographic hash suffices.
+        // Upstream tim accepts at most 21 bytes. These passwords protect nothing, so a non-cryptographic hash
+        // suffices.
         let mut hasher = DefaultHasher::new();
         (seed, number).hash(&mut hasher);
         Credentials::password(&self.name(number), &format!("{:016x}", hasher.finish()), "")

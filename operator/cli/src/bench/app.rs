@@ -1,10 +1,12 @@
-//! The app workload: online accounts that write to their room and their friends, and send an app's other requests.
+//! The app workload: online accounts that write to their room and their friends, and send an app's other
+//! requests.
 //!
 //! ```text
 //!   setup ──▶ schedule ──▶ one session per account (behaviour) ──▶ last sync ──▶ checker
 //! ```
 //!
-//! The load runs through a warm-up and the measurement. The checks cover both; all other results only the measurement.
+//! The load runs through a warm-up and the measurement. The checks cover both; all other results only the
+//! measurement.
 
 mod behaviour;
 mod checker;
@@ -39,7 +41,8 @@ use tokio::sync::oneshot;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Margin beyond the response timeout for a client to fail a request.
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(1);
-/// `--stop-above` applies after this many slow phases in a row, because one stalled flush can slow a single one.
+/// `--stop-above` applies after this many slow phases in a row, because one stalled flush can slow a single
+/// one.
 const SLOW_PHASES_MAX: u32 = 2;
 
 pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figures> {
@@ -68,7 +71,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let expected = || shared.n_expected_deliveries.load(Ordering::Relaxed);
     arriving::await_all(delivered, || delivered() >= expected()).await;
     drop(stops);
-    // All reads must have ended before the first list is synced, because a list shows the peers' read positions.
+    // All reads must have ended before the first list is synced, because a list shows the peers' read
+    // positions.
     let ended = futures::future::try_join_all(tasks).await;
     let ended = ended.map_err(|error| Failure::unexpected(&error))?;
     let records: Vec<Record> = stream::iter(ended)
@@ -107,8 +111,9 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     })
 }
 
-/// Waits from the end of the warm-up until every message has an outcome. Returns that time, the server's usage and the
-/// number of phases that have run. `e2e/benchmarks` takes its own samples when it reads the lines that this prints.
+/// Waits from the end of the warm-up until every message has an outcome. Returns that time, the server's
+/// usage and the number of phases that have run. `e2e/benchmarks` takes its own samples when it reads the
+/// lines that this prints.
 async fn measure(
     bench: &Bench<'_>,
     server: &ServerLoad,

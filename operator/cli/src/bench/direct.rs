@@ -120,8 +120,8 @@ fn begin(bench: &Bench<'_>, pairs: Vec<Pair>, period: Period) -> (Sending, Vec<A
     (sending, shared)
 }
 
-/// Publishes the counters for a local cluster's supervisor, which reports losses after a crash. Recently acknowledged
-/// messages count as in flight, not as missing.
+/// Publishes the counters for a local cluster's supervisor, which reports losses after a crash. Recently
+/// acknowledged messages count as in flight, not as missing.
 async fn tell_supervisor(folder: ClusterDirectory, shared: Vec<Arc<Shared>>) {
     const INTERVAL: Duration = Duration::from_secs(1);
     let Some(process) = ProcessId::own() else {

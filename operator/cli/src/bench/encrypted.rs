@@ -129,8 +129,8 @@ async fn send(
     Ok((mids, times, sizes))
 }
 
-/// Reads pages from all over the history, each on a device without cached keys. Returns their latencies, the most requests
-/// that one took, and the number of messages that were missing or unreadable.
+/// Reads pages from all over the history, each on a device without cached keys. Returns their latencies, the
+/// most requests that one took, and the number of messages that were missing or unreadable.
 async fn read_pages(
     open: impl Fn() -> Outcome<Encryption>,
     chat: &Chat,
@@ -159,8 +159,8 @@ fn sequence(item: TimHistoryItem) -> Option<u64> {
     Some(payload::read(&item.message.data_string?)?.0)
 }
 
-/// Times messages that start a session, and so store a grant for every member. Also returns how many of them `reader`
-/// could not decrypt.
+/// Times messages that start a session, and so store a grant for every member. Also returns how many of them
+/// `reader` could not decrypt.
 async fn first_room_messages(
     login: &mut LoggedIn,
     founder: &Encryption,

@@ -1,7 +1,7 @@
 //! The logins workload: clients connect, log in and disconnect.
 //!
-//! Every account logs in once before the measurement. Those logins are reported separately, since a server may cache
-//! verified passwords.
+//! Every account logs in once before the measurement. Those logins are reported separately, since a server
+//! may cache verified passwords.
 
 use super::Bench;
 use super::measured::{Live, Times};

@@ -1,7 +1,8 @@
 //! The load that private contacts put on a server, without their encryption.
 //!
-//! As in a real client, a message is a fetch of the sender's mailbox, a put to the contact's and a put to the sender's. Both
-//! mailboxes are subscribed, and their readers fetch and trim at intervals. Unlike a real client, it pipelines those requests.
+//! As in a real client, a message is a fetch of the sender's mailbox, a put to the contact's and a put to the
+//! sender's. Both mailboxes are subscribed, and their readers fetch and trim at intervals. Unlike a real
+//! client, it pipelines those requests.
 
 use super::Bench;
 use super::direct::{self, Shared};
@@ -181,8 +182,8 @@ impl User {
     }
 }
 
-/// Fetches and trims at each checkpoint, which is a position and the bytes since the last one. A failed trim shows as refused
-/// messages once the mailbox is full.
+/// Fetches and trims at each checkpoint, which is a position and the bytes since the last one. A failed trim
+/// shows as refused messages once the mailbox is full.
 async fn keep_up(
     connection: MailboxConnection,
     mut reader: TimMailboxRequest,

@@ -16,8 +16,8 @@ pub(super) enum Pace {
 }
 
 impl Pace {
-    /// Returns the pace of one of `senders` senders, which share `rate` or else have a window each. Their first
-    /// messages are staggered over one interval.
+    /// Returns the pace of one of `senders` senders, which share `rate` or else have a window each. Their
+    /// first messages are staggered over one interval.
     pub(super) fn new(rate: Option<u32>, window: u32, sender: usize, senders: usize, start: Instant) -> Self {
         let Some(rate) = rate else {
             return Self::Window(usize::try_from(window).unwrap_or(usize::MAX));
@@ -31,8 +31,8 @@ impl Pace {
         }
     }
 
-    /// Returns when message `number` is due, which is also when its latency starts. Returns `None` while the window is
-    /// full.
+    /// Returns when message `number` is due, which is also when its latency starts. Returns `None` while the
+    /// window is full.
     pub(super) fn due(&self, number: u64, under_way: usize) -> Option<Instant> {
         match self {
             Self::Rate { interval, first } => {

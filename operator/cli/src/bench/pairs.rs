@@ -33,8 +33,8 @@ pub(super) struct Pair {
     pub(super) receiver_node: String,
 }
 
-/// Logs the pairs in and makes sure that their messages get through. In a chain, neighbouring pairs share an account.
-/// The two accounts of a pair use different nodes if there are several.
+/// Logs the pairs in and makes sure that their messages get through. In a chain, neighbouring pairs share an
+/// account. The two accounts of a pair use different nodes if there are several.
 pub(super) async fn ready(bench: &Bench<'_>) -> Outcome<Vec<Pair>> {
     let is_chain = bench.arguments.chain;
     let n_pairs = usize::try_from(bench.arguments.pairs).unwrap_or(usize::MAX);

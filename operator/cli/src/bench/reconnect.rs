@@ -1,7 +1,7 @@
 //! The reconnect workload: the node with all sessions fails, and they all log in again at the other nodes.
 //!
-//! The tool kills a local cluster's node itself. For other servers it prompts the user and waits. Clients use the
-//! normal reconnect policy: a short jittered delay, the next address, then backoff.
+//! The tool kills a local cluster's node itself. For other servers it prompts the user and waits. Clients use
+//! the normal reconnect policy: a short jittered delay, the next address, then backoff.
 
 use super::Bench;
 use super::accounts::LoggedIn;

@@ -20,8 +20,8 @@ use tokio::sync::Notify;
 /// If a window stays full for this long, its messages count as lost and it is reset.
 const ROOM_MAX: Duration = Duration::from_secs(2);
 
-/// Rate cap per session in closed-loop mode. A node drops relayed messages above `limits.session_requests_per_second`
-/// (5,000 by default).
+/// Rate cap per session in closed-loop mode. A node drops relayed messages above
+/// `limits.session_requests_per_second` (5,000 by default).
 const WINDOW_MESSAGES_PER_SECOND_MAX: u32 = 4_900;
 
 struct RelayPair {
@@ -125,8 +125,8 @@ impl Sender {
         }
     }
 
-    /// Returns the earliest time at which message `number` stays within the rate cap. An explicit `--rate` is not
-    /// capped.
+    /// Returns the earliest time at which message `number` stays within the rate cap. An explicit `--rate` is
+    /// not capped.
     fn allowed(&self, number: u64) -> Instant {
         match self.pace {
             Pace::Rate { .. } => self.pair.shared.start,

@@ -28,7 +28,8 @@ pub struct BenchDocument {
     pub setting: Setting,
     /// Benchmark results.
     pub figures: Figures,
-    /// True if no message was lost, duplicated, reordered or unanswered, and no list or read position was wrong (app).
+    /// True if no message was lost, duplicated, reordered or unanswered, and no list or read position was
+    /// wrong (app).
     pub passed: bool,
 }
 
@@ -85,10 +86,11 @@ pub struct AppSetting {
 pub struct Figures {
     /// Measured duration, in seconds.
     pub seconds: f64,
-    /// Messages stored (direct, rooms, storm, app) or delivered (relay), sessions held (idle) or restored (reconnect), or
-    /// logins completed (logins).
+    /// Messages stored (direct, rooms, storm, app) or delivered (relay), sessions held (idle) or restored
+    /// (reconnect), or logins completed (logins).
     pub operations: u64,
-    /// Send-to-acknowledgement latency (direct, rooms, storm baseline, app), or connect-to-login latency (logins).
+    /// Send-to-acknowledgement latency (direct, rooms, storm baseline, app), or connect-to-login latency
+    /// (logins).
     pub echo: Option<Percentiles>,
     /// Send-to-delivery latency.
     pub delivery: Option<Percentiles>,
@@ -243,7 +245,8 @@ pub struct Checks {
     pub stored: u64,
     /// Messages delivered.
     pub delivered: u64,
-    /// Messages acknowledged but never delivered, sessions dropped (idle), or sessions not restored (reconnect).
+    /// Messages acknowledged but never delivered, sessions dropped (idle), or sessions not restored
+    /// (reconnect).
     pub lost: u64,
     /// Duplicate deliveries.
     pub duplicated: u64,
@@ -255,14 +258,16 @@ pub struct Checks {
     pub unacknowledged: u64,
     /// Messages rejected by the server. No delivery guarantee applies to them.
     pub refused: u64,
-    /// Messages neither acknowledged nor rejected before the timeout. Their outcome is unknown, so the run fails.
+    /// Messages neither acknowledged nor rejected before the timeout. Their outcome is unknown, so the run
+    /// fails.
     pub unanswered: u64,
     /// Number of reconnects.
     pub reconnects: u64,
     /// Reason for the most recent rejection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_refusal: Option<String>,
-    /// Entries of the final conversation lists that are missing, extra, or have a wrong last message or unread count (app).
+    /// Entries of the final conversation lists that are missing, extra, or have a wrong last message or
+    /// unread count (app).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wrong_conversations: Option<u64>,
     /// Wrong read positions in the final conversation lists, of the account or its peer (app).

@@ -7,7 +7,8 @@ use tim_checker::Stream;
 /// The member that writes.
 const SENDER: usize = 0;
 
-/// State shared by all members of a room. An absent `mid` counts as 0, so it must be absent for all members or none.
+/// State shared by all members of a room. An absent `mid` counts as 0, so it must be absent for all members
+/// or none.
 #[derive(Debug)]
 pub(super) struct RoomLane {
     pub(super) stream: Stream,
@@ -32,7 +33,8 @@ impl RoomLane {
         }
     }
 
-    /// Records an acknowledgement, which also counts as a delivery to the sender. Returns whether that is the first.
+    /// Records an acknowledgement, which also counts as a delivery to the sender. Returns whether that is the
+    /// first.
     pub(super) fn stored(&mut self, sequence: u64, mid: Option<i64>) -> bool {
         let mid = mid.or(Some(0));
         self.stream.stored(sequence, mid);

@@ -1,5 +1,5 @@
-//! Creates and fills benchmark rooms. Later runs reuse them, because each offline member costs a password hash and a
-//! notification.
+//! Creates and fills benchmark rooms. Later runs reuse them, because each offline member costs a password
+//! hash and a notification.
 
 use super::Bench;
 use super::accounts::LoggedIn;
@@ -15,7 +15,8 @@ use tim_client::{Advice, Event, SendError};
 
 /// Maximum number of members that are added, or that fetch offline messages, concurrently.
 const AT_ONCE: usize = 256;
-/// Maximum number of members that add others concurrently. A server handles one connection's requests serially.
+/// Maximum number of members that add others concurrently. A server handles one connection's requests
+/// serially.
 const FILLERS_MAX: usize = 32;
 /// The founder adds fewer members than this alone.
 const FILLED_BY_ONE: usize = 200;
@@ -24,7 +25,8 @@ const FILLED_BY_ONE: usize = 200;
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 /// Timeout of the probe message to a reused room.
 const PROBE_MAX: Duration = Duration::from_secs(10);
-/// Offline delivery counts as complete after this long without a message, since some servers do not mark its end.
+/// Offline delivery counts as complete after this long without a message, since some servers do not mark its
+/// end.
 const QUIET_MAX: Duration = Duration::from_secs(5);
 /// Time limit for one member's offline messages. The rest arrive during the run.
 const WAITED_MAX: Duration = Duration::from_secs(30);
@@ -293,7 +295,8 @@ pub(super) async fn log_in(bench: &Bench<'_>, rooms: usize) -> Outcome<Vec<Vec<L
         .collect())
 }
 
-/// Fetches a member's offline messages, as clients do after a login, so that live messages do not queue behind them.
+/// Fetches a member's offline messages, as clients do after a login, so that live messages do not queue
+/// behind them.
 async fn take_what_waited(mut member: LoggedIn) -> LoggedIn {
     let until_the_end = async {
         member.client.request_offline().await.ok();

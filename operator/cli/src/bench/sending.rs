@@ -73,7 +73,8 @@ impl Outlet for Client {
     }
 }
 
-/// One sender. `Stored` is called for each acknowledged message with its sequence number, `mid` and start time.
+/// One sender. `Stored` is called for each acknowledged message with its sequence number, `mid` and start
+/// time.
 pub(super) struct Sender<To, Stored> {
     pub(super) client: To,
     /// The template of every message; only the text differs.

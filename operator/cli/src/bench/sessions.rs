@@ -6,8 +6,8 @@ use super::measured::Live;
 use crate::failure::Outcome;
 use tim_client::{Options, ReconnectPolicy};
 
-/// Logs in `--sessions` accounts. Without a reconnect policy they spread over the nodes. With one, all connect to the
-/// first node and can fail over to the others.
+/// Logs in `--sessions` accounts. Without a reconnect policy they spread over the nodes. With one, all
+/// connect to the first node and can fail over to the others.
 pub(super) async fn log_in(bench: &Bench<'_>, reconnect: Option<ReconnectPolicy>) -> Outcome<Vec<LoggedIn>> {
     let count = bench.n_sessions();
     bench.ensure_accounts(count).await?;

@@ -1,7 +1,7 @@
 //! The storm workload: one-to-one messages at a fixed rate, first alone and then during a flood of sign-ups.
 //!
-//! A sign-up is a registration and a first login, sent as fast as the server accepts them. It costs one password hash,
-//! or two if the login reaches another node.
+//! A sign-up is a registration and a first login, sent as fast as the server accepts them. It costs one
+//! password hash, or two if the login reaches another node.
 
 use super::measured::{Live, Times};
 use super::report::{Figures, Storm};

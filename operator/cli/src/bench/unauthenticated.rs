@@ -1,7 +1,7 @@
 //! Holds unauthenticated connections open during a run, to measure their effect on users.
 //!
-//! A third send nothing, a third send half a request, and a third open a WebSocket and then stay idle. A closed
-//! connection is reopened.
+//! A third send nothing, a third send half a request, and a third open a WebSocket and then stay idle. A
+//! closed connection is reopened.
 
 use super::measured::Live;
 use std::sync::Arc;

@@ -81,8 +81,8 @@ impl Accounts {
         self.accounts.get(&key(&self.server, name))
     }
 
-    /// Registers the account, reusing its stored password if the server has lost it. Returns the refusal if the
-    /// account may exist with another password.
+    /// Registers the account, reusing its stored password if the server has lost it. Returns the refusal if
+    /// the account may exist with another password.
     ///
     /// # Errors
     /// The server does not respond, or rejects the name.

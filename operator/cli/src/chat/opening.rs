@@ -53,8 +53,8 @@ struct Attempt<'a> {
     purpose: Purpose<'a>,
 }
 
-/// Logs in with the supplied password, or else a generated one, registering the account if needed. Prompts for the
-/// password of an account that was registered elsewhere.
+/// Logs in with the supplied password, or else a generated one, registering the account if needed. Prompts
+/// for the password of an account that was registered elsewhere.
 #[tim_macros::boxed]
 pub(super) async fn open(
     terminal: &Terminal,
@@ -86,8 +86,8 @@ impl Attempt<'_> {
         !matches!(self.purpose, Purpose::Export | Purpose::Owner)
     }
 
-    /// Logs in with a generated password. The inner error means that the CLI does not own the account, and holds the
-    /// server's refusal if the CLI has tried to register it.
+    /// Logs in with a generated password. The inner error means that the CLI does not own the account, and
+    /// holds the server's refusal if the CLI has tried to register it.
     async fn with_own_account(&self, place: &Place) -> Outcome<Result<Login, Option<Rejection>>> {
         let (file, server) = place.accounts_file();
         let mut accounts = Accounts::open(&file, &server)?;

@@ -1,7 +1,7 @@
 //! Resolves the account names that users type to the IDs that servers use.
 //!
-//! Servers derive IDs from names in the same way unless configured otherwise. The logged-in account, whose name and ID
-//! are both known, reveals this server's scheme. If that is secret, the server is queried.
+//! Servers derive IDs from names in the same way unless configured otherwise. The logged-in account, whose
+//! name and ID are both known, reveals this server's scheme. If that is secret, the server is queried.
 
 use super::Place;
 use super::accounts::{Accounts, DOMAIN};
@@ -10,8 +10,8 @@ use tim_client::Client;
 use tim_client::network::{is_address, read_address};
 use tim_client::wire::IdScheme;
 
-/// Minimum length of a text that is treated as an ID. One account in 100,000 has a shorter ID, but one short name in
-/// 256 would pass for one.
+/// Minimum length of a text that is treated as an ID. One account in 100,000 has a shorter ID, but one short
+/// name in 256 would pass for one.
 const ID_CHARACTERS_MIN: usize = 9;
 /// Upstream tim does not respond to a lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,7 +50,8 @@ impl Naming {
     fn id(self, name: &str) -> Option<String> {
         match self {
             Self::Names => Some(name.to_owned()),
-            // Prefer the ID, so that registering a name that equals another account's ID cannot capture its messages.
+            // Prefer the ID, so that registering a name that equals another account's ID cannot capture its
+            // messages.
             Self::Usual if is_id(name) => Some(name.to_owned()),
             Self::Usual => Some(IdScheme::default().account_id(name, DOMAIN)),
             Self::Secret | Self::Addresses => None,

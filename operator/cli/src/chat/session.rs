@@ -1,5 +1,5 @@
-//! The chat loop: handles input lines and client events, and prints the conversation. The app layer's [`Transcript`] has
-//! the timelines and the outbox.
+//! The chat loop: handles input lines and client events, and prints the conversation. The app layer's
+//! [`Transcript`] has the timelines and the outbox.
 //!
 //! ```text
 //!   opening ──▶ session ◀── typed (lines)
@@ -306,8 +306,8 @@ impl Session<'_> {
         }
     }
 
-    /// Returns the outcome once the input has ended, every line has an outcome, and the offline messages have been
-    /// shown.
+    /// Returns the outcome once the input has ended, every line has an outcome, and the offline messages have
+    /// been shown.
     fn is_over(&self) -> Option<Outcome> {
         let since = self.input_ended?;
         let is_sent = self.on_its_way.is_none() && self.transcript.unsent().next().is_none();
@@ -336,7 +336,8 @@ impl Session<'_> {
         Some(Err(if is_kept { failure.remedy(KEPT) } else { failure }))
     }
 
-    /// Repeats the friend request and retries held lines, since the peer may have registered or accepted meanwhile.
+    /// Repeats the friend request and retries held lines, since the peer may have registered or accepted
+    /// meanwhile.
     async fn ask_again(&mut self) {
         let is_missing = std::mem::take(&mut self.peer_is_missing);
         if let Some(address) = &self.address {

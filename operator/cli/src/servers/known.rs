@@ -1,5 +1,5 @@
-//! Certificate pinning for a cluster whose listener has an externally issued certificate. That certificate may
-//! name another host or come from an unknown CA, so it is pinned from the cluster's own files or Secrets.
+//! Certificate pinning for a cluster whose listener has an externally issued certificate. That certificate
+//! may name another host or come from an unknown CA, so it is pinned from the cluster's own files or Secrets.
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -15,7 +15,8 @@ struct PinnedCertificate {
     others: Arc<WebPkiServerVerifier>,
 }
 
-/// Returns a TLS configuration that trusts `authorities` and pins the first certificate in `certificate`. Both are PEM.
+/// Returns a TLS configuration that trusts `authorities` and pins the first certificate in `certificate`.
+/// Both are PEM.
 ///
 /// # Errors
 /// One of the texts contains no certificate.

@@ -70,7 +70,8 @@ pub struct StatusDocument {
     pub federation: Option<FederationRow>,
     /// The latest restore, or failover that may have lost commits; null if no node reports one.
     pub rewind: Option<RewindRow>,
-    /// Unsafe settings; null unless the cluster is exposed and a node reports them. They do not affect the verdict.
+    /// Unsafe settings; null unless the cluster is exposed and a node reports them. They do not affect the
+    /// verdict.
     pub exposure: Option<ExposureRow>,
     /// Limits that have refused clients, or are lower than configured. They do not affect the verdict.
     pub capacity: Vec<CapacityRow>,
@@ -152,7 +153,8 @@ pub struct PartitionRow {
     pub database: String,
     /// Database engine.
     pub kind: String,
-    /// `ok`, `slow`, `unreachable`, `missing` (no database holds some of its slots) or `repairing` (after a rewind).
+    /// `ok`, `slow`, `unreachable`, `missing` (no database holds some of its slots) or `repairing` (after a
+    /// rewind).
     pub state: String,
     /// Size of the whole database in bytes, measured within the last minute; null if unknown.
     pub size_bytes: Option<u64>,

@@ -12,7 +12,8 @@ use tim_proto::control::v1::FederationStatus;
 pub struct FederationRow {
     /// The cluster's ID, for the `allow` and `deny` lists of other clusters.
     pub id: String,
-    /// The value for `bootstrap[].address` of other clusters; null while the directory's node does not respond.
+    /// The value for `bootstrap[].address` of other clusters; null while the directory's node does not
+    /// respond.
     pub bootstrap_address: Option<String>,
     /// Clusters in the directory's routing table; null while the directory's node does not respond.
     pub peers: Option<u64>,

@@ -39,7 +39,8 @@ pub struct RewindRow {
 pub struct RewoundRow {
     /// Database name.
     pub name: String,
-    /// `restore`, `lostCommits`, `failover` if it may have lost commits, or `return` if the newer database is back.
+    /// `restore`, `lostCommits`, `failover` if it may have lost commits, or `return` if the newer database is
+    /// back.
     pub cause: String,
     /// The epoch that its rewind began.
     pub epoch: u64,

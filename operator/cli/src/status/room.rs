@@ -1,4 +1,5 @@
-//! Fault tolerance: whether the cluster can lose one node and still serve clients and change the partition map.
+//! Fault tolerance: whether the cluster can lose one node and still serve clients and change the partition
+//! map.
 
 use super::observation::Observation;
 

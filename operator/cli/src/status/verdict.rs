@@ -93,8 +93,8 @@ impl Observation {
         diagnoses.max().map(|(_, detail)| detail.as_str())
     }
 
-    /// Returns whether a voter serves and still has its Raft state. A node with a new volume has the name but not the
-    /// vote.
+    /// Returns whether a voter serves and still has its Raft state. A node with a new volume has the name but
+    /// not the vote.
     pub fn can_vote(&self, voter: &str) -> bool {
         self.serving()
             .filter(|node| node.name == voter)
@@ -191,8 +191,8 @@ impl NodeObservation {
     }
 }
 
-/// Returns the code and message of the first cause that keeps a node from serving. Skips "starting", which the other
-/// causes explain.
+/// Returns the code and message of the first cause that keeps a node from serving. Skips "starting", which
+/// the other causes explain.
 fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
     let told = reply
         .causes
@@ -530,7 +530,8 @@ fn other_problems(observed: &Observation) -> Option<Assessment> {
     })
 }
 
-/// Every serving node must see every other: a split view means two homes for one conversation and slow delivery.
+/// Every serving node must see every other: a split view means two homes for one conversation and slow
+/// delivery.
 fn split_view(observed: &Observation) -> Option<Assessment> {
     let serving: Vec<&NodeObservation> = observed.serving().collect();
     let blind = serving.iter().find_map(|node| {
@@ -549,7 +550,8 @@ fn split_view(observed: &Observation) -> Option<Assessment> {
     })
 }
 
-/// Returns a sentence to append if a node reports a lost quorum. Only nodes can distinguish that from a slow start.
+/// Returns a sentence to append if a node reports a lost quorum. Only nodes can distinguish that from a slow
+/// start.
 fn recovery_advice(observed: &Observation) -> String {
     if observed
         .leader_diagnosis()

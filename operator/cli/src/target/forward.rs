@@ -1,7 +1,7 @@
 //! Forwards a local port to a cluster's pods through the API server.
 //!
-//! Each connection is one WebSocket. Its frames start with a channel number, and each channel starts with the port. kube's
-//! own implementation would add a second version of the WebSocket library.
+//! Each connection is one WebSocket. Its frames start with a channel number, and each channel starts with the
+//! port. kube's own implementation would add a second version of the WebSocket library.
 
 use super::pods::{is_ready, runs_for, selector};
 use crate::failure::{Failure, Outcome, chain};
@@ -50,7 +50,8 @@ struct Route {
 }
 
 impl Forward {
-    /// Listens on `local`. Each connection selects its pod again, and ends if it is idle for the read timeout of `client`.
+    /// Listens on `local`. Each connection selects its pod again, and ends if it is idle for the read timeout
+    /// of `client`.
     ///
     /// # Errors
     /// The local port is taken, no pod is running, or the API server refuses.

@@ -97,7 +97,8 @@ impl KubernetesTarget {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Checks that the namespace exists, if the user may read namespaces. A misspelt one would otherwise look empty.
+    /// Checks that the namespace exists, if the user may read namespaces. A misspelt one would otherwise look
+    /// empty.
     async fn check_namespace(&self) -> Outcome<()> {
         let all = Api::<Namespace>::all(self.client.clone());
         match all.get_opt(&self.namespace).await {
@@ -267,7 +268,8 @@ impl KubernetesTarget {
         Ok(listed.items)
     }
 
-    /// An older CRD drops unknown fields silently, which would start the repartition without its rollback window.
+    /// An older CRD drops unknown fields silently, which would start the repartition without its rollback
+    /// window.
     async fn check_fields_are_kept(&self, object: &TimRepartition) -> Outcome<()> {
         let parameters = PostParams {
             dry_run: true,
@@ -285,7 +287,8 @@ impl KubernetesTarget {
             .remedy("upgrade the CRDs and the operator, or omit --rows-per-second and --rollback-window"))
     }
 
-    /// Reads the node's status page through the API server, so that nothing but the API server has to be reachable.
+    /// Reads the node's status page through the API server, so that nothing but the API server has to be
+    /// reachable.
     async fn ask(
         &self,
         pod: &str,

@@ -14,7 +14,8 @@ pub(super) fn is_ready(pod: &Pod) -> bool {
     conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// Selects a cluster's objects. The instance label alone also matches those of a Helm release with the same name.
+/// Selects a cluster's objects. The instance label alone also matches those of a Helm release with the same
+/// name.
 pub(super) fn selector(cluster: &str) -> ListParams {
     let labels = format!(
         "{}={},{}={cluster}",

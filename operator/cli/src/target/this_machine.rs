@@ -1,5 +1,5 @@
-//! Guards the subcommands that act only on local clusters. If the options select Kubernetes, they fail and name the
-//! equivalent command, rather than act on a local cluster by accident.
+//! Guards the subcommands that act only on local clusters. If the options select Kubernetes, they fail and
+//! name the equivalent command, rather than act on a local cluster by accident.
 
 use super::means_kubernetes;
 use crate::arguments::{Global, Verb};

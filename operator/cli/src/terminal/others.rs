@@ -2,8 +2,8 @@
 
 use super::paint::is_mark;
 
-/// Replaces the characters with which a message could start a new line, change colours or reorder the surrounding text,
-/// and so forge other output.
+/// Replaces the characters with which a message could start a new line, change colours or reorder the
+/// surrounding text, and so forge other output.
 pub fn sanitize(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut characters = text.chars().peekable();
@@ -22,8 +22,8 @@ pub fn sanitize(text: &str) -> String {
     shown
 }
 
-/// Returns whether this is an embedding, override or isolate of Unicode's bidirectional algorithm. Ordinary text in
-/// either direction needs none.
+/// Returns whether this is an embedding, override or isolate of Unicode's bidirectional algorithm. Ordinary
+/// text in either direction needs none.
 fn turns_direction(character: char) -> bool {
     matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

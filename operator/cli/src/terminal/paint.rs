@@ -1,5 +1,5 @@
-//! Semantic colours. Text carries private-use marks until it is written, so that widths can ignore them and one place
-//! decides whether they become escape codes.
+//! Semantic colours. Text carries private-use marks until it is written, so that widths can ignore them and
+//! one place decides whether they become escape codes.
 
 use std::fmt;
 
@@ -80,7 +80,8 @@ pub fn width(text: &str) -> usize {
     text.chars().filter(|character| !is_mark(*character)).count()
 }
 
-/// Returns whether this is a control character other than a line break or tab, which the CLI's own output uses.
+/// Returns whether this is a control character other than a line break or tab, which the CLI's own output
+/// uses.
 fn is_command(character: char) -> bool {
     character.is_control() && !matches!(character, '\n' | '\t')
 }

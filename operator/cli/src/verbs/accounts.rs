@@ -1,7 +1,7 @@
 //! `tim accounts import`: sends accounts with their password hashes to a node's admin API in batches.
 //!
-//! The input is streamed, so it can have any length. Each line is validated here as far as possible, and then by the
-//! node. A rejected line is reported by its number, and the import continues.
+//! The input is streamed, so it can have any length. Each line is validated here as far as possible, and then
+//! by the node. A rejected line is reported by its number, and the import continues.
 
 mod batch;
 mod create;
@@ -93,7 +93,8 @@ impl AccountsDocument {
 /// Imports accounts.
 ///
 /// # Errors
-/// The input cannot be read, the node is unreachable, or lines were rejected. The other lines are still imported.
+/// The input cannot be read, the node is unreachable, or lines were rejected. The other lines are still
+/// imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArguments) -> Outcome {
     let file = match (arguments.action, &arguments.file) {
         (AccountsAction::Create, _) => return create::run(terminal, global, arguments).await,

@@ -1,4 +1,5 @@
-//! `tim backup` and `tim restore`. For a local cluster, a `tim-node` process does the work, with the cluster's configuration.
+//! `tim backup` and `tim restore`. For a local cluster, a `tim-node` process does the work, with the
+//! cluster's configuration.
 
 pub mod list;
 mod markers;

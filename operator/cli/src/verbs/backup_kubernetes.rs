@@ -14,7 +14,8 @@ use tim_crds::backup::BackupPhase;
 use tokio::time::Instant;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Without `--timeout`, how long the operator may take to write the first status, and the last after the backup's timeout.
+/// Without `--timeout`, how long the operator may take to write the first status, and the last after the
+/// backup's timeout.
 const OPERATOR_WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// Backs up a cluster to the bucket in its `spec.backup`.

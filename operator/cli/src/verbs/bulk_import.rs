@@ -40,7 +40,8 @@ use window::Window;
 /// Imports, validates or compares a source.
 ///
 /// # Errors
-/// The source cannot be read, the node is unreachable, or records have problems. The other records are still imported.
+/// The source cannot be read, the node is unreachable, or records have problems. The other records are still
+/// imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArguments) -> Outcome {
     let inputs = input::open_all(terminal, arguments).await?;
     let sender = Sender::connect(Endpoint::open(global, &arguments.admin).await?, arguments).await?;

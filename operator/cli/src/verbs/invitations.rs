@@ -26,7 +26,8 @@ const PATH: &str = "/invitation-codes";
 pub struct InvitationsDocument {
     /// Schema version of this document.
     pub schema_version: u32,
-    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is `invitation`.
+    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is
+    /// `invitation`.
     pub registration: String,
     /// The valid codes, or the one that was created or revoked.
     pub codes: Vec<InvitationCode>,

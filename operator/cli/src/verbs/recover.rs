@@ -1,4 +1,5 @@
-//! `tim recover`: replaces a control group that has lost its quorum. The node that is asked runs the safety checks.
+//! `tim recover`: replaces a control group that has lost its quorum. The node that is asked runs the safety
+//! checks.
 
 use crate::arguments::RecoverArguments;
 use crate::exit::Exit;

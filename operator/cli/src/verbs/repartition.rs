@@ -1,7 +1,7 @@
 //! `tim split`, `tim move`, `tim merge` and `tim repartition`.
 //!
-//! These subcommands write the spec of a TimRepartition and read its status. The operator, or the local supervisor,
-//! passes the spec on to the nodes.
+//! These subcommands write the spec of a TimRepartition and read its status. The operator, or the local
+//! supervisor, passes the spec on to the nodes.
 
 mod change;
 mod document;
@@ -64,8 +64,8 @@ impl<'a> Context<'a> {
     /// Runs `tim split`, `tim move`, `tim merge` or `tim repartition`.
     ///
     /// # Errors
-    /// The request does not fit the partition map or the phase, or the user did not confirm. With `--wait`: the
-    /// request came too late, or the wait timed out.
+    /// The request does not fit the partition map or the phase, or the user did not confirm. With `--wait`:
+    /// the request came too late, or the wait timed out.
     pub async fn run(&self, verb: &Verb) -> Outcome {
         match verb {
             Verb::Split(arguments) => self.split(arguments).await,

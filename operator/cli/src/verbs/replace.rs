@@ -1,4 +1,5 @@
-//! `tim replace`: requests a new pod and volume for one node, and waits for them. The operator runs the safety checks.
+//! `tim replace`: requests a new pod and volume for one node, and waits for them. The operator runs the
+//! safety checks.
 
 use crate::arguments::ReplaceArguments;
 use crate::exit::Exit;

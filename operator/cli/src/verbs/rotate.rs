@@ -1,4 +1,5 @@
-//! `tim rotate`. For the storage key, it requests a new one through the TimCluster's annotation, and follows its status.
+//! `tim rotate`. For the storage key, it requests a new one through the TimCluster's annotation, and follows
+//! its status.
 
 mod cluster_key;
 
@@ -18,7 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Limit for a cluster that has just started to report its key.
 const STATUS_WAIT_MAX: Duration = Duration::from_secs(15);
 
-/// Limit for the key to appear in the Secret, without `--timeout`. Re-encryption has none, because it can take hours.
+/// Limit for the key to appear in the Secret, without `--timeout`. Re-encryption has none, because it can
+/// take hours.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// Rotates the key that the arguments name.
@@ -110,7 +112,8 @@ fn key_location(target: &dyn Target, cluster: &str) -> String {
     }
 }
 
-/// Waits until the key is in the ring. A request that fails is withdrawn, so that no key is added unnoticed later.
+/// Waits until the key is in the ring. A request that fails is withdrawn, so that no key is added unnoticed
+/// later.
 async fn request(target: &dyn Target, cluster: &str, generation: u32, limit: Duration) -> Outcome<()> {
     let is_refused = |status: &StorageKeyStatus| status.phase == StorageKeyPhase::Refused;
     let deadline = Instant::now() + limit;

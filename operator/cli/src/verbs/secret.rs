@@ -34,7 +34,8 @@ pub async fn run(terminal: &Terminal, global: &Global, plugin: bool, arguments: 
     Ok(Exit::Done)
 }
 
-/// Returns the keys, and the Secret's name if the cluster refers to one. A data centre keeps its link key too.
+/// Returns the keys, and the Secret's name if the cluster refers to one. A data centre keeps its link key
+/// too.
 async fn of_cluster(target: &dyn Target, name: &str) -> Outcome<(SharedKeys, Option<String>)> {
     let found = target.keys(&find_cluster(target, Some(name)).await?).await?;
     let storage_key = found.storage_key.as_deref();

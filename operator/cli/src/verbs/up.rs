@@ -1,7 +1,7 @@
 //! `tim up`: runs local clusters, in the foreground or detached.
 //!
-//! Progress goes to standard error. The summary that ends with "Try next", and the events after it, go to standard
-//! output.
+//! Progress goes to standard error. The summary that ends with "Try next", and the events after it, go to
+//! standard output.
 
 mod block;
 mod detach;
@@ -325,7 +325,8 @@ impl Start<'_> {
         }
     }
 
-    /// Sends the supervisor's log to a file beside the nodes' logs, to keep the terminal for user-facing events.
+    /// Sends the supervisor's log to a file beside the nodes' logs, to keep the terminal for user-facing
+    /// events.
     fn log_to_file(&self) -> Outcome<()> {
         let path = self.directory.cluster(&self.cluster).supervisor_log();
         let failed = |error: FileError| Failure::unexpected(&error);
@@ -395,7 +396,8 @@ fn supervisor_failure(error: SupervisorError) -> Failure {
     }
 }
 
-/// Requests a graceful stop on the first signal, and an immediate one on the second. It listens from the call on.
+/// Requests a graceful stop on the first signal, and an immediate one on the second. It listens from the call
+/// on.
 fn stop_on_signals(stop: watch::Sender<Stop>) -> impl Future<Output = ()> {
     let kinds = [
         SignalKind::interrupt(),

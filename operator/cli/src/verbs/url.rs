@@ -91,8 +91,8 @@ fn example(language: ClientLanguage) -> (&'static str, Option<&'static str>, &'s
     }
 }
 
-/// Returns self-contained commands for two terminals that run the example client against this cluster. They avoid the
-/// account names of `tim chat`, whose passwords are generated.
+/// Returns self-contained commands for two terminals that run the example client against this cluster. They
+/// avoid the account names of `tim chat`, whose passwords are generated.
 fn snippet(language: ClientLanguage, document: &UrlDocument) -> Vec<String> {
     let urls: Vec<&str> = document
         .nodes

@@ -32,8 +32,8 @@ fn start(has_budget: bool) -> Place {
     place
 }
 
-/// Writes accounts, twice as many friendships, a room of 20 for every four accounts, and messages in random conversations. A
-/// third of the messages are in rooms.
+/// Writes accounts, twice as many friendships, a room of 20 for every four accounts, and messages in random
+/// conversations. A third of the messages are in rooms.
 fn generate(path: &Path, accounts: u64, messages: u64) {
     let mut file = BufWriter::new(File::create(path).unwrap());
     let mut random = StdRng::seed_from_u64(54);

@@ -256,7 +256,8 @@ fn up_creates_manifest_and_restart_starts_each_node_once() {
     assert_eq!(place.exit_code(&["down"]), 0);
 }
 
-/// Returns Bob's numbered lines. Those that he sent while the reader was reconnecting arrive as offline messages.
+/// Returns Bob's numbered lines. Those that he sent while the reader was reconnecting arrive as offline
+/// messages.
 fn bob_lines(output: &str) -> Vec<String> {
     output
         .lines()

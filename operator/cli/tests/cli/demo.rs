@@ -1,4 +1,5 @@
-//! `tim up --kubernetes` and `tim down --kubernetes` change only their own objects. `e2e/kubernetes/demo` runs them on a cluster.
+//! `tim up --kubernetes` and `tim down --kubernetes` change only their own objects. `e2e/kubernetes/demo`
+//! runs them on a cluster.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -17,7 +18,8 @@ fn run(arguments: &[&str], state: &[(&str, &str)]) -> String {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     let tools = place.folder.path();
     for name in ["kubectl", "helm"] {
-        // The checkout may lack executable bits. A copy written by this process could be held open by another test's fork.
+        // The checkout may lack executable bits. A copy written by this process could be held open by another
+        // test's fork.
         let mut install = std::process::Command::new("install");
         install
             .arg(package.join("tests/cli/demo-tool"))

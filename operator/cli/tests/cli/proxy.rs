@@ -15,7 +15,8 @@ fn status_through(proxy: &str) -> String {
     let file = place.folder.path().join("kubeconfig");
     std::fs::write(&file, KUBECONFIG).unwrap();
     let mut command = place.tim(&["status", "--context", "eu", "--timeout=1h"]);
-    // The list has an empty entry, as after `NO_PROXY=$NO_PROXY,127.0.0.1`, and covers the proxy but not the server.
+    // The list has an empty entry, as after `NO_PROXY=$NO_PROXY,127.0.0.1`, and covers the proxy but not the
+    // server.
     command.envs([("HTTPS_PROXY", proxy), ("NO_PROXY", ",127.0.0.1")]);
     let output = command.env("KUBECONFIG", file).output().unwrap();
     let error = String::from_utf8_lossy(&output.stderr).into_owned();

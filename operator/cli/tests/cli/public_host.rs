@@ -1,8 +1,8 @@
 //! Runs the commands of the public host's guide on two hosts.
 //!
-//! The test runs again in new mount, PID and network namespaces, so the kernel removes its processes, mounts and interfaces
-//! when it ends. Each host has further namespaces, with its own `/etc` and `/var/lib`, and one veth link to the other. It needs
-//! root, because the service runs as a user of its own.
+//! The test runs again in new mount, PID and network namespaces, so the kernel removes its processes, mounts
+//! and interfaces when it ends. Each host has further namespaces, with its own `/etc` and `/var/lib`, and one
+//! veth link to the other. It needs root, because the service runs as a user of its own.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -144,7 +144,8 @@ impl Host {
         self.run(&documented(heading)[0].replace("chat.example", self.domain));
     }
 
-    /// Puts a certificate where the stand-in for certbot finds it. This machine's user trusts only its authority.
+    /// Puts a certificate where the stand-in for certbot finds it. This machine's user trusts only its
+    /// authority.
     fn issue(&self, authority: &Authority) {
         let holder = Holder::Node {
             name: "public".into(),

@@ -1,4 +1,5 @@
-//! `tim up` on a data directory that a released version has written. `e2e/fixtures/generator` has the scenarios.
+//! `tim up` on a data directory that a released version has written. `e2e/fixtures/generator` has the
+//! scenarios.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

@@ -1,5 +1,5 @@
-//! Puts a local cluster into each state and checks the verdict of `tim status`. Messages must fail if the verdict
-//! reports an outage, and be stored otherwise.
+//! Puts a local cluster into each state and checks the verdict of `tim status`. Messages must fail if the
+//! verdict reports an outage, and be stored otherwise.
 
 #![allow(
     clippy::unwrap_used,
@@ -32,7 +32,8 @@ struct State {
     code: Option<&'static str>,
     reason: &'static str,
     meaning: &'static str,
-    /// Whether messages fail in it. The probe then pauses until the verdict appears, which must not depend on traffic.
+    /// Whether messages fail in it. The probe then pauses until the verdict appears, which must not depend on
+    /// traffic.
     fails: bool,
     leave: fn(&World),
 }
@@ -178,7 +179,8 @@ impl World {
         }
     }
 
-    /// A suspended supervisor keeps its last conditions, so they must not hold a transient error from the previous state.
+    /// A suspended supervisor keeps its last conditions, so they must not hold a transient error from the
+    /// previous state.
     fn suspend_supervisor(&self) {
         let mut wait = Wait::new();
         loop {
@@ -294,7 +296,8 @@ fn a_fresh_start_is_progress(place: &Place) -> Value {
 #[ignore = "needs PostgreSQL"]
 fn verdict_matches_each_state_and_message_outcomes() {
     let mut world = World::start();
-    // A new cluster is HEALTHY before all three nodes are Raft voters, and the expected verdicts assume three.
+    // A new cluster is HEALTHY before all three nodes are Raft voters, and the expected verdicts assume
+    // three.
     world.await_health("startup");
     for state in &STATES {
         world.probe.be_quiet(state.fails);

@@ -1,4 +1,5 @@
-//! Port claims on systems without abstract sockets: one locked, empty file per port in the temporary directory.
+//! Port claims on systems without abstract sockets: one locked, empty file per port in the temporary
+//! directory.
 //!
 //! The files are never removed, because two processes could then lock different files of the same name.
 

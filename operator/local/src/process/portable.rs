@@ -1,7 +1,7 @@
 //! Process information from `sysinfo`, for systems other than Linux. The unit tests run it on Linux too.
 //!
-//! macOS records the start time once, so setting the clock does not change it. Whole seconds are precise enough, because
-//! process IDs are sequential and do not wrap around within one.
+//! macOS records the start time once, so setting the clock does not change it. Whole seconds are precise
+//! enough, because process IDs are sequential and do not wrap around within one.
 
 use super::{Activity, ProcessId};
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub(super) fn is_alive(id: ProcessId) -> bool {
     read_alive(id, |_| ()).is_some()
 }
 
-/// Thread states are unavailable, so a sleeping process counts as runnable. A node that is starved of CPU is thus never
-/// killed as hung, and a deadlocked one may only be reported as slow.
+/// Thread states are unavailable, so a sleeping process counts as runnable. A node that is starved of CPU is
+/// thus never killed as hung, and a deadlocked one may only be reported as slow.
 pub(super) fn activity(id: ProcessId) -> Option<Activity> {
     read_alive(id, |process| match process.status() {
         ProcessStatus::Stop => Activity::Stopped,

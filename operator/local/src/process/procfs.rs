@@ -20,7 +20,8 @@ pub(super) fn find(pid: u32) -> Option<ProcessId> {
     Some(ProcessId { pid, start_ticks })
 }
 
-/// Returns whether any thread is left. The main thread can be a zombie while others still hold ports and locks.
+/// Returns whether any thread is left. The main thread can be a zombie while others still hold ports and
+/// locks.
 pub(super) fn is_alive(id: ProcessId) -> bool {
     stat_of(id).is_some_and(|stat| stat.threads > 1 || !matches!(stat.state, 'Z' | 'X'))
 }

@@ -1,4 +1,5 @@
-//! Applies [`crate::assignment`] to this machine: claims a node's ports, and refuses to start it without them.
+//! Applies [`crate::assignment`] to this machine: claims a node's ports, and refuses to start it without
+//! them.
 
 use super::Runner;
 use crate::assignment::{self, Assignment, Moved, Named, Request, SERVER_API};

@@ -1,7 +1,7 @@
 //! Decides whether a node that does not respond to status requests is slow or hung. Pure.
 //!
-//! Elapsed time cannot distinguish the two on a busy machine, so the decision uses the process's scheduler state and
-//! CPU time.
+//! Elapsed time cannot distinguish the two on a busy machine, so the decision uses the process's scheduler
+//! state and CPU time.
 
 use crate::process::{Activity, Usage};
 use std::time::{Duration, Instant};
@@ -14,7 +14,8 @@ const SAMPLE_GAP_MAX: Duration = Duration::from_secs(2);
 const SLOW_AFTER: Duration = Duration::from_secs(10);
 /// A node that has neither used nor waited for the CPU or the disk for this long is hung.
 const STALL_MAX: Duration = Duration::from_secs(10);
-/// A node that has spent this long running or asleep without answering is hung: it is in a loop or a deadlock.
+/// A node that has spent this long running or asleep without answering is hung: it is in a loop or a
+/// deadlock.
 const OWN_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// A change in a node's liveness.
@@ -102,7 +103,8 @@ impl Liveness {
 mod tests {
     use super::*;
 
-    /// Samples a silent node every `gap` seconds, 3,600 times or until it is hung. Returns each finding with its second.
+    /// Samples a silent node every `gap` seconds, 3,600 times or until it is hung. Returns each finding with
+    /// its second.
     fn findings(has_answered: bool, gap: u64, activity: Activity, cpu_millis: u64) -> Vec<(u64, Finding)> {
         let start = Instant::now();
         let mut liveness = Liveness::default();

@@ -68,8 +68,8 @@ impl Supervisor {
             listener_certificates: issued.observed,
             config_secrets: further.hashes,
             desired: BTreeMap::new(),
-            // The workload holds only a replica count. Processes read their files at startup, and the revision triggers
-            // restarts.
+            // The workload holds only a replica count. Processes read their files at startup, and the
+            // revision triggers restarts.
             desired_workload: String::from("processes"),
             present: BTreeMap::new(),
             workload: workload.as_ref().map(WorkloadRecord::observed),
@@ -86,8 +86,8 @@ impl Supervisor {
         Ok(observed)
     }
 
-    /// Reserves ports and writes the federation settings. Fills addresses and ports into the spec, so that the revision
-    /// changes when nodes must restart to use them.
+    /// Reserves ports and writes the federation settings. Fills addresses and ports into the spec, so that
+    /// the revision changes when nodes must restart to use them.
     fn follow_other_clusters(&mut self, cluster: &mut TimCluster) -> Result<Resolved, SupervisorError> {
         let directory = &self.settings.directory;
         if !cluster.spec.has_listener(ListenerName::Border)

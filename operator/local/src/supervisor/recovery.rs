@@ -1,4 +1,5 @@
-//! Measures the impact of a node's crash: the time until it serves again, and until its sessions have reconnected.
+//! Measures the impact of a node's crash: the time until it serves again, and until its sessions have
+//! reconnected.
 
 use crate::event::Event;
 use std::collections::BTreeMap;
@@ -59,8 +60,8 @@ impl Recoveries {
         self.open.contains_key(node)
     }
 
-    /// Returns the events to report. `outstanding` counts a running load generator's acknowledged but undelivered
-    /// messages. They get the same time as sessions, and then count as lost.
+    /// Returns the events to report. `outstanding` counts a running load generator's acknowledged but
+    /// undelivered messages. They get the same time as sessions, and then count as lost.
     pub(super) fn follow(&mut self, seen: &[Seen], outstanding: Option<u64>, now: Instant) -> Vec<Event> {
         let in_all: u64 = seen.iter().map(|node| node.sessions).sum();
         let mut events = Vec::new();

@@ -1,4 +1,5 @@
-//! TimRepartitions of the cluster, driven through the nodes' control API by the same planner as on Kubernetes.
+//! TimRepartitions of the cluster, driven through the nodes' control API by the same planner as on
+//! Kubernetes.
 
 use super::carry_out::ActionError;
 use super::{Supervisor, SupervisorError};

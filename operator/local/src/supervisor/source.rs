@@ -36,8 +36,8 @@ impl SourceWatcher {
         std::mem::take(&mut self.applied)
     }
 
-    /// Applies the files if they have changed. Returns `None` if they have not, or else an event to report or the
-    /// error.
+    /// Applies the files if they have changed. Returns `None` if they have not, or else an event to report or
+    /// the error.
     pub(super) fn look(&mut self, directory: &LocalDirectory) -> Option<Result<Option<Event>, SourceError>> {
         let now = self.source.fingerprint();
         if now != self.seen {

@@ -10,8 +10,8 @@ use tim_plan::names;
 use tim_proto::control::v1::{NodeState, StatusReply};
 use tokio::sync::watch;
 
-/// Grace period when the whole cluster stops. It is short: sessions have no node to move to, and acknowledged messages
-/// are durable.
+/// Grace period when the whole cluster stops. It is short: sessions have no node to move to, and acknowledged
+/// messages are durable.
 const STOP_ALL_GRACE: Duration = Duration::from_secs(8);
 /// Delay before a second SIGTERM, which makes a node skip its handover. No other node is left to take over.
 const INSIST_AFTER: Duration = Duration::from_secs(2);

@@ -25,10 +25,11 @@ pub struct KeyFile {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Grants {
-    /// The definition of each [`Grant`], as release 0.6.0 records it. Files count by their origin, because nodes follow
-    /// their content.
+    /// The definition of each [`Grant`], as release 0.6.0 records it. Files count by their origin, because
+    /// nodes follow their content.
     pub(super) definitions: Hashes,
-    /// A second definition, under which a grant survives a move of its keys or a change of its required claims.
+    /// A second definition, under which a grant survives a move of its keys or a change of its required
+    /// claims.
     equivalents: Hashes,
     pub(super) claims: ClaimsByGrant,
     /// The ways to log in that a running node cannot disable.

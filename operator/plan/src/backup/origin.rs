@@ -16,15 +16,16 @@ pub fn backup_name(backup: &TimBackup) -> String {
         .map_or_else(|| own_name(backup), str::to_owned)
 }
 
-/// Returns the value for [`labels::ANNOTATION_BACKUP_NAME`] if the object lacks it. It is written before any other step.
+/// Returns the value for [`labels::ANNOTATION_BACKUP_NAME`] if the object lacks it. It is written before any
+/// other step.
 pub fn missing_annotation(backup: &TimBackup) -> Option<String> {
     let name = backup_name(backup);
     (backup.metadata.deletion_timestamp.is_none() && annotation(backup) != Some(name.as_str()))
         .then_some(name)
 }
 
-/// Returns whether the object is a copy of an earlier one, or an earlier cluster has scheduled it. Its name suggests an
-/// earlier time, so it reports the backup that exists, and never takes one.
+/// Returns whether the object is a copy of an earlier one, or an earlier cluster has scheduled it. Its name
+/// suggests an earlier time, so it reports the backup that exists, and never takes one.
 pub(super) fn is_inherited(backup: &TimBackup, cluster: Option<&TimCluster>) -> bool {
     let uids = scheduler(backup).zip(cluster.and_then(|cluster| cluster.metadata.uid.as_deref()));
     annotated_name(backup).is_some_and(|name| name != own_name(backup))

@@ -1,4 +1,5 @@
-//! Scheduled backups of a cluster: when to create a TimBackup, which ones have expired, and whether backups are healthy.
+//! Scheduled backups of a cluster: when to create a TimBackup, which ones have expired, and whether backups
+//! are healthy.
 
 mod cron;
 mod verifying;
@@ -19,16 +20,19 @@ use super::verification::open_request;
 use super::{backup_name, created, time, with_remedy};
 use crate::condition::ConditionUpdate;
 
-/// Condition of the TimCluster that is false after a backup that failed, lacks data or did not pass its verification, or while one is overdue.
+/// Condition of the TimCluster that is false after a backup that failed, lacks data or did not pass its
+/// verification, or while one is overdue.
 pub const HEALTHY: &str = "BackupHealthy";
 
 /// Failed scheduled TimBackups that are kept for diagnosis.
 const FAILED_KEPT: usize = 3;
-/// Backups that are kept beyond the retention because all newer ones lack more data. The second matters while a loss persists.
+/// Backups that are kept beyond the retention because all newer ones lack more data. The second matters while
+/// a loss persists.
 const FULLEST_KEPT: usize = 2;
 /// Backups that one plan expires.
 const EXPIRED_MAX: usize = 16;
-/// A backup counts for a scheduled time that is this much later, because the node's clock may be behind the operator's.
+/// A backup counts for a scheduled time that is this much later, because the node's clock may be behind the
+/// operator's.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_secs(30);
 
 /// The input of [`plan`].
@@ -162,7 +166,8 @@ fn known_loss(backup: &TimBackup) -> Option<BackupLoss> {
     backup.status.as_ref()?.known_loss()
 }
 
-/// Returns a summary without the schedule. It has the newest completed backup without loss or damage, which may be one whose object has been deleted.
+/// Returns a summary without the schedule. It has the newest completed backup without loss or damage, which
+/// may be one whose object has been deleted.
 fn last_success(before: &BackupSummary, backups: &[&TimBackup]) -> BackupSummary {
     let completed = backups.iter().filter(|backup| {
         backup.phase() == BackupPhase::Completed && known_loss(backup).is_none() && !backup.is_damaged()
@@ -193,7 +198,8 @@ fn last_failure(backups: &[&TimBackup]) -> Option<Report> {
     (last.phase() == BackupPhase::Failed).then_some(report)
 }
 
-/// Creates the TimBackup for the latest scheduled time. Missed times are skipped, and scheduled backups never overlap.
+/// Creates the TimBackup for the latest scheduled time. Missed times are skipped, and scheduled backups never
+/// overlap.
 fn start(
     observed: Observed<'_>,
     backups: &[&TimBackup],
@@ -261,8 +267,8 @@ fn overdue(
     })
 }
 
-/// Returns the positions of the backups that lack the least data, among those that lack less than all newer ones. The first
-/// is the newest whole backup, if there is one. `completed` has the newest first.
+/// Returns the positions of the backups that lack the least data, among those that lack less than all newer
+/// ones. The first is the newest whole backup, if there is one. `completed` has the newest first.
 fn fullest(completed: &[&TimBackup]) -> Vec<usize> {
     let mut positions = Vec::new();
     let mut least = i64::MAX;
@@ -276,7 +282,8 @@ fn fullest(completed: &[&TimBackup]) -> Vec<usize> {
     positions.into_iter().rev().take(FULLEST_KEPT).collect()
 }
 
-/// Expires only this cluster's scheduled backups, and never the newest completed or whole one. `backups` has the newest first.
+/// Expires only this cluster's scheduled backups, and never the newest completed or whole one. `backups` has
+/// the newest first.
 fn expired(observed: Observed<'_>, policy: &Backup, backups: &[&TimBackup]) -> Vec<Action> {
     let scheduled = |phase: BackupPhase| {
         let all = backups.iter().copied();

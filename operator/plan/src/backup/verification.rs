@@ -1,4 +1,5 @@
-//! The verification of one completed TimBackup. An annotation requests it, and one call both starts and polls it.
+//! The verification of one completed TimBackup. An annotation requests it, and one call both starts and polls
+//! it.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ const TIMEOUT_MIN: SignedDuration = SignedDuration::from_hours(24);
 const POLL_SECONDS_MIN: i64 = 1;
 const POLL_SECONDS_MAX: i64 = 60;
 
-/// Returns the schedule's request. It has the UID, so that a namespace restore does not repeat all earlier verifications.
+/// Returns the schedule's request. It has the UID, so that a namespace restore does not repeat all earlier
+/// verifications.
 pub(super) fn scheduled_request(backup: &TimBackup, now: Timestamp) -> String {
     format!(
         "{}@{}",
@@ -59,7 +61,8 @@ pub(super) fn running(backup: &TimBackup) -> Option<&Verification> {
     backup.verification().filter(|last| last.request == request)
 }
 
-/// Returns the ID for [`Call::Verify`](super::Call::Verify). It has the time, so that a repeated request gets no earlier result.
+/// Returns the ID for [`Call::Verify`](super::Call::Verify). It has the time, so that a repeated request gets
+/// no earlier result.
 pub fn verification_id(backup: &TimBackup) -> Option<String> {
     running(backup).map(|running| format!("{} {}", running.start_time.0, running.request))
 }

@@ -1,8 +1,8 @@
 //! Assigns pieces of the slot space to databases, so that each gets its share of the load.
 //!
-//! Load moves from a database above its target to one below it. It leaves from the top of a range, because a split moves
-//! only the upper part. The gap between [`TRIGGER`] and [`SETTLED`] exceeds the noise of the measurements, so a finished
-//! plan causes no further one.
+//! Load moves from a database above its target to one below it. It leaves from the top of a range, because a
+//! split moves only the upper part. The gap between [`TRIGGER`] and [`SETTLED`] exceeds the noise of the
+//! measurements, so a finished plan causes no further one.
 
 use std::ops::Range;
 
@@ -10,7 +10,8 @@ use std::ops::Range;
 const TRIGGER: f64 = 0.08;
 /// A plan brings every database this close to its target.
 const SETTLED: f64 = 0.04;
-/// How far a settled database may be pushed past its target, so that fewer databases take part and fewer ranges arise.
+/// How far a settled database may be pushed past its target, so that fewer databases take part and fewer
+/// ranges arise.
 const OVERSHOOT: f64 = 0.03;
 /// A plan must reduce the sum of the deviations by this much.
 const GAIN_MIN: f64 = 0.03;
@@ -151,7 +152,8 @@ impl<'a> Assignment<'a> {
         })
     }
 
-    /// Chooses up to about `amount` of load. It avoids copying a pinned piece, then a new range, then a further step.
+    /// Chooses up to about `amount` of load. It avoids copying a pinned piece, then a new range, then a
+    /// further step.
     fn best_pieces(&self, donor: usize, receiver: usize, amount: f64) -> Option<Range<usize>> {
         let owner = |piece: usize| self.owners.get(piece).copied();
         let candidates = self.runs(donor).into_iter().filter_map(|run| {

@@ -30,7 +30,8 @@ pub(super) fn schedule(observed: &Observed, intent: &Intent) -> schedule::Plan {
             .as_ref()
             .is_some_and(|backup| backup.last_schedule_time.is_some())
     });
-    // The first backup waits for a node that knows the destination. Later ones do not wait for a rolling update.
+    // The first backup waits for a node that knows the destination. Later ones do not wait for a rolling
+    // update.
     let mut healthy = observed.nodes.iter().filter(|node| facts::is_healthy(node));
     schedule::plan(schedule::Observed {
         now: observed.now,
@@ -49,7 +50,8 @@ pub(super) fn needs_key(cluster: &TimCluster) -> bool {
     cluster.spec.backup.is_some() || cluster.spec.restore.is_some() || has_history
 }
 
-/// Returns the value of `status.restoredFrom`. A node whose revision includes the restore responds only after it succeeded.
+/// Returns the value of `status.restoredFrom`. A node whose revision includes the restore responds only after
+/// it succeeded.
 pub(super) fn restored_from(observed: &Observed) -> Option<String> {
     let Some(restore) = unfinished_restore(&observed.cluster) else {
         return observed.cluster.status.as_ref()?.restored_from.clone();
@@ -110,7 +112,8 @@ pub(super) fn old_volume(observed: &Observed) -> Option<Report> {
     Some(Report::new(&causes::RESTORE_ON_OLD_VOLUME, observation))
 }
 
-/// Reports a slow restore, and whether it has passed its deadline. A failed restore is reported through its pod.
+/// Reports a slow restore, and whether it has passed its deadline. A failed restore is reported through its
+/// pod.
 pub(super) fn slow_restore(observed: &Observed) -> Option<(Report, bool)> {
     if observed.nodes.iter().any(|node| node.start_failure.is_some()) {
         return None;

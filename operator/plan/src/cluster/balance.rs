@@ -1,6 +1,7 @@
 //! Balanced mode: proposes a plan, and decides when its steps may run.
 //!
-//! The plan is stored in `status.balance` before its first step is created, so a restarted operator continues it.
+//! The plan is stored in `status.balance` before its first step is created, so a restarted operator continues
+//! it.
 
 mod measured;
 mod proposal;

@@ -1,6 +1,8 @@
-//! The condition `DataIntact`, and `spec.acknowledgedRewind`, which ends it. No other condition depends on it.
+//! The condition `DataIntact`, and `spec.acknowledgedRewind`, which ends it. No other condition depends on
+//! it.
 //!
-//! While it is false, its transition time is the time of the rewind. That identifies the epoch without another status field.
+//! While it is false, its transition time is the time of the rewind. That identifies the epoch without
+//! another status field.
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, storage::REWOUND};
@@ -91,7 +93,8 @@ pub(super) fn acknowledgement(observed: &Observed) -> Option<Action> {
         .then_some(Action::AcknowledgeRewind { epoch, via })
 }
 
-/// Returns the rewind that the conditions report. It lacks the repair, so that it is the same throughout an epoch.
+/// Returns the rewind that the conditions report. It lacks the repair, so that it is the same throughout an
+/// epoch.
 pub(super) fn problem(conditions: &[Condition]) -> Option<Report> {
     let detail = rewound(conditions)?.message.strip_prefix(REWOUND.code)?;
     Some(Report::new(&REWOUND, detail.rsplit_once(SEPARATOR)?.0.trim()))

@@ -1,5 +1,5 @@
-//! Cluster deletion. The garbage collector deletes everything but the retained keys, which have no owner. A cluster has
-//! a finalizer only if those keys must be deleted too, so most deletions need no operator.
+//! Cluster deletion. The garbage collector deletes everything but the retained keys, which have no owner. A
+//! cluster has a finalizer only if those keys must be deleted too, so most deletions need no operator.
 
 use jiff::SignedDuration;
 use tim_crds::{cluster::RetainPolicy, labels};
@@ -10,7 +10,8 @@ use crate::{
     observed::Observed,
 };
 
-/// Seconds beyond the drain timeout and grace period after which the finalizer is removed even if objects remain.
+/// Seconds beyond the drain timeout and grace period after which the finalizer is removed even if objects
+/// remain.
 const SLACK_SECONDS: i64 = 60;
 /// Kubernetes' finalizer during a deletion with `--cascade=orphan`.
 const ORPHAN_FINALIZER: &str = "orphan";
@@ -61,8 +62,8 @@ pub(super) fn plan(observed: &Observed) -> Vec<Action> {
     actions
 }
 
-/// Returns the keys that are deleted with the volumes. Those must hold all data: declared databases and backups remain,
-/// and are unreadable without the storage key.
+/// Returns the keys that are deleted with the volumes. Those must hold all data: declared databases and
+/// backups remain, and are unreadable without the storage key.
 fn disposable_keys(observed: &Observed) -> Vec<SecretKind> {
     let spec = &observed.cluster.spec;
     let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete
@@ -79,8 +80,8 @@ fn disposable_keys(observed: &Observed) -> Vec<SecretKind> {
     keys
 }
 
-/// Returns whether the cluster's objects outlive it. The garbage collector removes their owner references and then its
-/// own finalizer, so the operator may see either sign.
+/// Returns whether the cluster's objects outlive it. The garbage collector removes their owner references and
+/// then its own finalizer, so the operator may see either sign.
 fn leaves_orphans(observed: &Observed) -> bool {
     let kubernetes = &observed.kubernetes;
     has_finalizer(observed, ORPHAN_FINALIZER)

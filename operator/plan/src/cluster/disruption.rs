@@ -1,8 +1,8 @@
 //! Voluntary disruptions, one node at a time: scale-in, and replacement by another revision.
 //!
-//! A node is drained first, and drains only while the request is repeated. Reverting the spec therefore needs no
-//! cleanup: the requests stop, and a wanted node is undrained. Broken nodes are not drained, so a broken revision never
-//! blocks a corrected one.
+//! A node is drained first, and drains only while the request is repeated. Reverting the spec therefore needs
+//! no cleanup: the requests stop, and a wanted node is undrained. Broken nodes are not drained, so a broken
+//! revision never blocks a corrected one.
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, repartition::ROLLOUT_DEFERRED};
@@ -65,7 +65,8 @@ pub(super) fn plan(
     let focus = focus(observed, intent, node);
     let loses_volume = is_replaced(work, node, Stage::Drain);
     let leaves = focus.leaves_for_good || loses_volume;
-    // Keep requesting the drain while the node waits for its ordinal or volume to be removed, or it would serve again.
+    // Keep requesting the drain while the node waits for its ordinal or volume to be removed, or it would
+    // serve again.
     if !focus.empty || leaves && facts::is_draining(node) {
         let forced = observed.cluster.spec.drain.on_timeout == DrainTimeout::Force;
         actions.push(Action::Drain {
@@ -191,9 +192,9 @@ fn is_unused(node: &Node) -> bool {
         && report.is_some_and(|report| report.state != ReportedState::Serving || report.sessions == 0)
 }
 
-/// Returns whether the node may be disrupted. A healthy node requires all other nodes to be healthy. An unready node
-/// does not, or a degraded cluster could not be repaired. But while it has sessions it may only have missed its probes,
-/// so it waits for the nodes that were replaced before it.
+/// Returns whether the node may be disrupted. A healthy node requires all other nodes to be healthy. An
+/// unready node does not, or a degraded cluster could not be repaired. But while it has sessions it may only
+/// have missed its probes, so it waits for the nodes that were replaced before it.
 fn may_go(observed: &Observed, intent: &Intent, node: &Node) -> bool {
     if node.report.is_none() || node.phase != NodePhase::Running {
         return false;

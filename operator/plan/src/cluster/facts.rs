@@ -40,8 +40,8 @@ pub(crate) fn is_healthy(node: &Node) -> bool {
             .is_some_and(|report| report.state == ReportedState::Serving)
 }
 
-/// Returns whether the node can be deleted without affecting clients: it fails to start, has not joined, or has not
-/// responded for [`SILENCE`].
+/// Returns whether the node can be deleted without affecting clients: it fails to start, has not joined, or
+/// has not responded for [`SILENCE`].
 pub(super) fn is_broken(observed: &Observed, node: &Node) -> bool {
     if node.ready || node.phase == NodePhase::Terminating {
         return false;
@@ -80,8 +80,8 @@ pub(super) fn recorded_drain<'a>(observed: &'a Observed, node: &Node) -> Option<
         .find_map(|noted| noted.drain.as_ref())
 }
 
-/// Returns whether the operator is draining the node. A missed response does not end the drain, or its deadline would
-/// restart.
+/// Returns whether the operator is draining the node. A missed response does not end the drain, or its
+/// deadline would restart.
 pub(super) fn is_being_drained(observed: &Observed, node: &Node) -> bool {
     match &node.report {
         Some(report) => is_draining(node) && report.drain.as_ref().is_some_and(|drain| drain.id == node.uid),
@@ -115,8 +115,8 @@ pub(super) fn without_surplus_lost_nodes<'a>(observed: &'a Observed, intent: &In
     Cow::Owned(remaining)
 }
 
-/// Returns whether a node is stopping, which blocks other disruptions. A lost node counts only while the control group
-/// needs its vote or no other node would be left to serve.
+/// Returns whether a node is stopping, which blocks other disruptions. A lost node counts only while the
+/// control group needs its vote or no other node would be left to serve.
 pub(super) fn is_any_stopping(observed: &Observed, intent: &Intent) -> bool {
     let one_stays = observed
         .nodes

@@ -1,5 +1,5 @@
-//! The federation key, `status.federation` and the condition `FederationConnected`. No other condition depends on the
-//! state of the network.
+//! The federation key, `status.federation` and the condition `FederationConnected`. No other condition
+//! depends on the state of the network.
 
 use tim_catalogue::{
     Report,

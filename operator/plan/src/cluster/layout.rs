@@ -1,7 +1,7 @@
 //! Runs the steps towards a declared or derived layout, one TimRepartition at a time.
 //!
-//! Steps are numbered. `status.layoutPlan.firstStep` separates those of the current layout from earlier ones, and
-//! is stored before any action relies on it. So a restarted operator makes the same decisions.
+//! Steps are numbered. `status.layoutPlan.firstStep` separates those of the current layout from earlier ones,
+//! and is stored before any action relies on it. So a restarted operator makes the same decisions.
 
 use std::collections::BTreeMap;
 
@@ -186,8 +186,8 @@ fn created_steps(observed: &Observed) -> Vec<Step<'_>> {
     steps
 }
 
-/// Returns the number of a step that an earlier TimCluster created for the operation that is due. It counts for this
-/// cluster's first plan, so that a restore does not repeat a step that was cancelled or rolled back.
+/// Returns the number of a step that an earlier TimCluster created for the operation that is due. It counts
+/// for this cluster's first plan, so that a restore does not repeat a step that was cancelled or rolled back.
 fn inherited_step(cluster: &TimCluster, latest: Option<Step<'_>>, remaining: &[Movement]) -> Option<i64> {
     let step = latest?;
     let is_first_plan = cluster.status.iter().all(|status| status.layout_plan.is_none());
@@ -196,7 +196,8 @@ fn inherited_step(cluster: &TimCluster, latest: Option<Step<'_>>, remaining: &[M
     (is_first_plan && is_inherited && is_due).then_some(step.number)
 }
 
-/// Returns the number of the first step that counts for the current layout. An unfinished step below it is cancelled.
+/// Returns the number of the first step that counts for the current layout. An unfinished step below it is
+/// cancelled.
 fn first_step(
     stored: Option<&LayoutPlan>,
     latest: Option<Step<'_>>,

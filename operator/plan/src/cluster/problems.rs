@@ -227,7 +227,8 @@ fn spec(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
     }
 }
 
-/// Returns whether nodes may have stored data. If so, a missing storage key is lost and must not be generated.
+/// Returns whether nodes may have stored data. If so, a missing storage key is lost and must not be
+/// generated.
 pub(super) fn has_been_made(observed: &Observed) -> bool {
     let status = observed.cluster.status.as_ref();
     observed.workload.is_some()
@@ -309,8 +310,8 @@ fn databases(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) 
     removed_databases(observed, problems);
 }
 
-/// Reports missing or unusable listener certificates. They block disruptions, because a starting node would wait for
-/// them.
+/// Reports missing or unusable listener certificates. They block disruptions, because a starting node would
+/// wait for them.
 fn listener_certificates(observed: &Observed, problems: &mut Vec<Problem>) {
     for (listener, secret) in observed.cluster.spec.certificate_secrets() {
         let (cause, reason) = match observed.listener_certificates.get(&listener) {
@@ -485,7 +486,8 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
     if let Some((code, details)) = report.causes.iter().find(is_missing) {
         return Some(Problem::noted(Area::Databases, relayed(code, details)));
     }
-    // An outage of other federated clusters shows only in `FederationConnected`, and a rewind only in `DataIntact`.
+    // An outage of other federated clusters shows only in `FederationConnected`, and a rewind only in
+    // `DataIntact`.
     let ignored = [
         node::DRAINING.code,
         node::DIRECTORY_WITHOUT_PEERS.code,

@@ -1,5 +1,5 @@
-//! Replaces a node and its volume on request: the node is drained and leaves the control group, its claim and pod are
-//! deleted, and the workload creates both again.
+//! Replaces a node and its volume on request: the node is drained and leaves the control group, its claim and
+//! pod are deleted, and the workload creates both again.
 
 use tim_catalogue::{Report, kubernetes};
 
@@ -34,7 +34,8 @@ pub(super) enum Stage {
     DeletePod,
 }
 
-/// Returns the replacement in progress. No volume is deleted while `blocked`, because its node might not start again.
+/// Returns the replacement in progress. No volume is deleted while `blocked`, because its node might not
+/// start again.
 pub(super) fn assess(
     observed: &Observed,
     intent: &Intent,

@@ -9,7 +9,8 @@ use crate::{
     observed::{Fallback, Node, NodePhase, Observed, RESTART_SUFFIX},
 };
 
-/// While Kubernetes refuses several pods, the two templates alternate at this interval: either may be the refused one.
+/// While Kubernetes refuses several pods, the two templates alternate at this interval: either may be the
+/// refused one.
 const TURN_SECONDS: i64 = 10;
 
 /// Returns whether the spec's revision has served, and has replaced all others.
@@ -106,7 +107,8 @@ fn is_offered(observed: &Observed, intent: &Intent) -> bool {
     observed.kubernetes.template_revision.as_ref() == Some(&intent.revision)
 }
 
-/// Returns whether the first pod of the spec's revision must wait. It does not if it replaces a node that is out of service.
+/// Returns whether the first pod of the spec's revision must wait. It does not if it replaces a node that is
+/// out of service.
 fn is_waiting(observed: &Observed, intent: &Intent) -> bool {
     let hold = rollout::assess(observed, intent).hold;
     let is_delayed = hold.is_some() || disruption::deferred(observed, intent).is_some();
@@ -171,7 +173,8 @@ fn trial_reason(observed: &Observed, intent: &Intent, working: &str) -> Option<F
     if observed.cluster.spec.rollout.canary.is_some() && !has_passed {
         return Some(FallbackReason::CanaryRunning);
     }
-    // A node that starts or stops does not report its inputs reliably. Without any other, the last decision stands.
+    // A node that starts or stops does not report its inputs reliably. Without any other, the last decision
+    // stands.
     let witnesses: Vec<&Node> = old().filter(|node| facts::is_healthy(node)).collect();
     if witnesses.is_empty() && is_offered(observed, intent) {
         return None;
@@ -206,8 +209,8 @@ pub(super) fn active(observed: &Observed) -> Option<&Fallback> {
         .filter(|fallback| fallback.active)
 }
 
-/// Plans the replacement of the broken pods that were created before the fallback took effect. One pod keeps the new
-/// revision, so that its cause stays visible and the update continues if that cause goes away.
+/// Plans the replacement of the broken pods that were created before the fallback took effect. One pod keeps
+/// the new revision, so that its cause stays visible and the update continues if that cause goes away.
 pub(super) fn recall(observed: &Observed, intent: &Intent, actions: &mut Vec<Action>) {
     let written = observed
         .workload

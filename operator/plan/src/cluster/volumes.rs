@@ -1,4 +1,5 @@
-//! Volume expansion: the claims grow first, and the StatefulSet's claim template follows once all of them have.
+//! Volume expansion: the claims grow first, and the StatefulSet's claim template follows once all of them
+//! have.
 //!
 //! Until then new nodes get the old size, so that a refused expansion can be withdrawn.
 

@@ -1,4 +1,5 @@
-//! Deadlines for the planner's waits. A wait is recorded in the status when it begins, and is a problem once it is overdue.
+//! Deadlines for the planner's waits. A wait is recorded in the status when it begins, and is a problem once
+//! it is overdue.
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, kubernetes};

@@ -9,8 +9,8 @@ use crate::{
     steps,
 };
 
-/// Plans the workload's creation, template and scale-out, and returns whether it is written. The template must be
-/// written before nodes are deleted, or they would be recreated from the old one.
+/// Plans the workload's creation, template and scale-out, and returns whether it is written. The template
+/// must be written before nodes are deleted, or they would be recreated from the old one.
 pub(super) fn shape(
     observed: &Observed,
     intent: &Intent,
@@ -45,7 +45,8 @@ pub(super) fn shape(
         {
             true
         }
-        // Added nodes would run the new revision. The template is still written, so that a broken node can be replaced.
+        // Added nodes would run the new revision. The template is still written, so that a broken node can be
+        // replaced.
         None => work.deferred.is_none() && work.rollout.failure.is_none(),
     };
     // SQLite permits the first node.
@@ -63,7 +64,8 @@ pub(super) fn shape(
             uid: workload.uid.clone(),
         };
         let refused = steps::has_failed(observed, &orphan);
-        // Delete it only once the API server has accepted the new template and the status has recorded the image.
+        // Delete it only once the API server has accepted the new template and the status has recorded the
+        // image.
         let recorded = observed
             .cluster
             .status
@@ -108,7 +110,8 @@ fn apply(workload: &Workload, replicas: u32, actions: &mut Vec<Action>) {
     });
 }
 
-/// Returns whether the highest ordinal can be removed: its node is drained or gone, and is not a control group voter.
+/// Returns whether the highest ordinal can be removed: its node is drained or gone, and is not a control
+/// group voter.
 fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work: &mut Work) -> bool {
     let last = workload.replicas - 1;
     let name = names::node(&intent.name, last);
@@ -126,7 +129,8 @@ fn may_scale_in(observed: &Observed, intent: &Intent, workload: &Workload, work:
         return true;
     }
     let Some(report) = facts::best_group_report(observed) else {
-        // No node reports the voters. Only a cluster that never had a partition map is known to have no control group.
+        // No node reports the voters. Only a cluster that never had a partition map is known to have no
+        // control group.
         let began = observed
             .cluster
             .status

@@ -116,7 +116,8 @@ impl<'a> Copies<'a> {
         mounts
     }
 
-    /// Returns the faults of the Secrets that the spec needs. `changed` are its fields that differ from the record.
+    /// Returns the faults of the Secrets that the spec needs. `changed` are its fields that differ from the
+    /// record.
     pub(super) fn faults(
         &self,
         observed: &Observed,

@@ -74,7 +74,8 @@ impl Inputs {
         if mounts::of_node(template, "volumeMounts").any(|mount| mount["name"] == VOLUME) {
             return;
         }
-        // Deleting such a Secret must revoke access. A node cannot run without the key ring, which the operator recreates.
+        // Deleting such a Secret must revoke access. A node cannot run without the key ring, which the
+        // operator recreates.
         for file in self
             .files
             .iter()

@@ -1,4 +1,5 @@
-//! The copies of whole volumes that release 0.5.0 made, under the keys `MOUNT_KEY`, and the pods that still mount them.
+//! The copies of whole volumes that release 0.5.0 made, under the keys `MOUNT_KEY`, and the pods that still
+//! mount them.
 
 use super::{
     Sources,
@@ -19,8 +20,9 @@ pub(super) fn keys(file: &File) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns the keys that such pods mount. The kubelet stops updating a volume that lacks one, so they all stay, but only
-/// those of outbound settings keep their value. The others follow their Secret, which revokes access without a restart.
+/// Returns the keys that such pods mount. The kubelet stops updating a volume that lacks one, so they all
+/// stay, but only those of outbound settings keep their value. The others follow their Secret, which revokes
+/// access without a restart.
 pub(super) fn mounted(inputs: &Inputs, sources: &Sources) -> SecretData {
     let outbound = inputs.files.iter().filter(|file| !file.is_inbound);
     let outbound: Vec<String> = outbound.flat_map(keys).collect();

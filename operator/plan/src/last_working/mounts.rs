@@ -98,7 +98,8 @@ impl Mount {
         Some(format!("has no {key}"))
     }
 
-    /// Lets pods start without the Secret. The kubelet then also removes a deleted Secret's files from running pods.
+    /// Lets pods start without the Secret. The kubelet then also removes a deleted Secret's files from
+    /// running pods.
     pub(super) fn make_optional(&self, template: &mut Value) {
         let (index, position) = self.place;
         let volume = &mut template["spec"]["volumes"][index];

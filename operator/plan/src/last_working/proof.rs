@@ -53,7 +53,8 @@ pub(super) fn assess(
         fault,
     };
     let hash = hash(&value.as_ref().ok());
-    // The nodes may have followed the previous value to another server, so the copy could lead a pod to an abandoned one.
+    // The nodes may have followed the previous value to another server, so the copy could lead a pod to an
+    // abandoned one.
     let is_abandoned =
         file.is_dsn() && before.is_some_and(|before| before.hash != hash && before.refusal.is_none());
     if copy.is_some() && value.as_ref().ok() == copy.as_ref() {

@@ -33,8 +33,8 @@ fn range_of(map: &Map, cell: u32) -> (&u32, &String) {
     map.range(..=cell).next_back().unwrap()
 }
 
-/// Returns the fewest cells that any sequence of operations copies. Moving a cell takes along the rest of its range,
-/// so a cell that stays above one that leaves is copied twice.
+/// Returns the fewest cells that any sequence of operations copies. Moving a cell takes along the rest of its
+/// range, so a cell that stays above one that leaves is copied twice.
 fn least_copied(map: &Map, layout: &Map) -> u32 {
     let leaves = |cell| range_of(map, cell).1 != range_of(layout, cell).1;
     let copies = |cell| {

@@ -12,7 +12,8 @@ pub(super) fn mount(source: &Source<'_>) -> Option<Value> {
     Some(json!({"name": VOLUME, "mountPath": paths::S3, "readOnly": true}))
 }
 
-/// Optional, so that a node starts without the Secret, reports that, and serves everything but attachments until it appears.
+/// Optional, so that a node starts without the Secret, reports that, and serves everything but attachments
+/// until it appears.
 pub(super) fn volume(source: &Source<'_>) -> Option<Value> {
     let s3 = source.cluster.spec.attachments.s3.as_ref()?;
     let reference = s3.credentials_secret_ref.as_ref()?;

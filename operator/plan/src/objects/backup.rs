@@ -16,7 +16,8 @@ use crate::{
     backup::unfinished_restore,
 };
 
-/// A volume with a `[backup]` section and its credentials. A restore has its own, because its bucket may differ.
+/// A volume with a `[backup]` section and its credentials. A restore has its own, because its bucket may
+/// differ.
 struct Bucket {
     /// The field of the spec.
     field: &'static str,
@@ -69,14 +70,16 @@ pub(super) fn files(cluster: &TimCluster, node_toml: &str) -> Result<Vec<(String
         .collect()
 }
 
-/// Completes a pod spec that already has the user's overlay, so that the restore gets the node's variables and mounts.
+/// Completes a pod spec that already has the user's overlay, so that the restore gets the node's variables
+/// and mounts.
 pub(super) fn add_to_pod(source: &Source<'_>, pod: &mut Value) {
     let cluster = source.cluster;
     let mut containers = pod["containers"].as_array().into_iter().flatten();
     let Some(index) = containers.position(|container| container["name"] == CONTAINER) else {
         return;
     };
-    // Once restored, a database that is lost later must be reported, not silently refilled from an old backup.
+    // Once restored, a database that is lost later must be reported, not silently refilled from an old
+    // backup.
     if let Some(restore) = unfinished_restore(cluster) {
         let container = restore_container(pod["containers"][index].clone(), restore);
         // Last, so that a database proxy in a sidecar is already running.

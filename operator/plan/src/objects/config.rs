@@ -1,5 +1,5 @@
-//! The configuration of one revision: an immutable Secret, named by its content, with node.toml and a copy of each
-//! of `config.secretRefs`. A node that restarts reads the configuration that its pod was created with.
+//! The configuration of one revision: an immutable Secret, named by its content, with node.toml and a copy of
+//! each of `config.secretRefs`. A node that restarts reads the configuration that its pod was created with.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -82,7 +82,8 @@ pub(super) fn unchecked_texts(
         .collect()
 }
 
-/// Removes the keys that nodes read from [`crate::databases::LIST_FILE`], which must not change this Secret's name.
+/// Removes the keys that nodes read from [`crate::databases::LIST_FILE`], which must not change this Secret's
+/// name.
 fn without_databases(node_toml: &str) -> String {
     let mut table: toml::Table = toml::from_str(node_toml).unwrap_or_default();
     for (section, key) in [("storage", "databases"), ("partitioning", "layout")] {

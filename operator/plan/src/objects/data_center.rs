@@ -32,8 +32,8 @@ pub(super) fn mount(source: &Source<'_>) -> Option<Value> {
     Some(json!({"name": VOLUME, "mountPath": paths::LINK, "readOnly": true}))
 }
 
-/// Only the link key. Nodes read the cluster's own copy of the storage key, which an edit of the shared Secret cannot
-/// change.
+/// Only the link key. Nodes read the cluster's own copy of the storage key, which an edit of the shared
+/// Secret cannot change.
 pub(super) fn volume(source: &Source<'_>) -> Option<Value> {
     let data_center = source.cluster.spec.data_center.as_ref()?;
     Some(json!({"name": VOLUME, "secret": {

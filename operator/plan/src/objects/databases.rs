@@ -1,4 +1,5 @@
-//! The Secret from which nodes read the list of databases and their DSNs. Pods mount it whole, so it changes without a restart.
+//! The Secret from which nodes read the list of databases and their DSNs. Pods mount it whole, so it changes
+//! without a restart.
 
 use std::collections::BTreeMap;
 

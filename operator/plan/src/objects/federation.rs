@@ -19,8 +19,8 @@ use crate::{
 
 const VOLUME: &str = "tim-federation";
 
-/// Returns the default advertised addresses. `load_balancers` has the host of each Service's load balancer, by the
-/// Service's name. An address is absent while its load balancer is pending.
+/// Returns the default advertised addresses. `load_balancers` has the host of each Service's load balancer,
+/// by the Service's name. An address is absent while its load balancer is pending.
 pub(super) fn default_addresses(
     cluster: &TimCluster,
     load_balancers: &BTreeMap<String, String>,

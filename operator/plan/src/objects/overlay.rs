@@ -1,7 +1,8 @@
-//! Merges `pod.overlay` into the pod template like `kubectl patch --type strategic`: maps merge by key, null removes a
-//! field, keyed lists merge by their key, and other lists are replaced.
+//! Merges `pod.overlay` into the pod template like `kubectl patch --type strategic`: maps merge by key, null
+//! removes a field, keyed lists merge by their key, and other lists are replaced.
 //!
-//! Client-side `kubectl apply` drops nulls, so the directives `$patch: delete` and `$patch: replace` are supported too.
+//! Client-side `kubectl apply` drops nulls, so the directives `$patch: delete` and `$patch: replace` are
+//! supported too.
 
 use serde_json::Value;
 

@@ -88,7 +88,8 @@ fn security_context(source: &Source<'_>) -> Value {
         .map(|name| source.cluster.spec.listener(name))
         .into_iter();
     if listeners.any(|listener| listener.port < PRIVILEGED_BELOW) {
-        // Allows port 443. The sysctl affects only the pod, and the "restricted" Pod Security Standard permits it.
+        // Allows port 443. The sysctl affects only the pod, and the "restricted" Pod Security Standard
+        // permits it.
         context["sysctls"] = json!([{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]);
     }
     context
@@ -131,7 +132,8 @@ fn container(source: &Source<'_>) -> Value {
             {"name": "peer", "containerPort": PEER_PORT, "protocol": "TCP"},
             {"name": "gossip", "containerPort": PEER_PORT, "protocol": "UDP"},
         ],
-        // A slow start, such as waiting for a database, affects only readiness and must not restart the container.
+        // A slow start, such as waiting for a database, affects only readiness and must not restart the
+        // container.
         "startupProbe": probe(source, "/healthz", 1, 60),
         // Restart a process that has not responded for 10 s, so that its clients reconnect to other nodes.
         "livenessProbe": probe(source, "/healthz", 2, 5),
@@ -181,8 +183,8 @@ fn command_line(source: &Source<'_>, words: &[&str]) -> Vec<String> {
         .collect()
 }
 
-/// Returns the variables that identify the node. It advertises its IP address, because cached DNS records would delay
-/// peers.
+/// Returns the variables that identify the node. It advertises its IP address, because cached DNS records
+/// would delay peers.
 fn environment(source: &Source<'_>) -> Value {
     let field =
         |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});

@@ -39,8 +39,8 @@ pub(super) fn disruption_budget(source: &Source<'_>) -> Value {
     })
 }
 
-/// Allows ingress from clients as the spec defines, from peers and the operator, and to the admin port from any pod
-/// and `adminFrom`. Egress is unrestricted, because database addresses are only in Secrets.
+/// Allows ingress from clients as the spec defines, from peers and the operator, and to the admin port from
+/// any pod and `adminFrom`. Egress is unrestricted, because database addresses are only in Secrets.
 pub(super) fn network_policy(source: &Source<'_>) -> Option<Value> {
     let policy = &source.cluster.spec.network_policy;
     if !policy.enabled {

@@ -14,7 +14,8 @@ pub(super) fn mount(source: &Source<'_>) -> Option<Value> {
     Some(json!({"name": VOLUME, "mountPath": paths::REDIS, "readOnly": true}))
 }
 
-/// Optional, so that a node starts without the Secret, reports that, and uses the embedded store until it appears.
+/// Optional, so that a node starts without the Secret, reports that, and uses the embedded store until it
+/// appears.
 pub(super) fn volume(source: &Source<'_>) -> Option<Value> {
     let reference = &source.cluster.spec.presence.redis.as_ref()?.url_secret_ref;
     Some(json!({"name": VOLUME, "secret": {

@@ -71,8 +71,8 @@ pub(super) fn border(source: &Source<'_>) -> Option<Value> {
     Some(service)
 }
 
-/// For the directory, on the first node until [`select_pod`] changes that. It includes the unready pod, because a peer dials back as soon as the node
-/// connects to it.
+/// For the directory, on the first node until [`select_pod`] changes that. It includes the unready pod,
+/// because a peer dials back as soon as the node connects to it.
 pub(super) fn directory(source: &Source<'_>) -> Option<Value> {
     let name = names::directory_service(&source.intent.name);
     let mut service = between_clusters(source, &name, ListenerName::Directory)?;
@@ -90,7 +90,8 @@ fn between_clusters(source: &Source<'_>, name: &str, listener: ListenerName) -> 
     if !spec.has_listener(listener) {
         return None;
     }
-    // "tls" tells service meshes and load balancers to pass the connection through. libp2p negotiates before TLS starts.
+    // "tls" tells service meshes and load balancers to pass the connection through. libp2p negotiates before
+    // TLS starts.
     let protocol = if listener == ListenerName::Border {
         "tls"
     } else {

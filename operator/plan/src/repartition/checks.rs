@@ -93,8 +93,9 @@ fn rollout(cluster: &TimCluster, name: &str) -> Option<Report> {
 
 /// Whether a rolling update must wait for a repartition that has not ended.
 ///
-/// It must not if the repartition may itself be waiting for the update: to start, or for a version that knows the schema.
-/// Cancelling releases the update at once, because the rollback can be stuck on a database that only the update restores.
+/// It must not if the repartition may itself be waiting for the update: to start, or for a version that knows
+/// the schema. Cancelling releases the update at once, because the rollback can be stuck on a database that
+/// only the update restores.
 pub(crate) fn defers_rollout(object: &TimRepartition) -> bool {
     let Some(status) = &object.status else {
         return false;
@@ -105,8 +106,8 @@ pub(crate) fn defers_rollout(object: &TimRepartition) -> bool {
     running && !cancelled && !reason.starts_with(repartition::UNKNOWN_SCHEMA.code)
 }
 
-/// Whether a repartition last failed to start because of its own request or target. Causes that delay all repartitions
-/// alike, such as unreachable nodes, do not count: they must not change the order.
+/// Whether a repartition last failed to start because of its own request or target. Causes that delay all
+/// repartitions alike, such as unreachable nodes, do not count: they must not change the order.
 pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
     let causes = [
         &repartition::TARGET_INVALID,
@@ -130,7 +131,8 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
     })
 }
 
-/// Returns the repartition ahead of this one in the queue: a started one, or else an older one that is not blocked.
+/// Returns the repartition ahead of this one in the queue: a started one, or else an older one that is not
+/// blocked.
 fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
     let own = &observed.repartition;
     let begun = own

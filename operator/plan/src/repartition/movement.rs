@@ -110,7 +110,8 @@ impl fmt::Display for Movement {
 /// Returns what `operation` would do to the map `ranges`. Does not check that the target is declared.
 ///
 /// # Errors
-/// The operation is unknown, names no range or no valid split point, or targets the database that holds the range.
+/// The operation is unknown, names no range or no valid split point, or targets the database that holds the
+/// range.
 pub fn describe(operation: &Operation, ranges: &[ReportedRange]) -> Result<Movement, Report> {
     let request = Request::of(operation).ok_or_else(unsupported)?;
     let Request {

@@ -1,6 +1,8 @@
-//! Ties a TimRepartition to its operation, also after it has been recreated with a new UID and without its status.
+//! Ties a TimRepartition to its operation, also after it has been recreated with a new UID and without its
+//! status.
 //!
-//! The annotation holds the result too, because the nodes keep only their latest operations, and lose them with their volumes.
+//! The annotation holds the result too, because the nodes keep only their latest operations, and lose them
+//! with their volumes.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -88,7 +90,8 @@ pub(crate) fn last_status(object: &TimRepartition) -> Option<TimRepartitionStatu
     })
 }
 
-/// Returns the value for [`labels::ANNOTATION_OPERATION`] if it is missing or outdated. It is written before any other step.
+/// Returns the value for [`labels::ANNOTATION_OPERATION`] if it is missing or outdated. It is written before
+/// any other step.
 pub fn missing_annotation(object: &TimRepartition) -> Option<String> {
     let finished = last_status(object).filter(|status| status.phase.is_final());
     let wanted = Record {

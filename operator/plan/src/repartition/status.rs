@@ -284,7 +284,8 @@ fn backlog(report: &OperationReport) -> Option<String> {
     (matters && report.backlog > 0).then(|| format!("; backlog of {} changes{trend}", report.backlog))
 }
 
-/// Returns whether it finished before the end of its rollback window. Closing the window on request sets its length to 0.
+/// Returns whether it finished before the end of its rollback window. Closing the window on request sets its
+/// length to 0.
 fn has_lost_window(report: &OperationReport) -> bool {
     let window = SignedDuration::from_secs(report.settings.rollback_window_seconds.into());
     let is_early = |finished: Timestamp| {

@@ -329,7 +329,8 @@ fn deletion_cancels_waits_and_has_a_deadline() {
     assert_eq!(plan(&orphan).actions, [Action::RemoveFinalizer]);
 }
 
-/// Returns a split with these additional spec fields, which the nodes report in `phase` with their initial settings.
+/// Returns a split with these additional spec fields, which the nodes report in `phase` with their initial
+/// settings.
 fn started(fields: serde_json::Value, phase: RepartitionPhase) -> Observed {
     let mut observed = observed();
     edit(&mut observed, fields);

@@ -92,8 +92,8 @@ impl Authority {
         })
     }
 
-    /// Generates a CA whose bundle keeps this one's certificates, so that old and new leaf certificates are both
-    /// trusted.
+    /// Generates a CA whose bundle keeps this one's certificates, so that old and new leaf certificates are
+    /// both trusted.
     ///
     /// # Errors
     /// See [`TrustError`].

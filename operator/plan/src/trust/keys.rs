@@ -54,7 +54,8 @@ pub fn new_federation_key() -> Result<Zeroizing<String>, TrustError> {
     new_storage_key()
 }
 
-/// Decodes the lines of `storage.key` or `link.key` as a node does. Returns `None` if it is empty or malformed.
+/// Decodes the lines of `storage.key` or `link.key` as a node does. Returns `None` if it is empty or
+/// malformed.
 pub(crate) fn decode_keys(text: &[u8]) -> Option<Vec<Zeroizing<Vec<u8>>>> {
     let keys = str::from_utf8(text).ok()?.split_whitespace().map(|line| {
         let key = Zeroizing::new(STANDARD.decode(line).ok()?);
@@ -68,8 +69,8 @@ pub fn count_storage_keys(text: &[u8]) -> Option<u32> {
     decode_keys(text)?.len().try_into().ok()
 }
 
-/// Returns `storage.key` with new keys appended until it has `generation` of them. Returns `None` if it already has, or is
-/// malformed.
+/// Returns `storage.key` with new keys appended until it has `generation` of them. Returns `None` if it
+/// already has, or is malformed.
 ///
 /// # Errors
 /// The system's random number generator failed.

@@ -1,4 +1,5 @@
-//! Backups against a model of the API server, the nodes and the bucket, and restores in the plan of a cluster.
+//! Backups against a model of the API server, the nodes and the bucket, and restores in the plan of a
+//! cluster.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod restores;

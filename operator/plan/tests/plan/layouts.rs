@@ -66,8 +66,8 @@ impl World {
         }
     }
 
-    /// Reconciles until nothing changes, and returns the writes. Every second reconciliation loses its status, as if the
-    /// operator were killed.
+    /// Reconciles until nothing changes, and returns the writes. Every second reconciliation loses its
+    /// status, as if the operator were killed.
     fn settle(&mut self) -> Vec<String> {
         let mut writes = Vec::new();
         for round in 0..8 {

@@ -1,7 +1,9 @@
-//! For each field of the spec and each Secret in `mistakes.yaml`: apply a wrong value, delete a pod, and correct the value.
+//! For each field of the spec and each Secret in `mistakes.yaml`: apply a wrong value, delete a pod, and
+//! correct the value.
 //!
-//! A row names who notices the value. The `schema`, a CEL `rule` and the `operator` are real. The `api` server, a `quota`,
-//! the `kubelet`, the volume `provisioner` and a `node` are modelled. A value that `nobody` notices must do no harm.
+//! A row names who notices the value. The `schema`, a CEL `rule` and the `operator` are real. The `api`
+//! server, a `quota`, the `kubelet`, the volume `provisioner` and a `node` are modelled. A value that
+//! `nobody` notices must do no harm.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, reason = "tests")]
 

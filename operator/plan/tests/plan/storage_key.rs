@@ -9,7 +9,8 @@ use tim_plan::trust::{append_storage_keys, count_storage_keys, new_storage_key};
 use tim_plan::{Action, SecretKind, plan, provided_key};
 use tim_proto::control::v1::StorageKeyStatus;
 
-/// A cluster with the annotation, that many keys in its Secret, and nodes that report (loaded, active, completed).
+/// A cluster with the annotation, that many keys in its Secret, and nodes that report (loaded, active,
+/// completed).
 fn observed(annotation: &str, keys: u32, (loaded, active, completed): (u32, u32, u32)) -> Observed {
     let mut observed = running();
     let annotations = observed.cluster.metadata.annotations.get_or_insert_default();

@@ -1,5 +1,5 @@
-//! Property test: after any sequence of edits and faults, the cluster converges on its spec and the operator stops
-//! writing.
+//! Property test: after any sequence of edits and faults, the cluster converges on its spec and the operator
+//! stops writing.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

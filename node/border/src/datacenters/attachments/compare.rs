@@ -1,4 +1,5 @@
-//! Compares this data centre's attachments with a peer's, queues the missing ones, and decides when the peer may be retired.
+//! Compares this data centre's attachments with a peer's, queues the missing ones, and decides when the peer
+//! may be retired.
 //!
 //! One node does this for all peers, so that a file which several of them have is copied once.
 

@@ -73,7 +73,8 @@ pub(crate) async fn fetch(
     pages.ok_or_else(|| unsupported(source, "rows in an unknown format"))
 }
 
-/// Reads pages for a peer. It pauses after each for as long as the read took, which leaves the database to the clients.
+/// Reads pages for a peer. It pauses after each for as long as the read took, which leaves the database to
+/// the clients.
 pub(crate) async fn serve(
     runtime: &Runtime,
     request: ReadSnapshotRequest,

@@ -40,7 +40,8 @@ impl Link for BorderLink {
         if !*self.loaded.borrow() {
             return Err(status(&waiting("it is waiting for its databases")));
         }
-        // The caller reconnects through the load balancer. A first heartbeat passes, in case the address has no other node.
+        // The caller reconnects through the load balancer. A first heartbeat passes, in case the address has
+        // no other node.
         if session.0.lock().is_some() && self.border.runtime.sheds_replication() {
             return Err(Status::unavailable(
                 "the node at this address is cut off from a database",

@@ -1,4 +1,5 @@
-//! Runs this data centre's [`Handover`] whenever its member list has a new electorate, and reports its standing to the others.
+//! Runs this data centre's [`Handover`] whenever its member list has a new electorate, and reports its
+//! standing to the others.
 
 use super::nodes::Nodes;
 use super::record::Record;
@@ -71,7 +72,8 @@ impl BorderLink {
         *logged = names;
     }
 
-    /// Returns whether a majority creates accounts, or is meant to. An adopted electorate binds, whatever the configuration says.
+    /// Returns whether a majority creates accounts, or is meant to. An adopted electorate binds, whatever the
+    /// configuration says.
     pub(super) fn wants_majority(&self, record: &Record) -> bool {
         let features = self.border.runtime.databases.store().features();
         let is_chosen = self.config.load().majority_registration || !record.electorates.is_empty();

@@ -32,7 +32,8 @@ pub(super) fn introduce(topology: &Topology, store: &Store) -> api::Introduction
     }
 }
 
-/// Checks the other end's introduction against this node's. The report names both, because either may show it.
+/// Checks the other end's introduction against this node's. The report names both, because either may show
+/// it.
 pub(super) fn verify(
     topology: &Topology,
     own: &api::Introduction,

@@ -1,5 +1,5 @@
-//! The jobs of the control group's leader: activation, the initial copy, catching up, handovers, and cleaning up after
-//! retirements.
+//! The jobs of the control group's leader: activation, the initial copy, catching up, handovers, and cleaning
+//! up after retirements.
 
 use super::BorderLink;
 use super::activation::Activation;
@@ -19,7 +19,8 @@ use tim_node_runtime::periodic::Periodic;
 use tim_store::level;
 use tokio::time::sleep;
 
-/// Nodes learn of a retirement at different times, so its owed rows are dropped repeatedly, at doubling intervals.
+/// Nodes learn of a retirement at different times, so its owed rows are dropped repeatedly, at doubling
+/// intervals.
 const CLEANUP_INTERVAL: Backoff = Backoff::from_millis(2_000, 600_000);
 
 impl BorderLink {
@@ -47,7 +48,8 @@ impl BorderLink {
         self.data_centers().phase() != Phase::Inactive
     }
 
-    /// Records the peers to which every node now marks changes as owed. A copy that began earlier could miss some.
+    /// Records the peers to which every node now marks changes as owed. A copy that began earlier could miss
+    /// some.
     #[crate::boxed]
     pub(super) async fn open_for_joins(&self, topology: &Topology) {
         let control = self.control.borrow().clone();

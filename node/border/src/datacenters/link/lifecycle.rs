@@ -1,4 +1,5 @@
-//! Runs on every node: follows the stored record and the configuration, and decides whether the node takes clients.
+//! Runs on every node: follows the stored record and the configuration, and decides whether the node takes
+//! clients.
 
 use super::activation;
 use super::nodes::Nodes;
@@ -92,7 +93,8 @@ impl BorderLink {
         }
     }
 
-    /// A cluster that already has users keeps serving them. An empty one must stay empty, in case it has to join.
+    /// A cluster that already has users keeps serving them. An empty one must stay empty, in case it has to
+    /// join.
     #[crate::boxed]
     async fn while_inactive(
         &self,
@@ -137,7 +139,8 @@ impl BorderLink {
         }
     }
 
-    /// Merges the databases' copies, `change` and the configuration, stores the result, and publishes it on this node.
+    /// Merges the databases' copies, `change` and the configuration, stores the result, and publishes it on
+    /// this node.
     #[crate::boxed]
     pub(super) async fn sync(
         &self,

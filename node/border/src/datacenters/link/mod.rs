@@ -1,8 +1,8 @@
 //! The authenticated link between data centres, and this data centre's phase transitions.
 //!
-//! Every node dials every peer (`client`) and accepts calls from any of their nodes (`server`). The phase and the
-//! members are stored in the databases (`record`), where every node polls them (`lifecycle`). The control group's
-//! leader makes the changes that need a single actor (`leader`).
+//! Every node dials every peer (`client`) and accepts calls from any of their nodes (`server`). The phase and
+//! the members are stored in the databases (`record`), where every node polls them (`lifecycle`). The control
+//! group's leader makes the changes that need a single actor (`leader`).
 
 mod activation;
 mod client;
@@ -87,7 +87,8 @@ impl BorderLink {
         &self.border
     }
 
-    /// Applies a reloaded section. One that names another data centre, or none, takes effect only at the next start.
+    /// Applies a reloaded section. One that names another data centre, or none, takes effect only at the next
+    /// start.
     pub fn configure(&self, config: &DataCenter) {
         let own = self.data_centers().own();
         if config

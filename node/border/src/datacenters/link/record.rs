@@ -1,7 +1,7 @@
 //! The record that a data centre stores about itself and the members.
 //!
-//! Every field only grows, and [`Record::merge`] gives the same result in any order. So any node may write the record,
-//! and the copies in the databases converge without a lock that spans them.
+//! Every field only grows, and [`Record::merge`] gives the same result in any order. So any node may write
+//! the record, and the copies in the databases converge without a lock that spans them.
 
 use super::mismatch;
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,8 @@ pub(super) struct Recorded {
     pub(super) retired: bool,
     /// Whether every node marks changes as owed to it.
     pub(super) joinable: bool,
-    /// Its last configured address, after a revision number. The configuration may omit it once the member is marked as retired.
+    /// Its last configured address, after a revision number. The configuration may omit it once the member is
+    /// marked as retired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     address: Option<(u64, String)>,
 }
@@ -110,7 +111,8 @@ impl Record {
         Err(mismatch(observed).with_remedy("restore this node's data_center section (spec.dataCenter)"))
     }
 
-    /// Adds what the configuration has and the record lacks. Skips members that contradict it, and reports the first.
+    /// Adds what the configuration has and the record lacks. Skips members that contradict it, and reports
+    /// the first.
     pub(super) fn adopt(&mut self, config: &DataCenter) -> Option<Report> {
         self.resync = self.resync.max(config.resync);
         let highest = self.members.keys().next_back().copied().unwrap_or(0);
@@ -222,8 +224,8 @@ impl Record {
     }
 }
 
-/// Merges the copies of the record in a backup into the one to restore. The data centre then stays unready until it has
-/// caught up with its peers, as after raising `data_center.resync`.
+/// Merges the copies of the record in a backup into the one to restore. The data centre then stays unready
+/// until it has caught up with its peers, as after raising `data_center.resync`.
 ///
 /// # Errors
 /// The backup is of another data centre, or of one that had not finished joining.

@@ -101,7 +101,8 @@ impl Copies {
     }
 }
 
-/// Returns whether the cluster has any account or conversation; `None` if a database that does not respond might.
+/// Returns whether the cluster has any account or conversation; `None` if a database that does not respond
+/// might.
 pub(super) async fn holds_data(databases: &Databases) -> Option<bool> {
     let queries = open(databases)
         .into_iter()
@@ -125,7 +126,8 @@ pub async fn check_unconfigured(runtime: &Runtime) -> Result<(), Report> {
     })
 }
 
-/// Repeats [`check_unconfigured`] until it fails, for a node that started just as the cluster began to replicate.
+/// Repeats [`check_unconfigured`] until it fails, for a node that started just as the cluster began to
+/// replicate.
 #[crate::boxed]
 pub async fn watch_unconfigured(runtime: &Runtime) {
     Periodic::new(&runtime.health, "data centre check", UNCONFIGURED_INTERVAL)

@@ -1,7 +1,8 @@
 //! Mutual TLS from a shared key.
 //!
-//! Each key yields an Ed25519 certificate authority, the same on every node. A node issues itself a certificate from the first
-//! one, and trusts all of them. Certificates never expire, so a wrong clock cannot break the link.
+//! Each key yields an Ed25519 certificate authority, the same on every node. A node issues itself a
+//! certificate from the first one, and trusts all of them. Certificates never expire, so a wrong clock cannot
+//! break the link.
 
 use aws_lc_rs::hkdf;
 use aws_lc_rs::signature::Ed25519KeyPair;

@@ -103,7 +103,8 @@ fn accounts_of(submission: &Submission) -> impl Iterator<Item = AccountId> {
         .chain(submission.grant_accounts())
 }
 
-/// Returns whether the conversation's ID follows from the event's accounts or room, as far as it still names them.
+/// Returns whether the conversation's ID follows from the event's accounts or room, as far as it still names
+/// them.
 fn fits_conversation(submission: &Submission) -> bool {
     let conversation = submission.conversation;
     let sender = &submission.sender;

@@ -18,8 +18,8 @@ type Entries = BTreeSet<(AccountId, ListedConversation)>;
 
 #[derive(Debug)]
 pub(super) struct Lists {
-    /// Direct conversations that are in both lists. An event does not tell whether its accounts are friends, who have the
-    /// conversation listed already, so the first message of each conversation writes the lists.
+    /// Direct conversations that are in both lists. An event does not tell whether its accounts are friends,
+    /// who have the conversation listed already, so the first message of each conversation writes the lists.
     listed: ExpiringCache<ConversationId, ()>,
     /// Only the event that creates a room names it, and that event may not be committed yet.
     rooms: ExpiringCache<ConversationId, RoomId>,
@@ -129,7 +129,8 @@ impl Lists {
         }
     }
 
-    /// Collects the accounts that join, apply to or block the room, add others to it, or are invited or banned.
+    /// Collects the accounts that join, apply to or block the room, add others to it, or are invited or
+    /// banned.
     fn in_room(&self, submission: &Submission, operation: RoomOperation, accounts: &mut Vec<AccountId>) {
         use RoomOperation::{Block, Create, Invite, Join, Pull};
         if matches!(operation, Create | Join | Block | Pull) {

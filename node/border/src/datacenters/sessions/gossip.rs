@@ -92,7 +92,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Passes a message from another data centre on to the gateway. One that a node has passed on goes no further.
+    /// Passes a message from another data centre on to the gateway. One that a node has passed on goes no
+    /// further.
     fn receive(&mut self, caller: Peer, mut gossip: SessionGossip) {
         let from = match (caller, self.gateway.clone()) {
             (Peer::DataCenter(number), Some(gateway)) if gateway != self.border.runtime.name => {

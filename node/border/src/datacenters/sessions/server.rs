@@ -1,4 +1,5 @@
-//! The gRPC services for sessions: on the border listener for other data centres, and on the peer port for local nodes.
+//! The gRPC services for sessions: on the border listener for other data centres, and on the peer port for
+//! local nodes.
 
 use crate::{Border, MESSAGE_BYTES_MAX};
 use futures::StreamExt as _;
@@ -27,7 +28,8 @@ pub(crate) fn peer_service(border: &Border) -> CoordinatesServer<Server> {
     CoordinatesServer::new(Server(border.clone()))
 }
 
-/// Sends the response headers at once, so that the timeout of calls does not apply, and ends the response with `work`.
+/// Sends the response headers at once, so that the timeout of calls does not apply, and ends the response
+/// with `work`.
 fn respond(work: impl Future<Output = Result<(), Status>> + Send + 'static) -> Response<Closed> {
     let failure = futures::stream::once(work).filter_map(|result| std::future::ready(result.err().map(Err)));
     Response::new(failure.boxed())
@@ -46,7 +48,8 @@ impl Server {
     }
 }
 
-/// Delivers to sessions of this data centre only, so a frame cannot loop. One without recipients is for all its nodes.
+/// Delivers to sessions of this data centre only, so a frame cannot loop. One without recipients is for all
+/// its nodes.
 fn deliver(border: &Border, frame: ForwardedFrame) -> Option<()> {
     let runtime = &border.runtime;
     let content = Arc::new(relayed(frame.content?)?);

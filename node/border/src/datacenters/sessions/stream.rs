@@ -12,8 +12,8 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The wait after a stream has failed.
 const BACKOFF: Duration = Duration::from_millis(100);
 
-/// Sends until the queue closes. `call` opens a stream whenever there is an item and no stream. When a stream fails, the queued
-/// items are stale: they are discarded, and their number is passed to `dropped`.
+/// Sends until the queue closes. `call` opens a stream whenever there is an item and no stream. When a stream
+/// fails, the queued items are stale: they are discarded, and their number is passed to `dropped`.
 pub(super) async fn send<T, F>(
     mut queue: impl Stream<Item = T> + Unpin,
     call: impl Fn(ReceiverStream<T>) -> F,

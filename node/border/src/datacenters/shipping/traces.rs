@@ -1,5 +1,5 @@
-//! Passes the trace contexts of sampled messages to the nodes that will ship them. A context that is late or lost only ends its
-//! trace at the border.
+//! Passes the trace contexts of sampled messages to the nodes that will ship them. A context that is late or
+//! lost only ends its trace at the border.
 
 use crate::Border;
 use bytes::Bytes;

@@ -13,7 +13,8 @@ use tim_store::owed::{Owed, Subject};
 use tim_store::{Listed, MemberStateId, MemberStateOutcome};
 use tonic::Status;
 
-/// The most accounts that one request notifies, because each costs a query. The others see the change at their next sync.
+/// The most accounts that one request notifies, because each costs a query. The others see the change at
+/// their next sync.
 const NOTIFIED_MAX: usize = 64;
 
 /// Sends the current states of owed rows. Returns the rows that can be cleared.
@@ -68,7 +69,8 @@ pub(crate) async fn merge(
     Ok(received.merged)
 }
 
-/// Notifies the accounts whose preferences have changed. The origin's own event usually arrives before the state does.
+/// Notifies the accounts whose preferences have changed. The origin's own event usually arrives before the
+/// state does.
 #[crate::boxed]
 async fn notify(border: &Border, outcomes: Vec<(&MemberStateId, MemberStateOutcome)>) {
     let mut changed: BTreeMap<&AccountId, Vec<ConversationId>> = BTreeMap::new();

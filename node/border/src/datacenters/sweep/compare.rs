@@ -133,8 +133,8 @@ pub(super) async fn mark_unmatched(
 
 /// Adds the peer's list entries in `[from, until)` to the local ones. Returns how many were missing.
 ///
-/// Events restore the lists of their accounts, but no event is resent if a list's database lost commits and the
-/// conversation's did not.
+/// Events restore the lists of their accounts, but no event is resent if a list's database lost commits and
+/// the conversation's did not.
 async fn copy_lists(runtime: &Runtime, peer: &Member, from: Slot, until: Slot) -> Result<u64, Report> {
     let mut position = Position::at(Stage::Lists, from);
     let mut added = 0;

@@ -79,8 +79,8 @@ impl Sweeping<'_> {
         let mut driver = self.driver.lock().await;
         let mut start = run.resume().await?;
         let is_whole = start.is_none();
-        // After a restore, old passwords work until the accounts are compared. So a node's first pass does that
-        // before it continues at the stored position.
+        // After a restore, old passwords work until the accounts are compared. So a node's first pass does
+        // that before it continues at the stored position.
         let is_first = self.is_first_pass.swap(false, Ordering::Relaxed);
         driver.sweep = start.take_if(|_| !is_first).map_or_else(Sweep::marking, resumed);
         // A comparison that fails is halved until the slot to skip is found.

@@ -11,11 +11,12 @@ use tim_node_runtime::datacenters::Member;
 use tim_store::owed::Subject;
 use tim_store::replication::digest::DigestPage;
 
-/// The most conversations per comparison. Most differences are events on their way, and the next pass finds the others again.
+/// The most conversations per comparison. Most differences are events on their way, and the next pass finds
+/// the others again.
 const CONVERSATIONS_MAX: usize = 32;
 
-/// Sends the registers of the conversations in `page` that differ from the peer's. Returns the number of those that it has sent,
-/// and of their parts.
+/// Sends the registers of the conversations in `page` that differ from the peer's. Returns the number of
+/// those that it has sent, and of their parts.
 #[crate::boxed]
 pub(super) async fn repair(
     runtime: &Runtime,

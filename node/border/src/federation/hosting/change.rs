@@ -11,8 +11,8 @@ use tim_store::hosting_task::Work;
 const HOLDERS_PER_READ: usize = 64;
 
 impl Attempt<'_> {
-    /// Publishes the newest record, and plans the rest. A dropped host announces it too, because it may know contacts that the
-    /// new host does not.
+    /// Publishes the newest record, and plans the rest. A dropped host announces it too, because it may know
+    /// contacts that the new host does not.
     #[crate::boxed]
     pub(super) async fn spread_change(&self, former: &[ClusterId]) -> Followers {
         let service = &self.federation.service;
@@ -70,7 +70,8 @@ impl Attempt<'_> {
         Ok(Vec::new())
     }
 
-    /// Restates the registers of every hosted participant that owns any. The task's own address need not be one of them.
+    /// Restates the registers of every hosted participant that owns any. The task's own address need not be
+    /// one of them.
     #[crate::boxed]
     pub(super) async fn restate(&self, scope: Scope) -> Followers {
         let owners = match scope {
@@ -94,9 +95,11 @@ impl Attempt<'_> {
         Ok(Vec::new())
     }
 
-    /// Returns the address's row once this cluster may sign for it in the conversation, or `None` if it will not.
+    /// Returns the address's row once this cluster may sign for it in the conversation, or `None` if it will
+    /// not.
     ///
-    /// The event may log a record that drops a host. So this first fetches that host's last events from the other holders.
+    /// The event may log a record that drops a host. So this first fetches that host's last events from the
+    /// other holders.
     async fn acting_host(&self, scope: Scope) -> Result<Option<Host>, Retry> {
         let Some(host) = self.host_in(&[Copying, Active]).await? else {
             return Ok(None);

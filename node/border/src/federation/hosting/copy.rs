@@ -1,6 +1,7 @@
 //! A new host copies each conversation's log before it acts for the address in it.
 //!
-//! The source is the address's other host. If there is none, the sources are the hosts of the other participants.
+//! The source is the address's other host. If there is none, the sources are the hosts of the other
+//! participants.
 
 use super::other_host::request_states;
 use super::{Attempt, Followers, Retry};
@@ -20,7 +21,8 @@ const ARRIVAL_POLL: Duration = Duration::from_millis(50);
 const ARRIVAL_POLLS: u32 = 100;
 /// How long a refusal may be due to an outdated record, which is refreshed meanwhile, in milliseconds.
 const REFUSAL_FINAL_AFTER_MS: i64 = 10_000;
-/// How long a source that withholds its events delays a conversation that another source has supplied, in milliseconds.
+/// How long a source that withholds its events delays a conversation that another source has supplied, in
+/// milliseconds.
 const STALL_LIMIT_MS: i64 = 60_000;
 
 /// The result of copying from one cluster.
@@ -37,7 +39,8 @@ enum Source {
     Unreachable,
 }
 
-/// Returns whether the copy is as complete as it can be. An unreachable source counts only if no other has the conversation.
+/// Returns whether the copy is as complete as it can be. An unreachable source counts only if no other has
+/// the conversation.
 fn is_complete(sources: &[Source], age_ms: i64) -> bool {
     let has_copy = sources.contains(&Source::Copied);
     sources.iter().all(|source| match source {
@@ -120,8 +123,8 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Applies a change of the address's keys to a copied conversation. The change skips conversations that are being
-    /// copied, and no other host makes up for that.
+    /// Applies a change of the address's keys to a copied conversation. The change skips conversations that
+    /// are being copied, and no other host makes up for that.
     #[crate::boxed]
     pub(super) async fn rekey(&self, scope: Scope) -> Followers {
         if let Some(host) = self.host_in(&[Copying, Active]).await? {
@@ -176,8 +179,8 @@ impl Attempt<'_> {
         }
     }
 
-    /// Copies from the hosts of the contact or the founder, then from those of the room's members. The hosts of `named` are
-    /// asked only while no other cluster has the room, because the request reveals its name.
+    /// Copies from the hosts of the contact or the founder, then from those of the room's members. The hosts
+    /// of `named` are asked only while no other cluster has the room, because the request reveals its name.
     async fn restore(&self, scope: Scope, named: &[Address]) -> Result<Vec<Source>, Retry> {
         let contact = match scope {
             Scope::Direct(peer) => peer,
@@ -268,8 +271,8 @@ impl Attempt<'_> {
         )
     }
 
-    /// Waits for the events up to `heads`. The heads are fixed, so that the copy completes even while contacts keep
-    /// writing.
+    /// Waits for the events up to `heads`. The heads are fixed, so that the copy completes even while
+    /// contacts keep writing.
     async fn await_heads(&self, scope: Scope, heads: Vec<EventRef>) -> Result<Source, Retry> {
         let wanted = [(self.conversation(scope).id(), heads)];
         for _ in 0..ARRIVAL_POLLS {

@@ -1,4 +1,5 @@
-//! Offers an address's attachments to its other host, which fetches those that it lacks. A move waits until it has them all.
+//! Offers an address's attachments to its other host, which fetches those that it lacks. A move waits until
+//! it has them all.
 
 use super::{Attempt, Followers, Retry};
 use crate::federation::Federation;
@@ -95,7 +96,8 @@ fn advance(
     }
 }
 
-/// Returns the pause before the next page. Between passes, it doubles while files are missing and none arrives.
+/// Returns the pause before the next page. Between passes, it doubles while files are missing and none
+/// arrives.
 pub(super) fn delay_ms(pass: &FilesPass) -> i64 {
     let longest = if pass.is_final {
         FINAL_PAUSE_MAX_MS
@@ -149,7 +151,8 @@ impl Attempt<'_> {
         Ok(true)
     }
 
-    /// Call it once the conversations are handed over. Returns the result of a pass that began afterwards, if there is one yet.
+    /// Call it once the conversations are handed over. Returns the result of a pass that began afterwards, if
+    /// there is one yet.
     pub(super) async fn final_tally(&self, other: ClusterId) -> Result<Option<FileTally>, Retry> {
         match self.federation.service.addresses.files_pass(self.address).await? {
             Some(pass) if pass.is_final && pass.other == other => Ok(pass.last),
@@ -215,7 +218,8 @@ fn unavailable(error: impl std::fmt::Display) -> Status {
     Status::unavailable("the attachments cannot be checked; retry later")
 }
 
-/// Answers an offer from the address's other host. A file is described by its signed message here, not by the offer.
+/// Answers an offer from the address's other host. A file is described by its signed message here, not by the
+/// offer.
 #[crate::boxed]
 pub(super) async fn answer(
     federation: &Federation,

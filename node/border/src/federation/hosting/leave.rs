@@ -1,4 +1,5 @@
-//! The end of hosting: an orderly move, the deletion of the owner, and the erasure that follows either or a forced move.
+//! The end of hosting: an orderly move, the deletion of the owner, and the erasure that follows either or a
+//! forced move.
 
 use super::{Attempt, EXPIRY_MS, Followers, Retry};
 use crate::federation::states;
@@ -16,19 +17,22 @@ use tim_store::Host;
 use tim_store::HostingState::{Copying, Erasing, Leaving};
 use tim_store::hosting_task::{Kind, Work};
 
-/// The time for operations and events that were accepted just before a change of state to commit, in milliseconds.
+/// The time for operations and events that were accepted just before a change of state to commit, in
+/// milliseconds.
 const SETTLE_MS: i64 = 2_000;
-/// How long a move waits for the other host to finish copying, in milliseconds. That host may be waiting for a third cluster.
+/// How long a move waits for the other host to finish copying, in milliseconds. That host may be waiting for
+/// a third cluster.
 const COPYING_WAIT_MS: i64 = 60_000;
-/// How long the deletion of an owner waits for the other host to copy its attachments, in milliseconds: a day.
+/// How long the deletion of an owner waits for the other host to copy its attachments, in milliseconds: a
+/// day.
 const DELETION_WAIT_MS: i64 = 24 * 3_600_000;
 /// One attempt asks the other host for the events this often, and this many times.
 const ARRIVAL_POLL: Duration = Duration::from_millis(200);
 const ARRIVAL_POLLS: u32 = 10;
 
 impl Attempt<'_> {
-    /// Plans the handover of each conversation. Once all are done and the other host has the address's files, gives `record` to
-    /// that host and then stores it here.
+    /// Plans the handover of each conversation. Once all are done and the other host has the address's files,
+    /// gives `record` to that host and then stores it here.
     #[crate::boxed]
     pub(super) async fn leave(&self, record: &Bytes, is_planned: bool) -> Followers {
         let service = &self.federation.service;
@@ -93,7 +97,8 @@ impl Attempt<'_> {
         Ok(vec![Work::Activate])
     }
 
-    /// Finishes when the other host has the conversation's events, and the address's cursors and member state in it.
+    /// Finishes when the other host has the conversation's events, and the address's cursors and member state
+    /// in it.
     #[crate::boxed]
     pub(super) async fn hand_over(&self, scope: Scope) -> Followers {
         let federation = self.federation;
@@ -130,8 +135,8 @@ impl Attempt<'_> {
         }
     }
 
-    /// Waits until the other host has the conversation's events. The heads are fixed, so that the handover completes
-    /// even while contacts keep writing.
+    /// Waits until the other host has the conversation's events. The heads are fixed, so that the handover
+    /// completes even while contacts keep writing.
     async fn await_receipt(
         &self,
         host: &Host,
@@ -158,7 +163,8 @@ impl Attempt<'_> {
         Err("the other host lacks events".into())
     }
 
-    /// The last host withdraws the address from its conversations. Otherwise it hands them over to the other host.
+    /// The last host withdraws the address from its conversations. Otherwise it hands them over to the other
+    /// host.
     #[crate::boxed]
     pub(super) async fn close(&self, sent: SentMessages) -> Followers {
         let service = &self.federation.service;
@@ -212,7 +218,8 @@ impl Attempt<'_> {
             self.after(&[Kind::Withdraw, Kind::Handover]).await?;
         }
         let service = &self.federation.service;
-        // While this cluster accepts events for the address, a contact's host refills each conversation that is erased.
+        // While this cluster accepts events for the address, a contact's host refills each conversation that
+        // is erased.
         if let Some(host) = self.host_in(&[Leaving]).await? {
             // The deletion of an account waits for its files only while they can be copied.
             if let Some(other) = service

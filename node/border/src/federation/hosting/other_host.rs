@@ -37,7 +37,8 @@ impl Attempt<'_> {
         Ok(vec![Work::Sync])
     }
 
-    /// Merges the account with the other host's. It fails if that host has a newer record, which is stored first.
+    /// Merges the account with the other host's. It fails if that host has a newer record, which is stored
+    /// first.
     pub(super) async fn sync_with(
         &self,
         host: &Host,

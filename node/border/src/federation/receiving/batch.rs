@@ -1,4 +1,5 @@
-//! Joins the requests that have queued up on a stream, so that a peer that is over its quota causes few commits.
+//! Joins the requests that have queued up on a stream, so that a peer that is over its quota causes few
+//! commits.
 
 use super::{Responses, malformed};
 use futures::FutureExt as _;
@@ -40,7 +41,8 @@ impl Batch {
     }
 }
 
-/// Waits for one request, and adds those that have already arrived. Also returns whether the stream is still open.
+/// Waits for one request, and adds those that have already arrived. Also returns whether the stream is still
+/// open.
 #[crate::boxed]
 pub(super) async fn next_batch(
     peer: ClusterId,

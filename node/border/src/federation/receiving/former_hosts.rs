@@ -1,6 +1,7 @@
 //! Limits what the host of a room's former member can ship together with a revocation.
 //!
-//! The revocation depends on the host's earlier events, so those must be stored too, although most of them are void.
+//! The revocation depends on the host's earlier events, so those must be stored too, although most of them
+//! are void.
 
 use bytes::Bytes;
 use parking_lot::Mutex;

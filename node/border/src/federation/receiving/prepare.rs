@@ -182,7 +182,8 @@ async fn store_participants(
     list(federation, conversation.id(), entries).await
 }
 
-/// A new log with events of a local user's former host must arrive in full before this cluster adds to it for that user.
+/// A new log with events of a local user's former host must arrive in full before this cluster adds to it for
+/// that user.
 #[crate::boxed]
 async fn copy_if_moved_here(
     federation: &Federation,
@@ -205,7 +206,8 @@ async fn copy_if_moved_here(
     Ok(())
 }
 
-/// Checks that an event can begin a log. Otherwise its shipment would leave accounts and list entries without a conversation.
+/// Checks that an event can begin a log. Otherwise its shipment would leave accounts and list entries without
+/// a conversation.
 fn check_first(event: &Event) -> Result<(), Answer> {
     let header = event.header();
     if !header.deps.is_empty() || header.target.is_some() {
@@ -223,7 +225,8 @@ fn check_first(event: &Event) -> Result<(), Answer> {
     }
 }
 
-/// Returns the open requests of the local addresses that the peer does not host too. Fails if one of them has too many.
+/// Returns the open requests of the local addresses that the peer does not host too. Fails if one of them has
+/// too many.
 #[crate::boxed]
 async fn count_requests(
     shared: &Shared,
@@ -329,8 +332,8 @@ async fn list(
     databases.list_all(&entries).await.map(drop).map_err(unavailable)
 }
 
-/// Returns whether a present or former member's host sends only events that are stored. A shipment that removes the last
-/// member of either cluster is repeated if its response is lost, and must not stay owed.
+/// Returns whether a present or former member's host sends only events that are stored. A shipment that
+/// removes the last member of either cluster is repeated if its response is lost, and must not stay owed.
 #[crate::boxed]
 async fn is_repeated(federation: &Federation, peer: ClusterId, claim: &Claim) -> bool {
     if claim.heads.is_empty() || matches!(claim.conversation, Conversation::Direct(..)) {

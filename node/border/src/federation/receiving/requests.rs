@@ -1,7 +1,8 @@
 //! Counts the conversations that non-friends have opened with a local address.
 //!
-//! A request is open while it awaits an answer. For a minute it also counts if it is withdrawn, declined or not
-//! committed yet, so that neither concurrent nor short-lived requests can flood a user's conversation list.
+//! A request is open while it awaits an answer. For a minute it also counts if it is withdrawn, declined or
+//! not committed yet, so that neither concurrent nor short-lived requests can flood a user's conversation
+//! list.
 
 use moka::sync::Cache;
 use parking_lot::Mutex;
@@ -42,7 +43,8 @@ impl Default for OpenRequests {
 }
 
 impl OpenRequests {
-    /// Returns the number of the recipient's other open requests. Below the limit, the new one counts from now on.
+    /// Returns the number of the recipient's other open requests. Below the limit, the new one counts from
+    /// now on.
     pub(super) async fn add(
         &self,
         databases: &Databases,

@@ -42,7 +42,8 @@ enum Obstacle {
     Unproven,
 }
 
-/// Reserves space for the events before the first that meets an obstacle. A stored event meets none, so resends make progress.
+/// Reserves space for the events before the first that meets an obstacle. A stored event meets none, so
+/// resends make progress.
 pub(super) async fn accept<'a>(
     federation: &Federation,
     (peer, conversation): (ClusterId, ConversationId),
@@ -75,8 +76,9 @@ pub(super) async fn accept<'a>(
     })
 }
 
-/// Returns whether an event is exempt from the quotas, like those that its sender sends here. This cluster must host the sender,
-/// and one of the sender's current hosts must have signed it: any other cluster could have made it up.
+/// Returns whether an event is exempt from the quotas, like those that its sender sends here. This cluster
+/// must host the sender, and one of the sender's current hosts must have signed it: any other cluster could
+/// have made it up.
 ///
 /// If senders here have a budget, nothing is exempt: the other host may have none.
 pub(super) fn is_exempt(federation: &Federation, access: &Access, event: &Event) -> bool {
@@ -99,8 +101,8 @@ async fn reserve(
     for event in events {
         let payer = Payer::of_event(peer, event.header());
         let transfer = event.transfer();
-        // Any holder could withhold a message in this way, so it must be one that only a copy needs, or too old to be
-        // owed.
+        // Any holder could withhold a message in this way, so it must be one that only a copy needs, or too
+        // old to be owed.
         let is_old = || event.id().mid.timestamp_ns() < clock::wall_ns() - OWED_FOR_NS;
         if matches!(transfer.body, Body::Expired(_))
             && !(databases.counts_remote_storage() && (access.serves_one_copy || is_old()))
@@ -122,7 +124,8 @@ async fn reserve(
     Ok((reservations, None))
 }
 
-/// Charges the rows that addresses get for a conversation. They are written before its events, and stay if those fail.
+/// Charges the rows that addresses get for a conversation. They are written before its events, and stay if
+/// those fail.
 pub(in crate::federation) async fn charge_participants(
     databases: &Databases,
     (peer, conversation): (ClusterId, ConversationId),

@@ -1,6 +1,7 @@
 //! Bounds the connections of other clusters, and the memory that their requests hold.
 //!
-//! At a limit an existing connection is evicted. Refusing the new one would let one cluster lock out all unknown ones.
+//! At a limit an existing connection is evicted. Refusing the new one would let one cluster lock out all
+//! unknown ones.
 
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -118,7 +119,8 @@ impl Connections {
     }
 }
 
-/// The request bytes of one call. A stream counts as one message of the largest size at most, which its buffer keeps.
+/// The request bytes of one call. A stream counts as one message of the largest size at most, which its
+/// buffer keeps.
 pub(super) struct Call {
     connections: Arc<Connections>,
     connection: Arc<Connection>,

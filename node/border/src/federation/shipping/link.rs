@@ -143,7 +143,8 @@ impl Connection {
         drop(self.events.send(Event::Disconnected(stream)));
     }
 
-    /// Suspects the cluster while a request stays unanswered, long before the keepalive would close the link. Never returns.
+    /// Suspects the cluster while a request stays unanswered, long before the keepalive would close the link.
+    /// Never returns.
     async fn suspect_stalls(&self) {
         loop {
             let oldest = self.pending.lock().keys().min().copied();

@@ -92,7 +92,8 @@ async fn pass(gateway: &Gateway, kind: OwedKind) -> Result<(), Report> {
     }
 }
 
-/// Leaves out rows that cannot be routed, for example because a participant's database is down. Fails if that is all of them.
+/// Leaves out rows that cannot be routed, for example because a participant's database is down. Fails if that
+/// is all of them.
 #[crate::boxed]
 async fn route_each(gateway: &Gateway, rows: &[Owed]) -> Result<Vec<Routed>, Report> {
     let report = match route(gateway, rows).await {
@@ -154,7 +155,8 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
     };
     let clusters = match &row.subject {
         Subject::Conversation(_) | Subject::Offer(_, None) => neighbours(),
-        // A comparison can involve the host of a removed member, which must not get what followed the removal.
+        // A comparison can involve the host of a removed member, which must not get what followed the
+        // removal.
         Subject::Offer(_, Some(cluster)) => Vec::from_iter(holders.includes(*cluster).then_some(*cluster)),
         Subject::Cursor(id) => own_hosts(&id.account).unwrap_or_default(),
         Subject::MemberState(id) => {
@@ -181,8 +183,8 @@ async fn targets(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets
     Ok(targets)
 }
 
-/// Returns what the founder's host owes to the hosts of new and removed members. The rings do not include the latter, and the
-/// former accept a room only from a host of the founder.
+/// Returns what the founder's host owes to the hosts of new and removed members. The rings do not include the
+/// latter, and the former accept a room only from a host of the founder.
 #[crate::boxed]
 async fn changed_holders(gateway: &Gateway, row: &Owed, route: &Route) -> Result<Targets, Report> {
     let admitted = route.holders.admitted(row.first, row.last).into_iter();

@@ -1,4 +1,5 @@
-//! The holders of a gateway's conversations. They are cached, because finding a room's holders queries all its members.
+//! The holders of a gateway's conversations. They are cached, because finding a room's holders queries all
+//! its members.
 
 use crate::federation::Federation;
 use std::collections::{BTreeSet, HashMap};
@@ -45,8 +46,8 @@ impl Routes {
         self.cache.invalidate(conversation);
     }
 
-    /// Returns the routes of stored conversations. A cached one counts only if it includes `recipient`, so that an outdated
-    /// entry never withholds anything.
+    /// Returns the routes of stored conversations. A cached one counts only if it includes `recipient`, so
+    /// that an outdated entry never withholds anything.
     pub(in crate::federation) async fn cached(
         &self,
         mut conversations: BTreeSet<ConversationId>,
@@ -64,7 +65,8 @@ impl Routes {
         Ok(found)
     }
 
-    /// Returns routes with the present members. Only the host records of a room's members may come from the cache.
+    /// Returns routes with the present members. Only the host records of a room's members may come from the
+    /// cache.
     pub(super) async fn current(&self, conversations: BTreeSet<ConversationId>) -> Result<Found, Report> {
         let databases = &self.federation.runtime.databases;
         let ids = Vec::from_iter(conversations);

@@ -123,7 +123,8 @@ impl Worker {
         let config = Config {
             live: WINDOW,
             backlog: WINDOW,
-            // A request stays within a message's limits even if each shipment has the maximum number of heads.
+            // A request stays within a message's limits even if each shipment has the maximum number of
+            // heads.
             read_events: 100,
             polls: false,
             relays_rooms: true,
@@ -131,7 +132,8 @@ impl Worker {
             timeout_ms: 30_000,
             ..Config::default()
         };
-        // Numbers are not unique. If a third cluster has the peer's, its events are sent only after the peer misses them.
+        // Numbers are not unique. If a third cluster has the peer's, its events are sent only after the peer
+        // misses them.
         let own = network.id().number();
         let peer = cluster.number();
         let shipper = Shipper::new(config, own, peer, Mutations::default(), clock::now());
@@ -140,7 +142,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Checks whether the users of an unreachable cluster have moved. After its first failure, routes its rooms around it.
+    /// Checks whether the users of an unreachable cluster have moved. After its first failure, routes its
+    /// rooms around it.
     #[crate::boxed]
     async fn avoid(&self, gateway: &Gateway, was_down: bool) -> Result<(), Report> {
         let queue = gateway.queue(OwedPeer::Cluster(self.cluster));

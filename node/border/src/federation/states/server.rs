@@ -218,7 +218,8 @@ impl Server {
     }
 }
 
-/// Returns the class that a cursor has here. Each host assigns classes to named devices itself, usually the same ones.
+/// Returns the class that a cursor has here. Each host assigns classes to named devices itself, usually the
+/// same ones.
 fn local_class(devices: &DeviceList, class: DeviceClass, device: &str) -> Option<DeviceClass> {
     let is_free = devices.identity_of(class).is_none();
     devices.class_of(device).or(is_free.then_some(class))

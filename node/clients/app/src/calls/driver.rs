@@ -64,7 +64,8 @@ impl Driver {
         self.step(&mut self.progress.lock(), input, None);
     }
 
-    /// Applies an input that needs a new key pair. Returns whether the current call had this phase, or none was active.
+    /// Applies an input that needs a new key pair. Returns whether the current call had this phase, or none
+    /// was active.
     pub(super) fn begin(
         &self,
         phase: Option<CallPhase>,
@@ -225,7 +226,8 @@ impl Driver {
         }
     }
 
-    /// A call goes on without its record, which the user may have deleted, and while media flows without the server.
+    /// A call goes on without its record, which the user may have deleted, and while media flows without the
+    /// server.
     fn lost(&self, signal: &Signal, error: &Error) {
         let mut progress = self.progress.lock();
         let call = progress.machine.active();

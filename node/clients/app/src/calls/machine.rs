@@ -263,7 +263,8 @@ impl CallData {
         self.deadline = Some(step.now + CONNECT_MS);
     }
 
-    /// Ends the call from this side. An unanswered caller only writes the record, which clients without calls can show.
+    /// Ends the call from this side. An unanswered caller only writes the record, which clients without calls
+    /// can show.
     fn leave(&mut self, reason: CallEnd, step: &mut Step) {
         if self.phase != Phase::Calling {
             let key = self.key.clone();

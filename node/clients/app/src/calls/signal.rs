@@ -1,4 +1,5 @@
-//! The wire format of calls, described in `docs/clients/calls.md`. Whatever another account has sent is validated here.
+//! The wire format of calls, described in `docs/clients/calls.md`. Whatever another account has sent is
+//! validated here.
 
 use std::collections::BTreeMap;
 

@@ -87,7 +87,8 @@ impl Link {
         ice.ok_or_else(|| Error::invalid("the server's list of TURN servers is missing or malformed"))
     }
 
-    /// Sends a signal, and stores an invitation or record in the timeline. Repeating it with the same `id` is safe.
+    /// Sends a signal, and stores an invitation or record in the timeline. Repeating it with the same `id` is
+    /// safe.
     #[tim_macros::boxed]
     pub(super) async fn send_signal(
         &self,

@@ -130,7 +130,8 @@ impl Link {
         self.send_exchange(send).await?.await
     }
 
-    /// The first half of [`Self::exchange`]. The acknowledgement of a repeated login marks the end of the responses.
+    /// The first half of [`Self::exchange`]. The acknowledgement of a repeated login marks the end of the
+    /// responses.
     pub(crate) async fn send_exchange<F>(
         self: &Arc<Self>,
         send: impl FnOnce(Client) -> F,

@@ -48,8 +48,9 @@ impl Link {
         }
     }
 
-    /// Replaces one page of the stored messages that predate the revision. Deleting them instead would discard the first
-    /// messages of every new conversation, and all of them at the first login with a new credential.
+    /// Replaces one page of the stored messages that predate the revision. Deleting them instead would
+    /// discard the first messages of every new conversation, and all of them at the first login with a new
+    /// credential.
     pub(super) async fn reload(&self, id: &ConversationId) -> Result<()> {
         let _requesting = self.lock_request(id).await?;
         let name = id.clone();
@@ -159,7 +160,8 @@ impl Link {
         Ok(page)
     }
 
-    /// Loads a room's read positions along with its newest page. After a reconnect, that takes at most one request.
+    /// Loads a room's read positions along with its newest page. After a reconnect, that takes at most one
+    /// request.
     async fn refresh_receipts(&self, id: &ConversationId, before: Option<i64>) -> Result<()> {
         let (ConversationId::Room { .. }, None, name) = (id, before, id.clone()) else {
             return Ok(());

@@ -139,7 +139,8 @@ impl Link {
     }
 }
 
-/// Returns the token for the next request. No page is in flight, so none can restore a token that this discards.
+/// Returns the token for the next request. No page is in flight, so none can restore a token that this
+/// discards.
 async fn next_token(shared: &Arc<Shared>) -> Result<Option<String>> {
     if shared.with(|state| Ok(state.must_reload_list)).await? {
         shared.write(reload_list).await?;

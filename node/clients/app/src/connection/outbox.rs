@@ -1,4 +1,5 @@
-//! Sends the outbox, one entry per conversation at a time. An entry leaves it in the transaction that stores its echo.
+//! Sends the outbox, one entry per conversation at a time. An entry leaves it in the transaction that stores
+//! its echo.
 
 use std::sync::atomic::Ordering;
 
@@ -186,7 +187,8 @@ impl Link {
         self.shared.write(change).await
     }
 
-    /// Looks for an earlier attempt in history. The server would not recognise changed content as its duplicate.
+    /// Looks for an earlier attempt in history. The server would not recognise changed content as its
+    /// duplicate.
     async fn find(&self, id: &ConversationId, item: &Item, after: i64) -> Result<Option<Message>> {
         let mut before = None;
         for _ in 0..SEARCHED_PAGES_MAX {
@@ -203,7 +205,8 @@ impl Link {
         ))
     }
 
-    /// Gives an edit of the text the data and keys of its message, which it returns. The device may lack them.
+    /// Gives an edit of the text the data and keys of its message, which it returns. The device may lack
+    /// them.
     async fn complete_edit(
         &self,
         chat: &Chat,

@@ -37,7 +37,8 @@ impl Link {
         Ok(())
     }
 
-    /// Notes a friend's presence, and responds to its request. Any account can send one, and must not learn from it who is online.
+    /// Notes a friend's presence, and responds to its request. Any account can send one, and must not learn
+    /// from it who is online.
     pub(super) async fn respond_to_presence(&self, presence: TimPresence) -> Result<()> {
         let Some(from) = presence.from_tid else {
             return Ok(());

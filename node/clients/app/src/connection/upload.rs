@@ -1,4 +1,5 @@
-//! Uploads a queued file. Its reservation is stored before the first byte, so the next connection or run continues it.
+//! Uploads a queued file. Its reservation is stored before the first byte, so the next connection or run
+//! continues it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -25,7 +26,8 @@ impl Reservation {
 }
 
 impl Link {
-    /// Adds the entry's file to the attempt. Returns false if the entry has changed instead, and must be read again.
+    /// Adds the entry's file to the attempt. Returns false if the entry has changed instead, and must be read
+    /// again.
     #[tim_macros::boxed]
     pub(super) async fn upload(
         &self,

@@ -20,7 +20,8 @@ use crate::{Device, Error, Result, Status, store};
 #[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Logout {
-    /// If false, the device may stay listed and be woken. Delete its push token, or remove it on another device.
+    /// If false, the device may stay listed and be woken. Delete its push token, or remove it on another
+    /// device.
     pub device_removed: bool,
     /// After a sign-on, the provider's logout page. Open it in the system's browser.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
@@ -48,11 +49,12 @@ pub struct ServerInfo {
 #[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
-    /// Removes this device with its credential and push registration, if the server can be reached in time. In any case, it
-    /// then closes the messenger and deletes the store. It also works on a suspended or closed messenger.
+    /// Removes this device with its credential and push registration, if the server can be reached in time.
+    /// In any case, it then closes the messenger and deletes the store. It also works on a suspended or
+    /// closed messenger.
     ///
-    /// It fails if messages are unsent, unless `discard_unsent` is set. If it is cancelled before the removal, the
-    /// messenger continues as before.
+    /// It fails if messages are unsent, unless `discard_unsent` is set. If it is cancelled before the
+    /// removal, the messenger continues as before.
     #[cfg_attr(
         feature = "uniffi",
         uniffi::method(name = "logout", default(timeout_millis = 5000))
@@ -73,7 +75,8 @@ impl Messenger {
         outcome
     }
 
-    /// Returns whether an administrator has set a password that the user should replace. It needs a connection.
+    /// Returns whether an administrator has set a password that the user should replace. It needs a
+    /// connection.
     pub async fn has_temporary_password(&self) -> Result<bool> {
         Ok(self.core.link()?.client().has_temporary_password().await?)
     }
@@ -106,8 +109,8 @@ impl Messenger {
 
     /// Deletes the account with its messages for good, closes the messenger and deletes the store.
     ///
-    /// `password` can be a JWT. An external user database also needs the login name, which defaults to that of `login`.
-    /// Within five minutes of a sign-on with `reauthenticate`, the password can be empty.
+    /// `password` can be a JWT. An external user database also needs the login name, which defaults to that
+    /// of `login`. Within five minutes of a sign-on with `reauthenticate`, the password can be empty.
     #[cfg_attr(feature = "uniffi", uniffi::method(default(name = None)))]
     pub async fn delete_account(&self, password: String, name: Option<String>) -> Result<()> {
         let mut task = self.task.lock().await;

@@ -158,7 +158,8 @@ impl Messenger {
             .await?)
     }
 
-    /// Clears a conversation's history for this account on all its devices, and hides it until its next message.
+    /// Clears a conversation's history for this account on all its devices, and hides it until its next
+    /// message.
     pub async fn delete_conversation(&self, conversation: ConversationId) -> Result<()> {
         let link = self.core.link()?;
         let chat = conversation.chat()?;

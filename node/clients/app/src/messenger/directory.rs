@@ -84,7 +84,8 @@ impl Messenger {
         Ok(self.core.link()?.client().set_unlisted(unlisted).await?)
     }
 
-    /// Finds people by the start of any words of their display names. An empty `text` lists all. `token` is a page's `next`.
+    /// Finds people by the start of any words of their display names. An empty `text` lists all. `token` is a
+    /// page's `next`.
     pub async fn search_people(&self, text: String, token: Option<String>) -> Result<PeoplePage> {
         let link = self.core.link()?;
         let page = link.client().search_people(&text, token.as_deref()).await?;

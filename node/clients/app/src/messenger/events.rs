@@ -35,9 +35,11 @@ impl Messenger {
         Ok(self.receive(&self.events).await?.unwrap_or(Event::Overflow))
     }
 
-    /// Waits for the next stored event, from the first that is not acknowledged. It needs the option `durable_events`.
+    /// Waits for the next stored event, from the first that is not acknowledged. It needs the option
+    /// `durable_events`.
     ///
-    /// A message has its latest content, and is skipped if it has been erased. One that has left the store waits for a connection.
+    /// A message has its latest content, and is skipped if it has been erased. One that has left the store
+    /// waits for a connection.
     pub async fn next_stored_event(&self) -> Result<StoredEvent> {
         if !self.core.options.durable_events {
             return Err(Error::invalid(
@@ -76,7 +78,8 @@ impl Messenger {
             .await
     }
 
-    /// Waits until a profile, a room or its members may have changed, and returns their conversation, or nothing for any.
+    /// Waits until a profile, a room or its members may have changed, and returns their conversation, or
+    /// nothing for any.
     pub async fn next_details_change(&self) -> Result<Option<ConversationId>> {
         Ok(self.receive(&self.details).await?.flatten())
     }
@@ -125,7 +128,8 @@ impl Messenger {
         }))
     }
 
-    /// A rewind, a repair or a new list empties the store, so only the server knows whether a missing message exists.
+    /// A rewind, a repair or a new list empties the store, so only the server knows whether a missing message
+    /// exists.
     async fn announced_item(&self, id: &ConversationId, mid: i64) -> Result<Option<Item>> {
         let name = id.clone();
         let load = move |state: &mut State| {

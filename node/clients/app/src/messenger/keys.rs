@@ -27,7 +27,8 @@ impl Messenger {
         })
     }
 
-    /// Creates the account's identity from a recovery key, or adds this device to the identity that the key has created.
+    /// Creates the account's identity from a recovery key, or adds this device to the identity that the key
+    /// has created.
     pub async fn set_up_encryption(&self, recovery_key: String) -> Result<()> {
         let link = self.core.link()?;
         let key = recovery_key.parse()?;
@@ -44,7 +45,8 @@ impl Messenger {
 
     /// Replaces the account's identity with that of a new recovery key, after the old one is lost.
     ///
-    /// Other devices need the new key, and contacts must accept the change. Only history that a device could read stays readable.
+    /// Other devices need the new key, and contacts must accept the change. Only history that a device could
+    /// read stays readable.
     pub async fn reset_encryption(&self, recovery_key: String) -> Result<()> {
         let link = self.core.link()?;
         let key = recovery_key.parse()?;
@@ -77,7 +79,8 @@ impl Messenger {
         }))
     }
 
-    /// Accepts the identity with this fingerprint. Set `is_verified` if the user has compared it with its owner.
+    /// Accepts the identity with this fingerprint. Set `is_verified` if the user has compared it with its
+    /// owner.
     pub async fn trust_identity(
         &self,
         account: String,

@@ -1,4 +1,5 @@
-//! Addresses in a network of clusters. An address is a second account, with a messenger and a store of its own.
+//! Addresses in a network of clusters. An address is a second account, with a messenger and a store of its
+//! own.
 
 use tim_client::network::{self, Join};
 
@@ -91,7 +92,8 @@ impl Messenger {
         Ok(self.core.link()?.client().find_address(&text).await?.map(convert))
     }
 
-    /// Makes this account the owner of a recovery key's address on this cluster. `known` is its invitation, if it has another host.
+    /// Makes this account the owner of a recovery key's address on this cluster. `known` is its invitation,
+    /// if it has another host.
     ///
     /// Once `network` reports it as active, open a messenger with the option `address`.
     #[cfg_attr(feature = "uniffi", uniffi::method(default(known = None)))]

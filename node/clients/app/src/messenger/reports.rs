@@ -41,15 +41,16 @@ pub struct Report {
     /// The text of an encrypted message, which the server can then read. Ask the user first.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub disclosed_text: Option<String>,
-    /// The text that the user saw, which the report keeps if the author has edited or deleted the message meanwhile. It is sent
-    /// unencrypted, so pass an empty text for an encrypted message.
+    /// The text that the user saw, which the report keeps if the author has edited or deleted the message
+    /// meanwhile. It is sent unencrypted, so pass an empty text for an encrypted message.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub seen_text: Option<String>,
 }
 
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
-    /// Reports a message, a room, or the account of a direct conversation, which never learns who did. It needs a connection.
+    /// Reports a message, a room, or the account of a direct conversation, which never learns who did. It
+    /// needs a connection.
     pub async fn report(&self, conversation: ConversationId, report: Report) -> Result<()> {
         let mut request = client::Report::new(match report.reason {
             ReportReason::Spam => client::ReportReason::Spam,

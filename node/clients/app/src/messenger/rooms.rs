@@ -117,7 +117,8 @@ pub struct LinkPreview {
 /// These calls need a connection. Without one, `room` and `members` return their last result.
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
-    /// Creates a room, and returns its ID. Joining a private room needs approval, and only a private room can be encrypted.
+    /// Creates a room, and returns its ID. Joining a private room needs approval, and only a private room can
+    /// be encrypted.
     pub async fn create_room(&self, topic: String, is_private: bool) -> Result<String> {
         let create = |client: Client| async move { client.create_room(&topic, is_private).await };
         let responses = self.core.link()?.exchange(create).await?;

@@ -83,7 +83,8 @@ pub enum SignOnOutcome {
     },
 }
 
-/// A sign-on that waits for the user. It is stored, because the system may end the app while the browser is in front.
+/// A sign-on that waits for the user. It is stored, because the system may end the app while the browser is
+/// in front.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PendingSignOn {
     flow: String,
@@ -112,7 +113,8 @@ impl Messenger {
         Ok(providers.into_iter().map(convert).collect())
     }
 
-    /// Returns the URL to open in the system's browser. The sign-on lasts 15 minutes, also across a restart of the app.
+    /// Returns the URL to open in the system's browser. The sign-on lasts 15 minutes, also across a restart
+    /// of the app.
     pub async fn begin_sign_on(&self, request: SignOnRequest) -> Result<String> {
         if self.core.options.address.is_some() {
             return Err(Error::invalid(
@@ -147,7 +149,8 @@ impl Messenger {
         Ok(begun.url)
     }
 
-    /// Logs in with the URL that the provider has redirected to, and stores a device credential for later runs.
+    /// Logs in with the URL that the provider has redirected to, and stores a device credential for later
+    /// runs.
     pub async fn finish_sign_on(&self, response_url: String) -> Result<SignOnOutcome> {
         let load = |state: &mut State| {
             let device = login::device_state(state)?.device_id().to_owned();

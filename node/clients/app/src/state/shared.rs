@@ -46,7 +46,8 @@ impl Shared {
         }
     }
 
-    /// Runs `work` on a thread that may block. Calls run in order, also if their callers are cancelled meanwhile.
+    /// Runs `work` on a thread that may block. Calls run in order, also if their callers are cancelled
+    /// meanwhile.
     pub(crate) async fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut State) -> Result<T> + Send + 'static,

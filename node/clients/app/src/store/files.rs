@@ -1,6 +1,7 @@
 //! Queued and cached attachments, in a directory beside the store.
 //!
-//! Each is encrypted as for an encrypted conversation, and one row has its key. A file without a row is deleted.
+//! Each is encrypted as for an encrypted conversation, and one row has its key. A file without a row is
+//! deleted.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;

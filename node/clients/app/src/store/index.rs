@@ -89,7 +89,8 @@ impl Store {
         Ok(rows?.pop())
     }
 
-    /// Returns the timestamp and `mid` of the messages that have all words, unless they are older than `since`.
+    /// Returns the timestamp and `mid` of the messages that have all words, unless they are older than
+    /// `since`.
     pub(crate) fn find(&self, scope: Scope, words: &[Finder<'_>], since: i64) -> Result<Vec<(i64, i64)>> {
         let has_words = |text: &[u8]| words.iter().all(|word| word.find(text).is_some());
         let mut found = Vec::new();

@@ -47,7 +47,8 @@ impl Timeline {
         Ok(tokio::fs::rename(&partial.0, path).await?)
     }
 
-    /// Sends a copy of a message with its file. From an encrypted conversation to a plain one, it needs `allow_plaintext`.
+    /// Sends a copy of a message with its file. From an encrypted conversation to a plain one, it needs
+    /// `allow_plaintext`.
     #[cfg_attr(feature = "uniffi", uniffi::method(default(allow_plaintext = false)))]
     pub async fn forward(&self, mid: i64, to: ConversationId, allow_plaintext: bool) -> Result<()> {
         let link = self.core.link()?;

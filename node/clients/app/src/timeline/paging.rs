@@ -10,7 +10,8 @@ use crate::store::StoredMessages;
 use crate::timeline_state::{END, Messages as _};
 use crate::{ConversationId, Result, media};
 
-/// With a connection, these calls wait until the messages are fetched. Without one, they use the stored messages.
+/// With a connection, these calls wait until the messages are fetched. Without one, they use the stored
+/// messages.
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Timeline {
     /// Shows 50 older messages, up to 10,000 in all, and returns whether there may be more.
@@ -31,7 +32,8 @@ impl Timeline {
         .await
     }
 
-    /// Shows 50 newer messages, and returns whether there are more. If not, the timeline shows new ones again.
+    /// Shows 50 newer messages, and returns whether there are more. If not, the timeline shows new ones
+    /// again.
     pub async fn load_newer(&self) -> Result<bool> {
         let end = self.window.lock().end;
         let added = self.following(end, PAGE_SIZE).await?;

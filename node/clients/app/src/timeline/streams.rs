@@ -10,7 +10,8 @@ use crate::{Error, Result};
 
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Timeline {
-    /// Starts a message that grows on the recipients' devices. It needs a connection and a plain conversation.
+    /// Starts a message that grows on the recipients' devices. It needs a connection and a plain
+    /// conversation.
     pub async fn start_stream(&self) -> Result<Arc<StreamWriter>> {
         let chat = self.id.chat()?;
         let link = self.core.link()?;
@@ -52,7 +53,8 @@ impl StreamWriter {
             .await?)
     }
 
-    /// Waits until the message ends, and returns whether a reader has stopped it. Stop producing its text then.
+    /// Waits until the message ends, and returns whether a reader has stopped it. Stop producing its text
+    /// then.
     pub async fn stopped(&self) -> bool {
         let stopped = self.0.lock().await.as_ref().map(MessageWriter::stopped_owned);
         match stopped {
@@ -67,7 +69,8 @@ impl StreamWriter {
         Ok(writer.finish().await?)
     }
 
-    /// Stores the text so far as incomplete, and returns its `mid`, unless it has no text or has ended already.
+    /// Stores the text so far as incomplete, and returns its `mid`, unless it has no text or has ended
+    /// already.
     pub async fn abort(&self) -> Result<Option<i64>> {
         let writer = self.0.lock().await.take().ok_or_else(finished)?;
         Ok(writer.abort().await?)

@@ -25,7 +25,8 @@ pub struct Connection {
 pub struct SendOptions {
     /// Its direct conversation is encrypted. Otherwise a line that must be encrypted first enables that.
     pub is_encryption_enabled: bool,
-    /// A later run may send it again, so the device keeps its ciphertext, by which the server recognises the duplicate.
+    /// A later run may send it again, so the device keeps its ciphertext, by which the server recognises the
+    /// duplicate.
     pub may_repeat: bool,
 }
 
@@ -42,7 +43,8 @@ pub struct Stored {
 impl Connection {
     /// Starts to send a line. Without keys, it precedes the client's later requests.
     ///
-    /// It continues in a task of its own, which releases the device's lock even while the program waits for that.
+    /// It continues in a task of its own, which releases the device's lock even while the program waits for
+    /// that.
     pub fn send(self, line: Line, options: SendOptions) -> BoxFuture<'static, Result<Stored, Error>> {
         let mut submission = self.submit(line, options).boxed();
         if let Some(outcome) = submission.as_mut().now_or_never() {

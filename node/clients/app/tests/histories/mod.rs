@@ -1,4 +1,5 @@
-//! Tests of the app layer against real nodes. `node/tests/scenarios/messenger/app.rs` supplies the cluster and runs them.
+//! Tests of the app layer against real nodes. `node/tests/scenarios/messenger/app.rs` supplies the cluster
+//! and runs them.
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
@@ -400,7 +401,8 @@ fn describe_stored(entry: &TimHistoryItem) -> String {
     )
 }
 
-/// Runs one random history with `steps` actions in each of its phases: with all nodes, without one, and around a rewind.
+/// Runs one random history with `steps` actions in each of its phases: with all nodes, without one, and
+/// around a rewind.
 pub(crate) async fn random_history(cluster: &mut impl Cluster, seed: u64, steps: u32) {
     let mut random = StdRng::seed_from_u64(seed);
     let ports = cluster.ports();

@@ -32,12 +32,14 @@ pub enum Trust {
     Unverified,
     /// The user has compared its fingerprint, or the account is an address, which contains the key.
     Verified,
-    /// Another identity is pinned. Nothing is sent to the account until the user accepts or verifies this one.
+    /// Another identity is pinned. Nothing is sent to the account until the user accepts or verifies this
+    /// one.
     Changed,
 }
 
 impl<H: Host> Device<H> {
-    /// Returns the identity of `account`, and pins it on first use. Returns `None` if the account has not set up encryption.
+    /// Returns the identity of `account`, and pins it on first use. Returns `None` if the account has not set
+    /// up encryption.
     pub async fn contact(&mut self, account: &str) -> Result<Option<Contact>, Error> {
         let record = match self.fetch_record(account).await {
             Err(Error::PeerNotSetUp(_)) => return Ok(None),
@@ -65,7 +67,8 @@ impl<H: Host> Device<H> {
         }))
     }
 
-    /// Pins the identity of `account` as verified, if it has the `fingerprint` that the user got from its owner.
+    /// Pins the identity of `account` as verified, if it has the `fingerprint` that the user got from its
+    /// owner.
     pub async fn verify(&mut self, account: &str, fingerprint: &str) -> Result<(), Error> {
         self.pin_identity(account, fingerprint, true).await
     }

@@ -13,7 +13,8 @@ use crate::vault::{DeviceName, Pin, Vault};
 use crate::{Error, Host, RecoveryKey, State, Status};
 
 const NAME_CHARS_MAX: usize = 64;
-/// How far ahead of the clock a reset follows the generation of the replaced identity, which anyone with the login can choose.
+/// How far ahead of the clock a reset follows the generation of the replaced identity, which anyone with the
+/// login can choose.
 const GENERATION_LEAD_SECONDS_MAX: u64 = 7 * 24 * 60 * 60;
 
 /// A device that can read the account's encrypted conversations.
@@ -91,7 +92,8 @@ impl<H: Host> Device<H> {
         self.create_after(key, name, None).await
     }
 
-    /// Adds this device to the address that is logged in. If the host has no keys, they start from this device's copy of the vault.
+    /// Adds this device to the address that is logged in. If the host has no keys, they start from this
+    /// device's copy of the vault.
     pub async fn set_up_address(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
         match self.create(key, name).await {
             Err(Error::AlreadySetUp) => Err(Error::WrongRecoveryKey),
@@ -99,7 +101,8 @@ impl<H: Host> Device<H> {
         }
     }
 
-    /// Replaces the account's identity, and with it all other devices. Contacts must accept it, unless `key` is the current one.
+    /// Replaces the account's identity, and with it all other devices. Contacts must accept it, unless `key`
+    /// is the current one.
     ///
     /// History stays readable only if this device, or one that is added again later, could read it before.
     pub async fn reset(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
@@ -135,8 +138,8 @@ impl<H: Host> Device<H> {
         Err(Error::Contended)
     }
 
-    /// Adds this device to the account's identity. It replaces a device with the same ID. If there are 8 others,
-    /// it replaces the oldest one that is logged out, or else the oldest.
+    /// Adds this device to the account's identity. It replaces a device with the same ID. If there are 8
+    /// others, it replaces the oldest one that is logged out, or else the oldest.
     pub async fn add_device(&mut self, key: &RecoveryKey, name: &str) -> Result<(), Error> {
         // Otherwise the new record could start from one that a rewind has brought back.
         self.restore_record().await?;
@@ -162,8 +165,8 @@ impl<H: Host> Device<H> {
 
     /// Removes another device, so that it cannot read later messages, and logs it out.
     ///
-    /// The device can still log in with the password, so ask the user to change that. `key` stays in memory for an hour, to repeat
-    /// the removal if it loses to a concurrent one in another data centre.
+    /// The device can still log in with the password, so ask the user to change that. `key` stays in memory
+    /// for an hour, to repeat the removal if it loses to a concurrent one in another data centre.
     pub async fn remove_device(&mut self, key: &RecoveryKey, id: &str) -> Result<(), Error> {
         if id == self.state.device_id() {
             return Err(Error::CurrentDevice);
@@ -195,7 +198,8 @@ impl<H: Host> Device<H> {
         Ok(Some(to_json_text(&export)))
     }
 
-    /// Gives this account an exported identity, with its readers, pins and private contacts, and adds this device.
+    /// Gives this account an exported identity, with its readers, pins and private contacts, and adds this
+    /// device.
     pub async fn import_identity(
         &mut self,
         key: &RecoveryKey,
@@ -257,7 +261,8 @@ impl<H: Host> Device<H> {
         let mut record = match old {
             Some(mut old) if old.master != master => {
                 append_missing(&mut old.previous, &[old.master], PREVIOUS_MAX);
-                // The new record must outrank the old one, even if that was signed with a clock that is ahead.
+                // The new record must outrank the old one, even if that was signed with a clock that is
+                // ahead.
                 Record {
                     generation: old
                         .generation
@@ -347,7 +352,8 @@ impl<H: Host> Device<H> {
         }
     }
 
-    /// Returns the devices with the ID `remove` that only the vault names. One whose addition was lost can know the current reader.
+    /// Returns the devices with the ID `remove` that only the vault names. One whose addition was lost can
+    /// know the current reader.
     fn unlisted_devices(&self, record: &Record, remove: Option<&str>) -> Vec<Key> {
         let vault = &self.state.vault;
         let pin = vault.contacts.get(&self.account);
@@ -411,7 +417,8 @@ impl<H: Host> Device<H> {
             .filter(|pin| pin.master == record.master);
         let (generation, version) = pin.map_or((0, 0), Pin::order);
         if rotate {
-            // The time outranks the generations of an earlier identity, and those that a rewind has lost. `rotate` adds 1.
+            // The time outranks the generations of an earlier identity, and those that a rewind has lost.
+            // `rotate` adds 1.
             let time = (self.host.now_ms() / 1000).saturating_sub(1);
             record.generation = record.generation.max(generation).max(time);
             let reader = record.rotate(key);

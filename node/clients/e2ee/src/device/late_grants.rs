@@ -88,7 +88,8 @@ impl<H: Host> Device<H> {
         self.save().await
     }
 
-    /// Takes a session's key from the own grant, and boxes it for the pending members that still have the same identity.
+    /// Takes a session's key from the own grant, and boxes it for the pending members that still have the
+    /// same identity.
     async fn grant_late(&self, id: &InboundId, audience: &Audience) -> Result<(), Error> {
         let (grants, _) = self.fetch_grants(&id.chat, std::slice::from_ref(id)).await?;
         let vault = &self.state.vault;

@@ -1,7 +1,8 @@
-//! Repeating a device's removal that has lost to a concurrent removal in another data centre, or to one after a rewind.
+//! Repeating a device's removal that has lost to a concurrent removal in another data centre, or to one after
+//! a rewind.
 //!
-//! The stored record then has a reader that a removed device can know, and this device has no record to replace it with. Only the
-//! recovery key can sign one.
+//! The stored record then has a reader that a removed device can know, and this device has no record to
+//! replace it with. Only the recovery key can sign one.
 
 use super::{Device, Own};
 use crate::{Error, Host, RecoveryKey};
@@ -21,7 +22,8 @@ impl<H: Host> Device<H> {
             .take_if(|(_, since_ms)| now_ms.abs_diff(*since_ms) >= KEY_LIFETIME_MS);
     }
 
-    /// Without the key, reports the removal to the account's other devices, and fails until the user enters it on one of them.
+    /// Without the key, reports the removal to the account's other devices, and fails until the user enters
+    /// it on one of them.
     pub(super) async fn repeat_removal(&mut self, own: Option<Own>) -> Result<Own, Error> {
         let Some((key, _)) = self.held_key.clone() else {
             if let Some(own) = own {

@@ -27,7 +27,8 @@ pub(super) struct Runtime {
     subscriptions: BTreeMap<Key, (String, Key)>,
     /// The time and the backoff of the last failed poll, by contact ID.
     failures: BTreeMap<String, (u64, u64)>,
-    /// The time of the first entry that came as an event since the last poll, and their number, by contact ID.
+    /// The time of the first entry that came as an event since the last poll, and their number, by contact
+    /// ID.
     pushed: BTreeMap<String, (u64, usize)>,
     /// The contact and message IDs that the application has not been told of, and the list that it has.
     changed: BTreeSet<(String, String)>,
@@ -55,7 +56,8 @@ impl<H: Host> Device<H> {
         sorted.into_values().rev().collect()
     }
 
-    /// Returns the last `limit` messages, or those before the message `before`, oldest first. Makes no request.
+    /// Returns the last `limit` messages, or those before the message `before`, oldest first. Makes no
+    /// request.
     pub fn private_history(
         &self,
         contact: &str,
@@ -74,7 +76,8 @@ impl<H: Host> Device<H> {
         Ok(page.map(|item| conversation.view(item, side)).collect())
     }
 
-    /// Returns the changes since the last call: first those of the list, and then the messages, oldest first per contact.
+    /// Returns the changes since the last call: first those of the list, and then the messages, oldest first
+    /// per contact.
     pub fn private_events(&mut self) -> Vec<Event> {
         let event = |contact: &String, message| Event {
             contact: contact.clone(),
@@ -102,7 +105,8 @@ impl<H: Host> Device<H> {
         events
     }
 
-    /// Returns the account's mailboxes by cluster, as far as this device's copy of the vault has them. Makes no request.
+    /// Returns the account's mailboxes by cluster, as far as this device's copy of the vault has them. Makes
+    /// no request.
     pub fn private_mailboxes(&self) -> Vec<Mailboxes> {
         let mut clusters: Vec<Mailboxes> = Vec::new();
         let inboxes = self.pairings().flat_map(|pairing| &pairing.inboxes);
@@ -206,9 +210,11 @@ impl<H: Host> Device<H> {
 }
 
 impl<H: MailboxHost> Device<H> {
-    /// Queues a message and tries to deliver it. If that fails, the message is `pending`, and polling retries it.
+    /// Queues a message and tries to deliver it. If that fails, the message is `pending`, and polling retries
+    /// it.
     ///
-    /// After an [`Error::Host`] the state was not saved, but the message is in the history and the queue. Do not send it again.
+    /// After an [`Error::Host`] the state was not saved, but the message is in the history and the queue. Do
+    /// not send it again.
     pub async fn private_send(
         &mut self,
         contact: &str,
@@ -244,7 +250,8 @@ impl<H: MailboxHost> Device<H> {
         self.submit(contact, item).await
     }
 
-    /// Asks the contact's devices and the own ones to erase the text of an own message. See [`Device::private_send`].
+    /// Asks the contact's devices and the own ones to erase the text of an own message. See
+    /// [`Device::private_send`].
     pub async fn private_revoke(&mut self, contact: &str, id: &str) -> Result<Message, Error> {
         let mut item = self.revise(contact, id)?;
         item.revoked = true;

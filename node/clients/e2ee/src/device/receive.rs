@@ -24,8 +24,8 @@ type Failures = Vec<(InboundId, Unreadable)>;
 impl<H: Host> Device<H> {
     /// Decrypts messages of one conversation, and returns one result for each. `live` is false for history.
     ///
-    /// Pass plain messages too: they are refused once the conversation is encrypted, and cost no request before that.
-    /// An error is transient. Retry the batch, and do not confirm its messages until then.
+    /// Pass plain messages too: they are refused once the conversation is encrypted, and cost no request
+    /// before that. An error is transient. Retry the batch, and do not confirm its messages until then.
     pub async fn decrypt(
         &mut self,
         chat: &Chat,
@@ -98,7 +98,8 @@ impl<H: Host> Device<H> {
         }
     }
 
-    /// Whether the cached list may be too old for a session. A former member's new session can follow its readmission.
+    /// Whether the cached list may be too old for a session. A former member's new session can follow its
+    /// readmission.
     fn needs_list(&self, room: &str, id: &InboundId, is_new: bool) -> bool {
         let Some(session) = self.inbound.get(id) else {
             return false;

@@ -11,7 +11,8 @@ const CIPHERTEXTS_MAX: usize = 100;
 const CIPHERTEXT_BYTES_MAX: usize = 256 << 10;
 
 impl<H: Host> Device<H> {
-    /// Like [`Self::encrypt`], but returns the same bytes for the same `id` and content, also after a restart.
+    /// Like [`Self::encrypt`], but returns the same bytes for the same `id` and content, also after a
+    /// restart.
     ///
     /// Call [`Self::sent`] after the echo, and [`Self::invalidate_with_id`] after `TIM-P118`.
     pub async fn encrypt_with_id(

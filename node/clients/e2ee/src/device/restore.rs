@@ -1,6 +1,7 @@
 //! Repairing a server that has gone back in time.
 //!
-//! A device trusts no claim of a rewind. It keeps its pins and replay marks, and only uploads what it could have uploaded before.
+//! A device trusts no claim of a rewind. It keeps its pins and replay marks, and only uploads what it could
+//! have uploaded before.
 
 use super::{Device, Own, Stored, unless_permanent};
 use crate::address::is_address;
@@ -11,11 +12,13 @@ use crate::record::Record;
 use crate::vault::{Standing, Vault};
 use crate::{Chat, Error, Host, Status};
 
-/// After this long, a failure ends the check of the conversations, because each further one can take the host's timeout.
+/// After this long, a failure ends the check of the conversations, because each further one can take the
+/// host's timeout.
 const CHECK_MS_MAX: u64 = 5_000;
 
 impl<H: Host> Device<H> {
-    /// Ends all outbound sessions, [syncs](Self::sync), and restores the encryption of every conversation that has lost it.
+    /// Ends all outbound sessions, [syncs](Self::sync), and restores the encryption of every conversation
+    /// that has lost it.
     ///
     /// Call it when the server's rewind epoch changes, and retry after a transient error.
     pub async fn rewound(&mut self) -> Result<Status, Error> {
@@ -94,7 +97,8 @@ impl<H: Host> Device<H> {
         })
     }
 
-    /// A rewind also brings back the credentials of removed devices. Their keys are useless even if this fails.
+    /// A rewind also brings back the credentials of removed devices. Their keys are useless even if this
+    /// fails.
     async fn log_out_removed(&self, old: &Record, current: &Record) {
         let id_of = |key| self.state.vault.devices.get(key).map(|name| name.id.as_str());
         for device in old.devices.iter().filter(|it| current.removed.contains(&it.key)) {
@@ -110,7 +114,8 @@ impl<H: Host> Device<H> {
         self.mark_unchecked(&Vault::default());
     }
 
-    /// Marks the conversations that this account can restore, and that `stored` does not have as this device has them.
+    /// Marks the conversations that this account can restore, and that `stored` does not have as this device
+    /// has them.
     pub(super) fn mark_unchecked(&mut self, stored: &Vault) {
         let vault = &self.state.vault;
         for (room, pin) in stored.rooms.iter().chain(&vault.rooms) {
@@ -126,8 +131,8 @@ impl<H: Host> Device<H> {
         }
     }
 
-    /// Compares the marked conversations with the server, and restores them. Those with an outage stay marked, and the last
-    /// such error is returned.
+    /// Compares the marked conversations with the server, and restores them. Those with an outage stay
+    /// marked, and the last such error is returned.
     pub(super) async fn check_conversations(&mut self, own: &Own) -> Result<(), Error> {
         let mut chats: Vec<Chat> = self.unchecked.iter().cloned().collect();
         let first = chats.partition_point(|chat| Some(chat) <= self.last_failed_check.as_ref());

@@ -1,4 +1,5 @@
-//! Replacing a member list that is outdated, forked or signed by a removed device with the last one that the founder has pinned.
+//! Replacing a member list that is outdated, forked or signed by a removed device with the last one that the
+//! founder has pinned.
 
 use super::rooms::RoomKeys;
 use super::{ATTEMPTS_MAX, Device};

@@ -35,9 +35,11 @@ pub enum Access {
     Granted,
     /// It is not on the founder's signed list.
     NotAdmitted,
-    /// Its identity is not the listed one, until the founder admits it again, or not the pinned one, until the user accepts it.
+    /// Its identity is not the listed one, until the founder admits it again, or not the pinned one, until
+    /// the user accepts it.
     IdentityChanged,
-    /// It has no valid record. If the record is only unavailable, the sending device grants it the messages once it is back.
+    /// It has no valid record. If the record is only unavailable, the sending device grants it the messages
+    /// once it is back.
     NoKeys,
 }
 
@@ -51,7 +53,8 @@ pub(super) struct RoomKeys {
 }
 
 impl<H: Host> Device<H> {
-    /// Signs `accounts` into the member list of a room that this account has founded. Add them to the room next.
+    /// Signs `accounts` into the member list of a room that this account has founded. Add them to the room
+    /// next.
     ///
     /// Other accounts that are not in the room leave the list, so also call this after removing a member.
     pub async fn admit(&mut self, room: &str, accounts: &[String]) -> Result<(), Error> {
@@ -91,7 +94,8 @@ impl<H: Host> Device<H> {
         ) = self.conversation_keys(&chat).await?;
         let list = member_list.and_then(|signed| Some((MemberList::open(&signed.0)?, signed)));
         let list = list.filter(|(list, _)| list.room == room);
-        // The server names a successor when the founder's account is deleted, but only the list's signer counts.
+        // The server names a successor when the founder's account is deleted, but only the list's signer
+        // counts.
         let signer = list.as_ref().and_then(|(list, _)| list.signer_account());
         let founder = signer.or(founder.as_deref()).ok_or(Error::InvalidResponse)?;
         let founder = self.pin_room(room, founder).founder.clone();
@@ -171,7 +175,8 @@ impl<H: Host> Device<H> {
         }
     }
 
-    /// Caches every account that a pinned identity of the founder has admitted, and returns the standing of the list's signer.
+    /// Caches every account that a pinned identity of the founder has admitted, and returns the standing of
+    /// the list's signer.
     ///
     /// An outdated list and a list's predecessors only add former members.
     pub(super) fn cache_list(&mut self, founder: &str, list: &MemberList, is_outdated: bool) -> Standing {
@@ -262,7 +267,8 @@ impl<H: Host> Device<H> {
         Ok(audience)
     }
 
-    /// An outdated record of the founder stops no one if the pin knows every removal that this device has heard of.
+    /// An outdated record of the founder stops no one if the pin knows every removal that this device has
+    /// heard of.
     fn check_founder(&mut self, record: &Record) -> Result<(), Error> {
         if let Err(error @ Error::IdentityChanged(_)) = self.state.vault.observe(record) {
             return Err(error);
@@ -273,7 +279,8 @@ impl<H: Host> Device<H> {
         Ok(())
     }
 
-    /// Adds a member with its reader from the list, unless this device knows of a newer one. `None` means a pending grant.
+    /// Adds a member with its reader from the list, unless this device knows of a newer one. `None` means a
+    /// pending grant.
     fn add_listed_reader(
         &mut self,
         audience: &mut Audience,
@@ -302,7 +309,8 @@ impl<H: Host> Device<H> {
         Some(Access::Granted)
     }
 
-    /// Lists the current reader of each member that is an address. One whose record is unavailable keeps its entry.
+    /// Lists the current reader of each member that is an address. One whose record is unavailable keeps its
+    /// entry.
     async fn list_readers(&mut self, list: &mut MemberList) -> Result<(), Error> {
         let mut addresses: Vec<String> = list.members.iter().map(|entry| entry.account.clone()).collect();
         addresses.retain(|account| is_address(account));
@@ -325,8 +333,9 @@ impl<H: Host> Device<H> {
 
     /// Uploads the next version of a room's list, if anything changes.
     ///
-    /// A list that cannot be trusted is replaced only on the user's request, which `admitted` stands for. For one that is
-    /// outdated, the request must name every member, because another device may still restore the newer list.
+    /// A list that cannot be trusted is replaced only on the user's request, which `admitted` stands for. For
+    /// one that is outdated, the request must name every member, because another device may still restore the
+    /// newer list.
     pub(super) async fn sign_list(
         &mut self,
         signer: Signer,
@@ -384,7 +393,8 @@ impl<H: Host> Device<H> {
         Err(Error::Contended)
     }
 
-    /// Pins the lists of the own rooms while their signers are still current, so that they can be signed again.
+    /// Pins the lists of the own rooms while their signers are still current, so that they can be signed
+    /// again.
     pub(super) async fn pin_lists(&mut self) -> Result<(), Error> {
         for room in self.founded_rooms() {
             if let Some(keys) = unless_permanent(self.room_keys(&room).await)? {
@@ -395,7 +405,8 @@ impl<H: Host> Device<H> {
         Ok(())
     }
 
-    /// Replaces the signatures of removed devices. Skips rooms that are gone, or whose list cannot be trusted.
+    /// Replaces the signatures of removed devices. Skips rooms that are gone, or whose list cannot be
+    /// trusted.
     pub(super) async fn sign_lists_again(&mut self, signer: Signer) -> Result<(), Error> {
         let mut is_unfinished = false;
         for room in self.founded_rooms() {

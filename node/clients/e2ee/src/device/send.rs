@@ -59,7 +59,8 @@ impl Audience {
 }
 
 impl<H: Host> Device<H> {
-    /// Makes a conversation encrypted, which is final. A room must be new, private and founded by this account.
+    /// Makes a conversation encrypted, which is final. A room must be new, private and founded by this
+    /// account.
     pub async fn enable(&mut self, chat: &Chat) -> Result<(), Error> {
         let signer = self.refresh().await?.signer;
         match chat {
@@ -76,7 +77,8 @@ impl<H: Host> Device<H> {
                 self.sign_list(signer, room, None).await?;
             }
         }
-        // The account's other devices must know its rooms, to sign their lists again if this device is removed.
+        // The account's other devices must know its rooms, to sign their lists again if this device is
+        // removed.
         self.sync().await.map(drop)
     }
 
@@ -127,7 +129,8 @@ impl<H: Host> Device<H> {
         Ok(encrypted)
     }
 
-    /// Ends the conversation's session. Call it when the server refuses a message with `TIM-P118`, and encrypt again.
+    /// Ends the conversation's session. Call it when the server refuses a message with `TIM-P118`, and
+    /// encrypt again.
     pub fn invalidate(&mut self, chat: &Chat) {
         self.outbound.remove(chat);
     }
@@ -137,7 +140,8 @@ impl<H: Host> Device<H> {
         self.outbound.clear();
     }
 
-    /// Records the `mid` of an encrypted message that this device has sent, so that later plain ones are refused.
+    /// Records the `mid` of an encrypted message that this device has sent, so that later plain ones are
+    /// refused.
     pub fn sent(&mut self, chat: &Chat, mid: i64) {
         if let Some(session) = self.outbound.get_mut(chat) {
             session.awaits_echo = false;
@@ -147,7 +151,8 @@ impl<H: Host> Device<H> {
         }
     }
 
-    /// Returns the key epoch and the rest of the response. Encrypts the conversation again if the server has lost that.
+    /// Returns the key epoch and the rest of the response. Encrypts the conversation again if the server has
+    /// lost that.
     pub(super) async fn conversation_keys(&mut self, chat: &Chat) -> Result<(String, Response), Error> {
         let mut response = self.call(&Request::ConversationKeys { chat }).await?;
         let may_encrypt = match chat {
@@ -216,7 +221,8 @@ impl<H: Host> Device<H> {
         Err(Error::Contended)
     }
 
-    /// Reads the epoch before any record, so that a record that changes afterwards also makes the epoch stale.
+    /// Reads the epoch before any record, so that a record that changes afterwards also makes the epoch
+    /// stale.
     pub(super) async fn audience(&mut self, chat: &Chat) -> Result<(Own, Audience), Error> {
         match chat {
             Chat::Peer(peer) => {
@@ -245,7 +251,8 @@ impl<H: Host> Device<H> {
         }
     }
 
-    /// Returns the highest generation that a current device of the identity in `record` has named in a message.
+    /// Returns the highest generation that a current device of the identity in `record` has named in a
+    /// message.
     pub(super) fn named_generation(&self, record: &Record) -> u64 {
         let pin = self.state.vault.contacts.get(&record.account);
         let pin = pin.filter(|pin| pin.master == record.master);

@@ -25,7 +25,8 @@ pub(crate) struct Local {
     pub conversations: BTreeMap<String, Conversation>,
 }
 
-/// An acceptance that the inviter's cluster has not confirmed. It stays out of the vault, because it may be refused.
+/// An acceptance that the inviter's cluster has not confirmed. It stays out of the vault, because it may be
+/// refused.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Draft {
     pub pairing: Pairing,
@@ -96,7 +97,8 @@ impl Conversation {
         self.cursors.entry(inbox.id).or_default()
     }
 
-    /// Notes the mailboxes that were deleted, or dropped from the vault, before this device had finished with them.
+    /// Notes the mailboxes that were deleted, or dropped from the vault, before this device had finished with
+    /// them.
     pub(crate) fn note_lost_inboxes(&mut self, pairing: &Pairing) {
         let inboxes = &pairing.inboxes;
         self.cursors

@@ -54,7 +54,8 @@ pub(crate) struct Card {
 }
 
 impl Card {
-    /// The record must list the signer, so that a removed device cannot pair a newer record with its own mailbox.
+    /// The record must list the signer, so that a removed device cannot pair a newer record with its own
+    /// mailbox.
     pub(crate) fn peer(&self, signer: &Signer) -> Option<Peer> {
         let mut record = Record::open(&self.record.0).filter(|record| record.master == signer.master)?;
         record.signer(signer.device)?;

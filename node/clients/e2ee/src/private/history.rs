@@ -148,7 +148,8 @@ impl History {
         self.items.values().map(Item::bytes).sum()
     }
 
-    /// Evicts the oldest items until `bytes` are free, except those that `keep` names. Returns how many bytes it has freed.
+    /// Evicts the oldest items until `bytes` are free, except those that `keep` names. Returns how many bytes
+    /// it has freed.
     pub(crate) fn evict(&mut self, bytes: usize, keep: &dyn Fn(&str) -> bool) -> usize {
         let evictable = self.items.values().filter(|item| !keep(&item.id));
         let oldest = sorted(evictable).into_iter().map(|item| item.id.clone());

@@ -24,12 +24,15 @@ pub(crate) const QUOTA: &str = "TIM-P141";
 
 /// A [`Host`] that also has connections without a login, one per cluster.
 ///
-/// A contact chooses the URL of its cluster. Send no credentials there, follow no redirect, and bound every wait and response.
+/// A contact chooses the URL of its cluster. Send no credentials there, follow no redirect, and bound every
+/// wait and response.
 pub trait MailboxHost: Host {
-    /// Returns the public WebSocket URL of the cluster that the device is logged in to. New mailboxes are created there.
+    /// Returns the public WebSocket URL of the cluster that the device is logged in to. New mailboxes are
+    /// created there.
     fn url(&self) -> String;
 
-    /// Connects to `url` unless already connected, and returns that connection's JSON response to `mailboxInfo`.
+    /// Connects to `url` unless already connected, and returns that connection's JSON response to
+    /// `mailboxInfo`.
     fn mailbox_info(&self, url: &str) -> impl Future<Output = Result<String, HostError>>;
 
     /// Like [`Host::call`], on the connection to `url`.
@@ -37,14 +40,16 @@ pub trait MailboxHost: Host {
 
     /// Like [`Self::call_mailbox`], for a `put`.
     ///
-    /// To free the device, a host may fail before a slow response arrives. The retry has the same `key`, and should get that
-    /// response instead of being sent. `key` is a hash of the plaintext, and must not leave the device.
+    /// To free the device, a host may fail before a slow response arrives. The retry has the same `key`, and
+    /// should get that response instead of being sent. `key` is a hash of the plaintext, and must not leave
+    /// the device.
     fn put(&self, url: &str, _key: &str, request: String) -> impl Future<Output = Result<String, HostError>> {
         self.call_mailbox(url, request)
     }
 }
 
-/// Whether `url` is a WebSocket URL without credentials, query, fragment or escapes, which every parser reads alike.
+/// Whether `url` is a WebSocket URL without credentials, query, fragment or escapes, which every parser reads
+/// alike.
 pub(crate) fn is_valid_url(url: &str) -> bool {
     let rest = url.strip_prefix("wss://").or_else(|| url.strip_prefix("ws://"));
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:/[]".contains(&byte);
@@ -125,7 +130,8 @@ impl Inbox {
     }
 }
 
-/// An account's mailboxes on one cluster. Deleting them needs no login, so it works after the account has been deleted.
+/// An account's mailboxes on one cluster. Deleting them needs no login, so it works after the account has
+/// been deleted.
 pub struct Mailboxes {
     pub(crate) url: String,
     pub(crate) inboxes: Vec<Inbox>,
@@ -138,7 +144,8 @@ impl Mailboxes {
         &self.url
     }
 
-    /// Returns the JSON requests that delete them, for the connection that has sent `info` as its response to `mailboxInfo`.
+    /// Returns the JSON requests that delete them, for the connection that has sent `info` as its response to
+    /// `mailboxInfo`.
     pub fn deletions(&self, info: &str) -> Result<Vec<String>, Error> {
         let connection = Connection::new(&self.url, Ok(info.to_owned()))?;
         let request = |inbox| to_request("deleteMailbox", connection.as_reader(inbox));
@@ -271,8 +278,8 @@ impl Connection {
         self.call(host, "createMailbox", arguments).await.map(drop)
     }
 
-    /// With `invitation`, the seed of an invitation's write key, replaces that key with the outbox's. For `key`, see
-    /// [`MailboxHost::put`].
+    /// With `invitation`, the seed of an invitation's write key, replaces that key with the outbox's. For
+    /// `key`, see [`MailboxHost::put`].
     pub(crate) async fn put(
         &self,
         host: &impl MailboxHost,

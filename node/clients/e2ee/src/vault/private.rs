@@ -12,7 +12,8 @@ use crate::private::mailbox::{Inbox, Outbox};
 const PREFIX: &str = "tim.private.v1 ";
 const INBOXES_MAX: usize = 4;
 
-/// The vault's `readers`. Private contacts are stored among them, because older clients drop unknown fields but keep every reader.
+/// The vault's `readers`. Private contacts are stored among them, because older clients drop unknown fields
+/// but keep every reader.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(from = "BTreeMap<Key, String>", into = "BTreeMap<Key, String>")]
 pub(crate) struct Readers {

@@ -261,8 +261,8 @@ fn import_keeps_the_fingerprint_and_the_pins_and_is_repeatable() {
     );
 }
 
-/// Returns Alice, Bob's two own devices and his two stolen ones, after each own one has removed a stolen one in another data
-/// centre. The first removal has lost, and Alice has sent the message in its data centre.
+/// Returns Alice, Bob's two own devices and his two stolen ones, after each own one has removed a stolen one
+/// in another data centre. The first removal has lost, and Alice has sent the message in its data centre.
 fn concurrent_removals() -> (Server, User, [User; 2], [User; 2], Incoming) {
     let (server, mut alice, mut east) = pair();
     let [mut west, lost, won] = ["west", "lost", "won"].map(|id| east.add_device(id));

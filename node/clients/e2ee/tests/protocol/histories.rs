@@ -1,8 +1,9 @@
 //! Random histories through an honest server, checked against a model of who can read what.
 //!
-//! - A message that an account could decrypt when it was sent stays decryptable on all its devices, unless the account
-//!   loses its own keys.
-//! - A member that was left out because its record could not be fetched reads the message once the outage is over.
+//! - A message that an account could decrypt when it was sent stays decryptable on all its devices, unless
+//!   the account loses its own keys.
+//! - A member that was left out because its record could not be fetched reads the message once the outage is
+//!   over.
 //! - An account never reads a room message from a time when it was not a member.
 //! - A delivery and history give the same result.
 

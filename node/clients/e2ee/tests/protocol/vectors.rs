@@ -1,4 +1,5 @@
-//! The committed vectors pin every format. Stored data depends on them, so never regenerate them after a release.
+//! The committed vectors pin every format. Stored data depends on them, so never regenerate them after a
+//! release.
 
 use std::fs;
 

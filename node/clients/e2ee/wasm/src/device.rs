@@ -144,7 +144,8 @@ impl Device {
         Ok(Self(tim_e2ee::Device::new(host, account, state)?))
     }
 
-    /// Repairs what a rewind of the server has lost, and returns the status as JSON, as the operation `sync` does.
+    /// Repairs what a rewind of the server has lost, and returns the status as JSON, as the operation `sync`
+    /// does.
     pub async fn rewound(&mut self) -> Result<String, Failure> {
         Ok(to_string(&self.0.rewound().await?)?)
     }

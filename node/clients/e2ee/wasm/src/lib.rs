@@ -1,7 +1,7 @@
 //! The WebAssembly binding of `tim-e2ee`, which the TypeScript SDK loads. It is empty on other targets.
 //!
-//! Structured values cross the boundary as JSON. Errors are thrown as JSON text with `reason`, `message`, `account` and,
-//! for a refusal by the server, `code`.
+//! Structured values cross the boundary as JSON. Errors are thrown as JSON text with `reason`, `message`,
+//! `account` and, for a refusal by the server, `code`.
 
 #![cfg(target_arch = "wasm32")]
 

@@ -281,14 +281,15 @@ impl Driver {
     }
 }
 
-/// A connection that ends sooner suggests a recurring problem, such as two devices that keep evicting each other.
+/// A connection that ends sooner suggests a recurring problem, such as two devices that keep evicting each
+/// other.
 const QUICK_BREAK: Duration = Duration::from_secs(5);
 
 /// How long to sleep when nothing is due.
 const IDLE: Duration = Duration::from_secs(3600);
 
-/// Waits for room, and passes as many events as fit to the application. Discards them if it has dropped its receiver.
-/// Cancel-safe.
+/// Waits for room, and passes as many events as fit to the application. Discards them if it has dropped its
+/// receiver. Cancel-safe.
 async fn hand_over(application: &mpsc::Sender<Event>, events: &mut VecDeque<Event>) {
     match application.reserve().await {
         Ok(permit) => {

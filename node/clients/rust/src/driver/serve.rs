@@ -1,8 +1,8 @@
 //! Serves one connection until it ends.
 //!
-//! Reading and writing run concurrently, or a server that is slow to read could deadlock with this client. Reading
-//! pauses while the application's event queue is full, and commands pause while the socket accepts no frames, so every
-//! queue is bounded.
+//! Reading and writing run concurrently, or a server that is slow to read could deadlock with this client.
+//! Reading pauses while the application's event queue is full, and commands pause while the socket accepts no
+//! frames, so every queue is bounded.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

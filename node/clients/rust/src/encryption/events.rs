@@ -32,7 +32,8 @@ struct Decrypter {
     /// Weak, so that dropping the application's handles closes the client.
     shared: Weak<Shared>,
     input: Events,
-    /// The events that arrived while a key was being fetched. The client reads no response while its own queue is full.
+    /// The events that arrived while a key was being fetched. The client reads no response while its own
+    /// queue is full.
     backlog: VecDeque<Event>,
     events_max: usize,
     encoding: Encoding,
@@ -75,8 +76,8 @@ impl Decrypter {
         }
     }
 
-    /// Retries until it succeeds, or returns false once the client is closed. The delivery then stays unconfirmed.
-    /// It also returns false for a forged event.
+    /// Retries until it succeeds, or returns false once the client is closed. The delivery then stays
+    /// unconfirmed. It also returns false for a forged event.
     async fn decrypt(&mut self, encryption: &Encryption, event: &mut Event) -> bool {
         let (messages, live) = match event {
             Event::Message { message, .. } | Event::Echo(message) => (std::slice::from_mut(message), true),
@@ -97,7 +98,8 @@ impl Decrypter {
         }
     }
 
-    /// Moves arriving events to the backlog until `work` is done. A long backlog takes no more transient events.
+    /// Moves arriving events to the backlog until `work` is done. A long backlog takes no more transient
+    /// events.
     async fn buffering<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         loop {

@@ -67,7 +67,8 @@ impl Encryption {
         };
         let size = tim_e2ee::encrypted_size(size);
         let upload = (self.client()).upload(chat, UPLOAD_NAME, UPLOAD_TYPE, size, ciphertext);
-        // Both run to their end, so that a failed upload releases its quota. Each fails once the other has dropped the pipe.
+        // Both run to their end, so that a failed upload releases its quota. Each fails once the other has
+        // dropped the pipe.
         match tokio::join!(Box::pin(encrypt), Box::pin(upload)) {
             (Ok(attachment), Ok(upload)) => Ok(UploadedFile {
                 id: upload.id,

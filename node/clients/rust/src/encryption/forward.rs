@@ -13,7 +13,8 @@ use crate::messenger::{Chat, TransferError, forwarded, forwarded_keys};
 impl Encryption {
     /// Sends an encrypted copy of a plain or decrypted message, without its reply target and mentions.
     ///
-    /// The server copies an encrypted file, and the recipients get its key. A plain file is downloaded and encrypted.
+    /// The server copies an encrypted file, and the recipients get its key. A plain file is downloaded and
+    /// encrypted.
     ///
     /// # Errors
     /// As [`Self::send`] and [`Self::upload`].
@@ -49,7 +50,8 @@ impl Encryption {
             .await
     }
 
-    /// Sends a plain copy of a decrypted message, **which the server can read**. Its file is decrypted and uploaded again.
+    /// Sends a plain copy of a decrypted message, **which the server can read**. Its file is decrypted and
+    /// uploaded again.
     ///
     /// # Errors
     /// [`Error::Encrypted`] if the target is an encrypted conversation. Otherwise as [`Self::download`] and
@@ -86,7 +88,8 @@ fn plain_file(message: &TimMessage) -> Option<(&str, &str, u64)> {
     ))
 }
 
-/// Runs both ends of a pipe to their end. A failure of one breaks the pipe for the other, so this returns the cause.
+/// Runs both ends of a pipe to their end. A failure of one breaks the pipe for the other, so this returns the
+/// cause.
 fn relay<T>(
     download: impl Future<Output = Result<(), Error>>,
     upload: impl Future<Output = Result<T, Error>>,

@@ -41,8 +41,9 @@ pub enum Protection<'a> {
 }
 
 impl<'a> Protection<'a> {
-    /// Returns the protection of a message from the events or history of an [`Encryption`](super::Encryption). For any other
-    /// message the result is meaningless, because its sender could have forged it.
+    /// Returns the protection of a message from the events or history of an
+    /// [`Encryption`](super::Encryption). For any other message the result is meaningless, because its sender
+    /// could have forged it.
     #[must_use]
     pub fn of(message: &'a TimMessage) -> Self {
         match (value(message, UNREADABLE), value(message, PROTECTION)) {
@@ -79,8 +80,8 @@ pub(super) fn outgoing(chat: &Chat, od_type: i8, target: Option<i64>, encrypted:
     }
 }
 
-/// Removes forged marks from a received message. Returns its input for decryption, unless it is of a kind that is never
-/// encrypted.
+/// Removes forged marks from a received message. Returns its input for decryption, unless it is of a kind
+/// that is never encrypted.
 pub(super) fn incoming(message: &mut TimMessage, me: &str) -> Option<Incoming> {
     if let Some(extend) = &mut message.extend {
         extend.retain(|key, _| ![PROTECTION, UNREADABLE, FILE_KEY].contains(&key.as_str()));
@@ -171,7 +172,8 @@ pub(super) fn attachment(message: &TimMessage) -> Option<Attachment> {
     serde_json::from_str(value(message, FILE_KEY)?).ok()
 }
 
-/// Returns an edit of a decrypted message. It repeats all that an edit cannot change, because history keeps only the edit.
+/// Returns an edit of a decrypted message. It repeats all that an edit cannot change, because history keeps
+/// only the edit.
 pub(super) fn edit(original: &TimMessage, text: &str) -> Content {
     let entry = |key: &str| Some((key.to_owned(), value(original, key)?.to_owned()));
     Content {

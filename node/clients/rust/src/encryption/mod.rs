@@ -1,7 +1,8 @@
 //! End-to-end encryption, specified in `docs/clients/encryption.md`.
 //!
-//! [`Encryption`] connects the protocol logic of [`tim_e2ee`] to a [`Client`]. Its events and history hold decrypted
-//! messages, and [`Protection::of`] tells how each was protected. Only [`Encryption::forward_as_plaintext`] sends plain text.
+//! [`Encryption`] connects the protocol logic of [`tim_e2ee`] to a [`Client`]. Its events and history hold
+//! decrypted messages, and [`Protection::of`] tells how each was protected. Only
+//! [`Encryption::forward_as_plaintext`] sends plain text.
 //!
 //! ```no_run
 //! use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey, Status};
@@ -139,8 +140,9 @@ impl fmt::Debug for Encryption {
 }
 
 impl Encryption {
-    /// Like [`Client::connect_messenger`], but logs in as the store's device and decrypts the events. A delivery is confirmed
-    /// only after its key was fetched or found missing. The events end when the last clone of the result is dropped.
+    /// Like [`Client::connect_messenger`], but logs in as the store's device and decrypts the events. A
+    /// delivery is confirmed only after its key was fetched or found missing. The events end when the last
+    /// clone of the result is dropped.
     ///
     /// Keep reading the events: unconfirmed deliveries hold back the echoes of later messages.
     /// Call [`Device::sync`] next, and before exiting.
@@ -193,14 +195,15 @@ impl Encryption {
         Ok(encryption)
     }
 
-    /// The client. Messages that it sends itself are not encrypted, and an encrypted conversation rejects them.
+    /// The client. Messages that it sends itself are not encrypted, and an encrypted conversation rejects
+    /// them.
     #[must_use]
     pub fn client(&self) -> &Client {
         &self.0.client
     }
 
-    /// Locks the device, to set up the identity and to manage devices, contacts and members. Events and the other methods
-    /// wait until the guard is dropped.
+    /// Locks the device, to set up the identity and to manage devices, contacts and members. Events and the
+    /// other methods wait until the guard is dropped.
     pub async fn device(&self) -> MutexGuard<'_, Device<ClientHost>> {
         self.0.device.lock().await
     }
@@ -216,7 +219,8 @@ impl Encryption {
         self.0.requests.load(Ordering::Relaxed)
     }
 
-    /// Makes a conversation encrypted, which is final. A room must be new, private and founded by this account.
+    /// Makes a conversation encrypted, which is final. A room must be new, private and founded by this
+    /// account.
     ///
     /// # Errors
     /// [`tim_e2ee::Error::PeerNotSetUp`] until the peer has created its keys.

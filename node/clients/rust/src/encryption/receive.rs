@@ -13,8 +13,8 @@ use crate::messenger::{Chat, Fetcher, HistoryPage};
 type Outcome = Result<Decrypted, String>;
 
 impl Encryption {
-    /// Like [`Client::history_page`](crate::Client::history_page), but decrypts, and retries after transient failures.
-    /// It works in plain conversations too. Unreadable reactions are left out.
+    /// Like [`Client::history_page`](crate::Client::history_page), but decrypts, and retries after transient
+    /// failures. It works in plain conversations too. Unreadable reactions are left out.
     ///
     /// # Errors
     /// A request fails. An unreadable message is not an error.
@@ -125,8 +125,9 @@ impl Encryption {
 }
 
 impl Fetcher {
-    /// Decrypts history as [`Encryption::history_page`] does. `state` is the device's saved [`State`], such as the content of
-    /// a [`DeviceStore`](super::DeviceStore)'s file. Neither it nor the server's keys are changed.
+    /// Decrypts history as [`Encryption::history_page`] does. `state` is the device's saved [`State`], such
+    /// as the content of a [`DeviceStore`](super::DeviceStore)'s file. Neither it nor the server's keys are
+    /// changed.
     ///
     /// # Errors
     /// The state is damaged or of another account, or a request fails. An unreadable message is not an error.

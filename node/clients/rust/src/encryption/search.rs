@@ -7,9 +7,9 @@ use crate::Advice;
 use crate::messenger::{Chat, ConversationList, Search};
 
 impl Encryption {
-    /// Like [`Client::search`](crate::Client::search), but also pages and decrypts the history of the listed encrypted
-    /// conversations, for about 500 ms or 1,000 messages per call. The server sees the text, unless the search is for one
-    /// encrypted conversation.
+    /// Like [`Client::search`](crate::Client::search), but also pages and decrypts the history of the listed
+    /// encrypted conversations, for about 500 ms or 1,000 messages per call. The server sees the text, unless
+    /// the search is for one encrypted conversation.
     ///
     /// # Errors
     /// A request fails. The call can be repeated, and loses no match.

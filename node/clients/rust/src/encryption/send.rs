@@ -35,8 +35,8 @@ pub struct EncryptedSent {
     pub frame_bytes: usize,
 }
 
-/// These methods wait for the echo, across reconnects and key changes. A conversation has one message in flight, and further
-/// ones wait in the order of the calls.
+/// These methods wait for the echo, across reconnects and key changes. A conversation has one message in
+/// flight, and further ones wait in the order of the calls.
 impl Encryption {
     /// Encrypts and sends content of any kind. [`Kind::Application`] is sent with odType 31.
     ///
@@ -46,9 +46,11 @@ impl Encryption {
         self.send_with_upload(chat, content, None, None, None).await
     }
 
-    /// Like [`Self::send`], with an optional result of [`Self::upload`], under an `id` such as [`new_message_id`] returns.
+    /// Like [`Self::send`], with an optional result of [`Self::upload`], under an `id` such as
+    /// [`new_message_id`] returns.
     ///
-    /// Repeating the call on this device stores the message once, also after a restart, while it is among the last 100.
+    /// Repeating the call on this device stores the message once, also after a restart, while it is among the
+    /// last 100.
     ///
     /// # Errors
     /// As [`Self::send`].
@@ -62,7 +64,8 @@ impl Encryption {
         self.send_with_udtype(chat, id, content, file, None).await
     }
 
-    /// Like [`Self::send_with_id`], with an [unauthenticated `udtype`](crate::messenger::MessengerOptions::unauthenticated_udtype).
+    /// Like [`Self::send_with_id`], with an [unauthenticated
+    /// `udtype`](crate::messenger::MessengerOptions::unauthenticated_udtype).
     ///
     /// # Errors
     /// As [`Self::send`].
@@ -118,8 +121,8 @@ impl Encryption {
         Ok(message::edit(original, text))
     }
 
-    /// Sets this account's reaction to the message `mid`. An empty text removes it. If this account may not send, the removal
-    /// is not encrypted.
+    /// Sets this account's reaction to the message `mid`. An empty text removes it. If this account may not
+    /// send, the removal is not encrypted.
     ///
     /// # Errors
     /// As [`Self::send`].
@@ -174,7 +177,8 @@ impl Encryption {
             message.id = Some(id.unwrap_or_else(new_message_id));
             message.udtype = udtype;
             let upload = upload.map(|id| (keys::ATTACHMENT.to_owned(), id.to_owned()));
-            // The server wakes devices for mentions and calls, so it gets a copy. Other clusters would reject it.
+            // The server wakes devices for mentions and calls, so it gets a copy. Other clusters would reject
+            // it.
             let is_counted =
                 content.kind == Kind::Message && !tim_e2ee::network::is_address(self.client().node());
             let mentions = content.extend.get(keys::MENTIONS).filter(|_| is_counted);

@@ -33,7 +33,8 @@ impl fmt::Debug for DeviceStore {
 }
 
 impl DeviceStore {
-    /// Opens the file of a device, or prepares a new device if there is none. On Unix only its owner can read the file.
+    /// Opens the file of a device, or prepares a new device if there is none. On Unix only its owner can read
+    /// the file.
     ///
     /// # Errors
     /// The file is unreadable or damaged. It is left as it is.
@@ -74,8 +75,9 @@ impl DeviceStore {
         }
     }
 
-    /// A device whose state the application keeps, for example in its database. `save` may block, and must replace the
-    /// stored [`State::to_bytes`] durably before it returns. Store a new state before the first login.
+    /// A device whose state the application keeps, for example in its database. `save` may block, and must
+    /// replace the stored [`State::to_bytes`] durably before it returns. Store a new state before the first
+    /// login.
     #[must_use]
     pub fn with_storage(
         state: State,
@@ -100,7 +102,8 @@ impl DeviceStore {
         &self.state
     }
 
-    /// Adds the keys and contacts of an address's exported identity. The device saves them on its next `sync`.
+    /// Adds the keys and contacts of an address's exported identity. The device saves them on its next
+    /// `sync`.
     ///
     /// # Errors
     /// The export is damaged, or is not of the address of `key`.
@@ -108,8 +111,8 @@ impl DeviceStore {
         self.state.restore(key, exported)
     }
 
-    /// Whether another process has the file open. This one can then send and read, but it saves nothing and logs in without
-    /// the device ID, so it must not create an identity or add the device.
+    /// Whether another process has the file open. This one can then send and read, but it saves nothing and
+    /// logs in without the device ID, so it must not create an identity or add the device.
     #[must_use]
     pub const fn is_shared(&self) -> bool {
         self.is_shared

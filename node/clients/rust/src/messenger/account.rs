@@ -28,8 +28,9 @@ impl Client {
         }
     }
 
-    /// Returns a secret for [`MessengerOptions::credential`](super::MessengerOptions::credential), which replaces the
-    /// device's previous one. It is valid until it expires, the device is removed or the password changes.
+    /// Returns a secret for [`MessengerOptions::credential`](super::MessengerOptions::credential), which
+    /// replaces the device's previous one. It is valid until it expires, the device is removed or the
+    /// password changes.
     ///
     /// # Errors
     /// As [`Self::call`]: the session must have a device ID, and have logged in with the password.
@@ -37,7 +38,8 @@ impl Client {
         ExpiringToken::of(self.call_complete(request(op::DEVICE_CREDENTIAL)).await?)
     }
 
-    /// Returns whether an administrator has set a password that the user should replace. Ask after a login with a password.
+    /// Returns whether an administrator has set a password that the user should replace. Ask after a login
+    /// with a password.
     ///
     /// # Errors
     /// As [`Self::call`].
@@ -58,12 +60,13 @@ impl Client {
             .unwrap_or_default())
     }
 
-    /// Registers this device for push notifications, or renews its registration. Call it after each login. `provider` is
-    /// `web`, `apns` or `fcm`, and `address` is the endpoint or token that the provider has issued. The client repeats it
-    /// after a [rewind](super::Update::Rewind).
+    /// Registers this device for push notifications, or renews its registration. Call it after each login.
+    /// `provider` is `web`, `apns` or `fcm`, and `address` is the endpoint or token that the provider has
+    /// issued. The client repeats it after a [rewind](super::Update::Rewind).
     ///
     /// # Errors
-    /// As [`Self::call`]: `TIM-P121` if the provider is not configured, and `TIM-P122` if the address is refused.
+    /// As [`Self::call`]: `TIM-P121` if the provider is not configured, and `TIM-P122` if the address is
+    /// refused.
     pub async fn register_push(&self, provider: &str, address: &str) -> Result<(), RequestError> {
         let request = TimRequest {
             provider: Some(provider.to_owned()),
@@ -89,8 +92,9 @@ impl Client {
         self.order(Order::KeepPush { id, frame }).await
     }
 
-    /// Deletes this account and the messages that it has sent, and ends its sessions. It takes the login's name and password.
-    /// [`Encryption::delete_account`](crate::encryption::Encryption::delete_account) also deletes its mailboxes.
+    /// Deletes this account and the messages that it has sent, and ends its sessions. It takes the login's
+    /// name and password. [`Encryption::delete_account`](crate::encryption::Encryption::delete_account) also
+    /// deletes its mailboxes.
     ///
     /// # Errors
     /// As [`Self::call`]: 4105 if the password is wrong.

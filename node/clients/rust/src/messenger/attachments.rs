@@ -28,7 +28,8 @@ const CHUNK_BYTES: u64 = 64 << 10;
 const NAME_BYTES_MAX: usize = 255;
 const EXTENSION_CHARACTERS_MAX: usize = 16;
 const ERROR_BYTES_MAX: usize = 8 << 10;
-/// The largest request of a resumable upload. A reader cannot rewind, so this much is kept until the server has confirmed it.
+/// The largest request of a resumable upload. A reader cannot rewind, so this much is kept until the server
+/// has confirmed it.
 const PIECE_BYTES: u64 = 4 << 20;
 /// A refused request shrinks to nginx's default limit, and then by halves.
 const SHRUNK_BYTES_MAX: usize = 1 << 20;
@@ -43,7 +44,8 @@ const UPLOAD_OFFSET: &str = "upload-offset";
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferError {
-    /// The server did not grant access, for example because of the size limit or quota. Nothing was transferred.
+    /// The server did not grant access, for example because of the size limit or quota. Nothing was
+    /// transferred.
     #[error(transparent)]
     Request(#[from] RequestError),
     /// The HTTP connection could not be opened. May be retried.
@@ -91,8 +93,9 @@ impl Client {
     /// Uploads the first `size` bytes of `content`, for one message in this conversation. Pass the result to
     /// [`Self::send_attachment`]. A name of more than 255 bytes is shortened before its extension.
     ///
-    /// After a failure, the upload resumes at the node that the client is then connected to. It gives up after 10 attempts
-    /// without progress, or at once if the server cannot resume uploads. If a proxy refuses large requests, it sends smaller ones.
+    /// After a failure, the upload resumes at the node that the client is then connected to. It gives up
+    /// after 10 attempts without progress, or at once if the server cannot resume uploads. If a proxy refuses
+    /// large requests, it sends smaller ones.
     ///
     /// # Errors
     /// See [`TransferError`]. A failed upload uses no quota.
@@ -113,7 +116,8 @@ impl Client {
         Ok(attachment)
     }
 
-    /// The first half of [`Self::upload`]. Save the result to continue the upload with another client, as after a restart.
+    /// The first half of [`Self::upload`]. Save the result to continue the upload with another client, as
+    /// after a restart.
     ///
     /// # Errors
     /// See [`TransferError::Request`].
@@ -127,8 +131,9 @@ impl Client {
         Ok(self.access(upload_request(chat, name, media_type, size)).await?.0)
     }
 
-    /// Sends the part of a [reserved upload](Self::reserve_upload) that the server lacks. `content` starts at the file's first
-    /// byte. `progress` gets the number of bytes that have been sent, which falls if a connection loses some.
+    /// Sends the part of a [reserved upload](Self::reserve_upload) that the server lacks. `content` starts at
+    /// the file's first byte. `progress` gets the number of bytes that have been sent, which falls if a
+    /// connection loses some.
     ///
     /// # Errors
     /// See [`TransferError`]. The reservation stays until it expires or is [cancelled](Self::cancel_upload).
@@ -160,7 +165,8 @@ impl Client {
         endpoint.fetch(endpoint.request(Method::DELETE)).await.map(drop)
     }
 
-    /// Returns the attachment of the message `mid`, and a temporary URL of its content that includes the credential.
+    /// Returns the attachment of the message `mid`, and a temporary URL of its content that includes the
+    /// credential.
     ///
     /// # Errors
     /// See [`TransferError::Request`].
@@ -173,9 +179,9 @@ impl Client {
         Ok((attachment, endpoint.address.origin() + &endpoint.full_path()))
     }
 
-    /// Writes a byte range of the attachment of the message `mid` to `output`. Pass `..` for all of it. The range is
-    /// cut at the end of the file. Once bytes have arrived, it resumes after failures, and gives up after 10 attempts without
-    /// progress.
+    /// Writes a byte range of the attachment of the message `mid` to `output`. Pass `..` for all of it. The
+    /// range is cut at the end of the file. Once bytes have arrived, it resumes after failures, and gives up
+    /// after 10 attempts without progress.
     ///
     /// # Errors
     /// See [`TransferError`]. The bytes written so far are valid, so another call can resume after them.

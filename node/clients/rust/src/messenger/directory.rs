@@ -96,7 +96,8 @@ impl Client {
         .await
     }
 
-    /// Finds people by the start of any words of their display names. An empty `text` lists all. `token` is a page's `next`.
+    /// Finds people by the start of any words of their display names. An empty `text` lists all. `token` is a
+    /// page's `next`.
     ///
     /// # Errors
     /// As [`Self::call`]: 4107 if the directory is off, and 5104 above its rate limit.

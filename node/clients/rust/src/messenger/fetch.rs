@@ -16,8 +16,8 @@ const LIST_PAGES_MAX: usize = 5;
 
 /// Reads an account's conversations from a second process, such as an iOS notification extension.
 ///
-/// It does not log in, so the app's session stays open and still receives every message. Each call is one attempt within the
-/// [`Server`]'s timeouts.
+/// It does not log in, so the app's session stays open and still receives every message. Each call is one
+/// attempt within the [`Server`]'s timeouts.
 #[derive(Debug, Clone)]
 pub struct Fetcher {
     server: Server,
@@ -73,7 +73,8 @@ impl Fetcher {
         }
     }
 
-    /// Returns the pinned conversations and the `limit` most recent others, from at most five pages of up to 50.
+    /// Returns the pinned conversations and the `limit` most recent others, from at most five pages of up
+    /// to 50.
     ///
     /// # Errors
     /// As [`Self::call`].

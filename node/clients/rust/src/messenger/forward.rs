@@ -32,7 +32,8 @@ impl Client {
     /// Sends a copy of a plain message, without its reply target and mentions. The server copies its file.
     ///
     /// # Errors
-    /// See [`ForwardError`]. Copying a large file can exceed [`Limits::request_timeout`](crate::Limits::request_timeout).
+    /// See [`ForwardError`]. Copying a large file can exceed
+    /// [`Limits::request_timeout`](crate::Limits::request_timeout).
     pub async fn forward(&self, original: &TimMessage, to: &Chat) -> Result<Sent, ForwardError> {
         let has = |key| (original.extend.as_ref()).is_some_and(|keys| keys.contains_key(key));
         if has(keys::KEY_EPOCH) || Protection::of(original) != Protection::Plain {

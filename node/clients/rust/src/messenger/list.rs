@@ -18,7 +18,8 @@ pub struct ConversationList {
 impl ConversationList {
     /// Restores a list from its [`Self::token`] and [`Self::items`], which must have been saved together.
     ///
-    /// Also restore its [epoch](Self::with_rewind_epoch), or the first sync with a server that has ever been rewound starts over.
+    /// Also restore its [epoch](Self::with_rewind_epoch), or the first sync with a server that has ever been
+    /// rewound starts over.
     #[must_use]
     pub const fn restore(token: Option<String>, items: Vec<TimConversation>) -> Self {
         Self {
@@ -49,7 +50,8 @@ impl ConversationList {
         }
     }
 
-    /// Returns an empty list that also takes [hidden](crate::Client::hide) conversations. Use it to look up relationships.
+    /// Returns an empty list that also takes [hidden](crate::Client::hide) conversations. Use it to look up
+    /// relationships.
     #[must_use]
     pub fn including_hidden() -> Self {
         Self {

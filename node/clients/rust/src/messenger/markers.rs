@@ -20,7 +20,8 @@ pub enum Revision {
     Known(String),
     /// The conversation has no readable message. Discard the stored ones.
     Empty,
-    /// The server is older, or devices share their cursors. Verify stored messages against history after each login.
+    /// The server is older, or devices share their cursors. Verify stored messages against history after each
+    /// login.
     Unknown,
 }
 

@@ -32,7 +32,8 @@ impl Mentions {
         }
     }
 
-    /// Returns the key and value for the `extend` of a plain, streamed or [encrypted](crate::encryption::Content) message.
+    /// Returns the key and value for the `extend` of a plain, streamed or
+    /// [encrypted](crate::encryption::Content) message.
     #[must_use]
     pub fn entry(&self) -> (String, String) {
         let value = match self {

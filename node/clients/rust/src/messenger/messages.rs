@@ -1,4 +1,5 @@
-//! Replies, mentions, attachments, edits and reactions. They are messages, so they are resent after a reconnect.
+//! Replies, mentions, attachments, edits and reactions. They are messages, so they are resent after a
+//! reconnect.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ impl Client {
             .await
     }
 
-    /// Sends a text that mentions accounts. It counts in their `mentions`, and wakes their devices despite a mute.
+    /// Sends a text that mentions accounts. It counts in their `mentions`, and wakes their devices despite a
+    /// mute.
     ///
     /// # Errors
     /// As [`Self::send_message`].

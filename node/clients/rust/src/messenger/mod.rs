@@ -1,7 +1,8 @@
 //! TimCluster's messenger extensions, specified in `docs/clients/messenger.md`.
 //!
-//! The calls are methods of [`Client`]. Edits, reactions and events need a client from [`Client::connect_messenger`];
-//! the other calls work with any client. A server without the extensions rejects them with 4104.
+//! The calls are methods of [`Client`]. Edits, reactions and events need a client from
+//! [`Client::connect_messenger`]; the other calls work with any client. A server without the extensions
+//! rejects them with 4104.
 //!
 //! ```no_run
 //! use tim_client::messenger::{Chat, ConversationList, MessengerOptions, Update};
@@ -225,8 +226,9 @@ impl MessengerOptions {
         }
     }
 
-    /// Logs in and reconnects with the result of [`Client::create_device_credential`], in place of the options'
-    /// credentials, which can be [`Credentials::none`]. It needs the same [device](Self::device). An address has none.
+    /// Logs in and reconnects with the result of [`Client::create_device_credential`], in place of the
+    /// options' credentials, which can be [`Credentials::none`]. It needs the same [device](Self::device). An
+    /// address has none.
     #[must_use]
     pub fn credential(self, token: impl Into<String>) -> Self {
         Self {
@@ -235,7 +237,8 @@ impl MessengerOptions {
         }
     }
 
-    /// Lets the server send a room's `read` events in one frame. The application still receives them one by one.
+    /// Lets the server send a room's `read` events in one frame. The application still receives them one by
+    /// one.
     #[must_use]
     pub fn batched_reads(self) -> Self {
         Self {
@@ -244,14 +247,16 @@ impl MessengerOptions {
         }
     }
 
-    /// Lets the server replace all but the end of a long backlog with an [`Update::Gap`]. Do not use it in a program that must handle every message.
+    /// Lets the server replace all but the end of a long backlog with an [`Update::Gap`]. Do not use it in a
+    /// program that must handle every message.
     #[must_use]
     pub fn gaps(self) -> Self {
         Self { gaps: true, ..self }
     }
 
-    /// Declares that the [device](Self::device) stores messages, as `docs/clients/local-store.md` specifies. Its list items
-    /// then have [`Markers`], and messages from the account's other devices need a confirmation like any delivery.
+    /// Declares that the [device](Self::device) stores messages, as `docs/clients/local-store.md` specifies.
+    /// Its list items then have [`Markers`], and messages from the account's other devices need a
+    /// confirmation like any delivery.
     #[must_use]
     pub fn local_store(self) -> Self {
         Self {
@@ -260,7 +265,8 @@ impl MessengerOptions {
         }
     }
 
-    /// Keeps `udtype` in decrypted messages. It is outside the ciphertext, so the server can read and change it.
+    /// Keeps `udtype` in decrypted messages. It is outside the ciphertext, so the server can read and change
+    /// it.
     #[must_use]
     pub fn unauthenticated_udtype(self) -> Self {
         Self {
@@ -278,7 +284,8 @@ impl MessengerOptions {
         }
     }
 
-    /// Logs in as the account's [address](crate::network). It then fails over between its hosts, not data centres.
+    /// Logs in as the account's [address](crate::network). It then fails over between its hosts, not data
+    /// centres.
     #[must_use]
     pub fn address(self, login: AddressLogin) -> Self {
         Self {

@@ -83,8 +83,8 @@ impl Report {
         self
     }
 
-    /// Adds the text that the user saw, which the report keeps if the author has edited or deleted the message meanwhile. It is
-    /// sent unencrypted, so pass an empty text for an encrypted message.
+    /// Adds the text that the user saw, which the report keeps if the author has edited or deleted the
+    /// message meanwhile. It is sent unencrypted, so pass an empty text for an encrypted message.
     #[must_use]
     pub fn seen(mut self, text: impl Into<String>) -> Self {
         self.seen_text = Some(text.into());
@@ -110,7 +110,8 @@ impl fmt::Debug for Report {
 }
 
 impl Client {
-    /// Reports a message, a peer or a room to the administrators. No other account learns of it. Safe to repeat.
+    /// Reports a message, a peer or a room to the administrators. No other account learns of it. Safe to
+    /// repeat.
     ///
     /// # Errors
     /// As [`Self::call`].

@@ -17,8 +17,8 @@ const PAGE_SIZE: i32 = 100;
 /// Ends a sync of a list that changes faster than it is read. The next sync continues it.
 const SYNC_PAGES_MAX: usize = 1000;
 
-/// Requests of command 98. They are not resent after a disconnect. One that changes something may have taken effect
-/// despite [`RequestError::Timeout`] or [`RequestError::Disconnected`], and is safe to repeat.
+/// Requests of command 98. They are not resent after a disconnect. One that changes something may have taken
+/// effect despite [`RequestError::Timeout`] or [`RequestError::Disconnected`], and is safe to repeat.
 impl Client {
     /// [`Self::call`] with the complete structs, which are not a stable interface.
     #[doc(hidden)]
@@ -52,8 +52,9 @@ impl Client {
         Ok((id, frame))
     }
 
-    /// Applies the changes since the list's last sync. Call it after each login, on [`Update::Changed`](super::Update::Changed),
-    /// after messages and periodically. After a [rewind](super::Update::Rewind) it loads the whole list again.
+    /// Applies the changes since the list's last sync. Call it after each login, on
+    /// [`Update::Changed`](super::Update::Changed), after messages and periodically. After a
+    /// [rewind](super::Update::Rewind) it loads the whole list again.
     ///
     /// # Errors
     /// The list keeps the pages that have arrived, and the next call continues after them.
@@ -134,7 +135,8 @@ impl Client {
         .await
     }
 
-    /// Removes the conversation from this account's list until it has a message after `mid`, by default the newest.
+    /// Removes the conversation from this account's list until it has a message after `mid`, by default the
+    /// newest.
     ///
     /// # Errors
     /// As [`Self::call`].

@@ -139,7 +139,8 @@ impl Client {
         self.change(of_room(op::DECLINE_INVITATION, room)).await
     }
 
-    /// Returns the open invitations to a room that this account leads. Removing an invitee withdraws its invitation.
+    /// Returns the open invitations to a room that this account leads. Removing an invitee withdraws its
+    /// invitation.
     ///
     /// # Errors
     /// As [`Self::call`].

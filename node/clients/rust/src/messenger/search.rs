@@ -161,8 +161,8 @@ impl Source {
 }
 
 impl Client {
-    /// Returns up to `limit` further matches in plain conversations, newest first, each with its `peer` or `room`. A page
-    /// can be short or empty before the last.
+    /// Returns up to `limit` further matches in plain conversations, newest first, each with its `peer` or
+    /// `room`. A page can be short or empty before the last.
     ///
     /// # Errors
     /// As [`Self::call`]. The call can be repeated, and loses no match.

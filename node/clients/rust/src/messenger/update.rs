@@ -92,14 +92,15 @@ pub enum Update {
         /// The account.
         account: String,
     },
-    /// The server may have lost recent data, and assigns the lost `mid` values again. Drop everything that is kept by `mid`, and
-    /// load it again.
+    /// The server may have lost recent data, and assigns the lost `mid` values again. Drop everything that is
+    /// kept by `mid`, and load it again.
     ///
-    /// It also follows a reconnect to a server with another [epoch](Client::rewind_epoch). The client itself starts the next sync of
-    /// a conversation list over, repeats its push registration, and repairs its encryption keys.
+    /// It also follows a reconnect to a server with another [epoch](Client::rewind_epoch). The client itself
+    /// starts the next sync of a conversation list over, repeats its push registration, and repairs its
+    /// encryption keys.
     Rewind,
-    /// With [gaps](super::MessengerOptions::gaps): the server has left out messages, and changes to earlier ones. Discard the conversation's
-    /// messages, and load them from history.
+    /// With [gaps](super::MessengerOptions::gaps): the server has left out messages, and changes to earlier
+    /// ones. Discard the conversation's messages, and load them from history.
     Gap {
         /// The conversation.
         chat: Chat,
@@ -107,8 +108,8 @@ pub enum Update {
 }
 
 impl Update {
-    /// Returns the edit, reaction or gap that a delivery to the account `me` is, or `None` for any other message and
-    /// for one that is [unreadable](Protection::Unreadable).
+    /// Returns the edit, reaction or gap that a delivery to the account `me` is, or `None` for any other
+    /// message and for one that is [unreadable](Protection::Unreadable).
     #[must_use]
     pub fn of_message(delivery: &TimMessage, me: &str) -> Option<Self> {
         if delivery.od_type == message::GAP {
@@ -190,8 +191,8 @@ impl Update {
 impl Client {
     /// Returns the updates in one of this client's events, in order.
     ///
-    /// Edits and reactions arrive as messages with odType 20 and 21, so that they keep their order and are confirmed like
-    /// other messages. The remaining updates arrive as [`Event::Frame`].
+    /// Edits and reactions arrive as messages with odType 20 and 21, so that they keep their order and are
+    /// confirmed like other messages. The remaining updates arrive as [`Event::Frame`].
     #[must_use]
     pub fn updates(&self, event: &Event) -> Vec<Update> {
         let messages = match event {

@@ -17,8 +17,9 @@ const MERGED_MAX: usize = 256;
 
 /// A message that grows on the recipients' online devices. It belongs to the current connection.
 ///
-/// If the connection breaks, a reader stops the message, or the writer is dropped or idle until the server's timeout, the
-/// server stores the text so far and marks it as [incomplete](tim_wire::extension::message::INCOMPLETE).
+/// If the connection breaks, a reader stops the message, or the writer is dropped or idle until the server's
+/// timeout, the server stores the text so far and marks it as
+/// [incomplete](tim_wire::extension::message::INCOMPLETE).
 #[derive(Debug)]
 pub struct MessageWriter {
     client: Client,
@@ -39,8 +40,8 @@ impl MessageWriter {
     /// Adds text, and waits until the server has accepted it. An empty text resets the server's idle timeout.
     ///
     /// # Errors
-    /// As [`Client::call`]: `TIM-P180` if a reader has stopped the message, and `TIM-P131` if it has ended otherwise. Do not
-    /// continue after an error.
+    /// As [`Client::call`]: `TIM-P180` if a reader has stopped the message, and `TIM-P131` if it has ended
+    /// otherwise. Do not continue after an error.
     pub async fn write(&mut self, mut text: &str) -> Result<(), RequestError> {
         loop {
             let (piece, rest) = text.split_at(text.floor_char_boundary(PIECE_BYTES_MAX));
@@ -70,7 +71,8 @@ impl MessageWriter {
         required(response.mid, "mid")
     }
 
-    /// Stores the text so far as incomplete, and returns its `mid`, or `None` if it has no text or has ended already.
+    /// Stores the text so far as incomplete, and returns its `mid`, or `None` if it has no text or has ended
+    /// already.
     ///
     /// # Errors
     /// As [`Client::call`].
@@ -80,7 +82,8 @@ impl MessageWriter {
         Ok(response.mid)
     }
 
-    /// Waits until a reader stops the message or the connection breaks, and returns whether it was a reader. It is cancel safe.
+    /// Waits until a reader stops the message or the connection breaks, and returns whether it was a reader.
+    /// It is cancel safe.
     pub async fn stopped(&self) -> bool {
         self.stopped_owned().await
     }
@@ -144,10 +147,12 @@ impl Client {
         })
     }
 
-    /// Streams a message from `pieces`, and returns its `mid`. It merges the pieces that wait for a slow connection.
+    /// Streams a message from `pieces`, and returns its `mid`. It merges the pieces that wait for a slow
+    /// connection.
     ///
     /// # Errors
-    /// As [`Self::start_message`] and [`MessageWriter::finish`]. After a reader's stop, it drops `pieces` at once.
+    /// As [`Self::start_message`] and [`MessageWriter::finish`]. After a reader's stop, it drops `pieces` at
+    /// once.
     pub async fn stream_message(
         &self,
         chat: &Chat,
@@ -171,8 +176,8 @@ impl Client {
     /// Stops a message that is growing. Its text so far is stored as incomplete, and its writer is notified.
     ///
     /// # Errors
-    /// As [`Self::call`]: in a room, 4105 unless this account is a leader, the writer, or the author of the message that it
-    /// replies to.
+    /// As [`Self::call`]: in a room, 4105 unless this account is a leader, the writer, or the author of the
+    /// message that it replies to.
     pub async fn stop_stream(&self, message: &MessageKey) -> Result<(), RequestError> {
         self.change(TimRequest {
             account: Some(message.account.clone()),

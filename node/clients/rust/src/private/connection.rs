@@ -27,9 +27,11 @@ const SILENCE_MAX: Duration = Duration::from_secs(40);
 
 type Pending = std::sync::Mutex<HashMap<i64, oneshot::Sender<TimResponse>>>;
 
-/// A connection that carries no account, device or trace context. It does not reconnect, and closes with its last clone.
+/// A connection that carries no account, device or trace context. It does not reconnect, and closes with its
+/// last clone.
 ///
-/// [`PrivateContacts`](super::PrivateContacts) manages these. Use one directly only to send mailbox requests of your own.
+/// [`PrivateContacts`](super::PrivateContacts) manages these. Use one directly only to send mailbox requests
+/// of your own.
 #[derive(Debug, Clone)]
 pub struct MailboxConnection {
     requests: mpsc::Sender<(TimRequest, oneshot::Sender<TimResponse>)>,
@@ -38,7 +40,8 @@ pub struct MailboxConnection {
 }
 
 impl MailboxConnection {
-    /// Connects to `address` with the trust and timeouts of `server`. `on_page` gets the events of subscriptions, in order.
+    /// Connects to `address` with the trust and timeouts of `server`. `on_page` gets the events of
+    /// subscriptions, in order.
     ///
     /// # Errors
     /// The node is unreachable, or serves no mailboxes.
@@ -86,7 +89,8 @@ impl MailboxConnection {
         })
     }
 
-    /// Tries each address once, starting at a random one. That spreads the clients, and gets past one that does not respond.
+    /// Tries each address once, starting at a random one. That spreads the clients, and gets past one that
+    /// does not respond.
     pub(super) async fn open_any(
         mut server: Server,
         on_page: impl FnMut(TimMailbox) + Clone + Send + 'static,
@@ -176,7 +180,8 @@ async fn request_info(socket: &mut Socket) -> Result<TimMailboxInfo, String> {
     Err("the server closed the connection; it may be too old for private contacts".to_owned())
 }
 
-/// Numbers the requests per connection, because the IDs of [`new_message_id`](crate::new_message_id) would link it to a login.
+/// Numbers the requests per connection, because the IDs of [`new_message_id`](crate::new_message_id) would
+/// link it to a login.
 async fn write(
     mut sink: SplitSink<Socket, Message>,
     mut queue: mpsc::Receiver<(TimRequest, oneshot::Sender<TimResponse>)>,

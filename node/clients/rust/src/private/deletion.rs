@@ -19,8 +19,9 @@ const DELETION_MAX: Duration = Duration::from_secs(15);
 const BATCH_SIZE: usize = 16;
 
 impl Encryption {
-    /// Like [`Client::delete_account`](crate::Client::delete_account), and then deletes the mailboxes of the account's
-    /// [private contacts](crate::private), for at most 15 s. Returns the URLs of the clusters where some may remain until they expire.
+    /// Like [`Client::delete_account`](crate::Client::delete_account), and then deletes the mailboxes of the
+    /// account's [private contacts](crate::private), for at most 15 s. Returns the URLs of the clusters where
+    /// some may remain until they expire.
     ///
     /// # Errors
     /// As [`Client::delete_account`](crate::Client::delete_account). No mailbox was deleted.
@@ -37,7 +38,8 @@ impl Encryption {
             device.private_mailboxes()
         };
         let own = self.client().servers();
-        // The account goes first, so that a refusal loses nothing and no other device replaces a deleted mailbox.
+        // The account goes first, so that a refusal loses nothing and no other device replaces a deleted
+        // mailbox.
         self.client().delete_account(name, password).await?;
         let mut deletions = Vec::new();
         for mailboxes in &clusters {

@@ -1,7 +1,9 @@
-//! Private contacts, which servers do not store. The protocol is specified in `docs/clients/private-contacts.md`.
+//! Private contacts, which servers do not store. The protocol is specified in
+//! `docs/clients/private-contacts.md`.
 //!
-//! Two users exchange an invitation, and then talk through mailboxes on connections without a login. Their clusters need
-//! not be federated. The contacts are kept in the vault, and the history in the [device's file](crate::encryption::DeviceStore).
+//! Two users exchange an invitation, and then talk through mailboxes on connections without a login. Their
+//! clusters need not be federated. The contacts are kept in the vault, and the history in the [device's
+//! file](crate::encryption::DeviceStore).
 //!
 //! ```no_run
 //! use tim_client::encryption::Encryption;
@@ -42,7 +44,8 @@ pub(crate) use pool::Pool;
 pub use task::{PrivateEvent, PrivateEvents};
 pub use tim_e2ee::private::{Contact, ContactState, Invitation, Inviter, Message, inspect, is_invitation};
 
-/// How often `accept` waits for a slow cluster, with the device unlocked. It needs one connection and one request.
+/// How often `accept` waits for a slow cluster, with the device unlocked. It needs one connection and one
+/// request.
 const ACCEPT_WAITS_MAX: usize = 4;
 
 /// Options of [`Encryption::private_contacts`] and [`Encryption::delete_account`].
@@ -62,9 +65,9 @@ impl PrivateOptions {
 
 /// An account's private contacts on one device. Cheap to clone; the connections close with the last clone.
 ///
-/// A `contact` is a [`Contact::id`], and an `id` a [`Message::id`]. A message, edit, revocation or reaction is saved before its
-/// call returns, and delivered in the background if it is still [`Message::pending`]. Do not repeat such a call, even
-/// after [`Error::Host`], which means that it is queued but could not be saved.
+/// A `contact` is a [`Contact::id`], and an `id` a [`Message::id`]. A message, edit, revocation or reaction
+/// is saved before its call returns, and delivered in the background if it is still [`Message::pending`]. Do
+/// not repeat such a call, even after [`Error::Host`], which means that it is queued but could not be saved.
 #[derive(Debug, Clone)]
 pub struct PrivateContacts {
     encryption: Encryption,
@@ -72,8 +75,9 @@ pub struct PrivateContacts {
 }
 
 impl Encryption {
-    /// Loads the private contacts, and starts to receive their messages. The device must be set up, and its store must not be
-    /// [shared](crate::encryption::DeviceStore::is_shared). A second call ends the events of the first.
+    /// Loads the private contacts, and starts to receive their messages. The device must be set up, and its
+    /// store must not be [shared](crate::encryption::DeviceStore::is_shared). A second call ends the events
+    /// of the first.
     ///
     /// # Errors
     /// The device is not ready, or the vault cannot be loaded.
@@ -119,7 +123,8 @@ impl PrivateContacts {
             .private_history(contact, before, limit)
     }
 
-    /// Creates an invitation for one person, whom this account will see as `name`. Pass it on through a trusted channel.
+    /// Creates an invitation for one person, whom this account will see as `name`. Pass it on through a
+    /// trusted channel.
     ///
     /// # Errors
     /// The cluster serves no mailboxes, or the account has used its daily quota.
@@ -127,7 +132,8 @@ impl PrivateContacts {
         on_device!(self.private_invite(name))
     }
 
-    /// Accepts an invitation, and returns the contact. It connects to the URL that [`inspect`] returns. Safe to repeat.
+    /// Accepts an invitation, and returns the contact. It connects to the URL that [`inspect`] returns. Safe
+    /// to repeat.
     ///
     /// # Errors
     /// [`Error::UsedInvitation`], [`Error::ExpiredInvitation`], [`Error::WithdrawnInvitation`] or
@@ -200,7 +206,8 @@ impl PrivateContacts {
         on_device!(self.private_move(contact))
     }
 
-    /// Deletes the contact, its mailbox and its history, which is final. It also withdraws an open invitation.
+    /// Deletes the contact, its mailbox and its history, which is final. It also withdraws an open
+    /// invitation.
     ///
     /// # Errors
     /// The contact is unknown, or the vault cannot be stored.

@@ -1,7 +1,7 @@
 //! A device's connections without a login, one per cluster.
 //!
-//! Requests hold the device's lock, so they wait only briefly for a contact's cluster, or one that has failed before. The
-//! connection attempt or `put` continues in the background, and a later poll takes its result.
+//! Requests hold the device's lock, so they wait only briefly for a contact's cluster, or one that has failed
+//! before. The connection attempt or `put` continues in the background, and a later poll takes its result.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, PoisonError};

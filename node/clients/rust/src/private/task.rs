@@ -16,10 +16,11 @@ use crate::encryption::Encryption;
 
 /// How often broken connections and due retries are noticed.
 const TICK: Duration = Duration::from_secs(1);
-/// No event announces another device's change of the vault. A shorter interval would upload a new contact right after the
-/// contact's own upload, which links the two accounts.
+/// No event announces another device's change of the vault. A shorter interval would upload a new contact
+/// right after the contact's own upload, which links the two accounts.
 const SYNC_INTERVAL: Duration = Duration::from_secs(300);
-/// Pushed pages that wait for the device. Beyond it, the connection is replaced and its mailboxes are fetched.
+/// Pushed pages that wait for the device. Beyond it, the connection is replaced and its mailboxes are
+/// fetched.
 const PAGES_MAX: usize = 128;
 const EVENTS_MAX: usize = 1024;
 
@@ -27,7 +28,8 @@ const EVENTS_MAX: usize = 1024;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum PrivateEvent {
-    /// A message is new or has changed, through this device, another one or the contact. Replace it by its ID.
+    /// A message is new or has changed, through this device, another one or the contact. Replace it by its
+    /// ID.
     Message {
         /// The contact's ID.
         contact: String,
@@ -48,7 +50,8 @@ pub enum PrivateEvent {
     },
 }
 
-/// The events of [`PrivateContacts`](super::PrivateContacts). Take them or drop this: the background work stops while 1,024 wait.
+/// The events of [`PrivateContacts`](super::PrivateContacts). Take them or drop this: the background work
+/// stops while 1,024 wait.
 #[derive(Debug)]
 pub struct PrivateEvents(mpsc::Receiver<PrivateEvent>);
 

@@ -30,7 +30,8 @@ pub(crate) struct Calls {
     timeout: Duration,
     /// In the order sent, which is also the order of their deadlines.
     pending: VecDeque<Call>,
-    /// The writers of streamed messages, by the message's ID. A reader's stop is the server's only other response to them.
+    /// The writers of streamed messages, by the message's ID. A reader's stop is the server's only other
+    /// response to them.
     writers: Vec<(i64, watch::Sender<bool>)>,
 }
 
@@ -76,7 +77,8 @@ impl Calls {
         true
     }
 
-    /// Fails the oldest request, if there is one. Only a server that does not implement the command acknowledges it.
+    /// Fails the oldest request, if there is one. Only a server that does not implement the command
+    /// acknowledges it.
     pub(crate) fn acknowledged(&mut self, ack: &TimAck) -> bool {
         let Some(call) = self.pending.pop_front() else {
             return false;

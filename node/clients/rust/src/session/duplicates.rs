@@ -1,5 +1,5 @@
-//! Filters out duplicate deliveries. The server may redeliver a message, with the same ID, until its confirmation is
-//! durable.
+//! Filters out duplicate deliveries. The server may redeliver a message, with the same ID, until its
+//! confirmation is durable.
 
 use std::collections::{HashSet, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};

@@ -1,5 +1,5 @@
-//! The client's protocol state machine, without I/O. Frames, calls and the time go in. Frames, events and delayed
-//! confirmations come out in [`Output`].
+//! The client's protocol state machine, without I/O. Frames, calls and the time go in. Frames, events and
+//! delayed confirmations come out in [`Output`].
 
 mod calls;
 mod duplicates;
@@ -135,8 +135,9 @@ impl Session {
         self.output.frames.push_back(frame);
     }
 
-    /// Handles a close because of an oversized frame. The server does not identify the frame, but the largest one is
-    /// certainly too large. If that is a message, it must not be resent, or it would end the next connection too.
+    /// Handles a close because of an oversized frame. The server does not identify the frame, but the largest
+    /// one is certainly too large. If that is a message, it must not be resent, or it would end the next
+    /// connection too.
     pub(crate) fn frame_was_too_large(&mut self) {
         let reason = self.unreadable.take().unwrap_or_else(|| Rejection {
             number: ErrorCode::Parameters.number(),
@@ -188,8 +189,8 @@ impl Session {
         }
     }
 
-    /// From now on a redelivery is not confirmed but reported as an empty batch, because the first copy may still await
-    /// its key.
+    /// From now on a redelivery is not confirmed but reported as an empty batch, because the first copy may
+    /// still await its key.
     pub(crate) const fn report_duplicates(&mut self) {
         self.reports_duplicates = true;
     }

@@ -94,8 +94,8 @@ impl Outbox {
 
     /// Fails the message that this ack rejects. Returns whether there was one.
     ///
-    /// TimCluster puts the message's ID in `t2`. Upstream tim sends no ID but reports errors in order, so the ack then
-    /// concerns the oldest message of that command.
+    /// TimCluster puts the message's ID in `t2`. Upstream tim sends no ID but reports errors in order, so the
+    /// ack then concerns the oldest message of that command.
     pub(crate) fn rejected(&mut self, ack: &TimAck) -> bool {
         let outcome = Err(SendError::Rejected(Rejection::of(ack)));
         match ack.t2 {

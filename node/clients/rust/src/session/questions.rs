@@ -14,8 +14,8 @@ pub(crate) type Waiting<T> = oneshot::Sender<Result<T, RequestError>>;
 #[derive(Debug)]
 pub(crate) struct Questions<T> {
     timeout: Duration,
-    /// A timed-out request keeps its slot, without its receiver, so that a late response is not matched with the next
-    /// request.
+    /// A timed-out request keeps its slot, without its receiver, so that a late response is not matched with
+    /// the next request.
     waiting: VecDeque<(Instant, Option<Waiting<T>>)>,
 }
 

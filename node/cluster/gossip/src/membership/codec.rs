@@ -8,7 +8,8 @@ use tim_core::id::MAX_NAME_BYTES;
 /// The maximum length of a zone, in bytes.
 pub(super) const ZONE_BYTES_MAX: usize = 64;
 
-/// Why a payload is rejected. It came from a holder of the secret, so this indicates a bug rather than an attack.
+/// Why a payload is rejected. It came from a holder of the secret, so this indicates a bug rather than an
+/// attack.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CodecError {
     #[error(transparent)]

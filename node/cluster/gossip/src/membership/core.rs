@@ -53,7 +53,8 @@ pub enum Outside {
 pub enum Effect {
     /// Encrypt and send a datagram. It may be lost.
     Send { to: SocketAddr, payload: Vec<u8> },
-    /// Try a TCP connection to this suspected member: a stalled process still accepts it, a crashed one does not.
+    /// Try a TCP connection to this suspected member: a stalled process still accepts it, a crashed one does
+    /// not.
     CheckPort(MemberIdentity),
     /// [`Core::members`] has changed.
     MembersChanged,
@@ -72,8 +73,8 @@ pub struct Core {
     seed: u64,
     crash_suspicion_ms: u64,
     last_heard: Moment,
-    /// This node has marked a member as failed while it heard no member at all, so the fault is probably its own. It sends
-    /// only announcements until it hears one again.
+    /// This node has marked a member as failed while it heard no member at all, so the fault is probably its
+    /// own. It sends only announcements until it hears one again.
     is_isolated: bool,
     outside: Option<Outside>,
     members: Members,
@@ -159,7 +160,8 @@ impl Core {
     fn timer(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let later = self.timers.split_off(&(now, u64::MAX));
         let mut due: Vec<_> = std::mem::replace(&mut self.timers, later).into_values().collect();
-        // Overdue timers are passed in the order that the protocol expects, not in the order of their deadlines.
+        // Overdue timers are passed in the order that the protocol expects, not in the order of their
+        // deadlines.
         due.sort();
         for timer in due {
             if self.outside.is_some() && !matches!(timer, Timer::RemoveDown(_)) || self.is_refuted(&timer) {
@@ -182,7 +184,8 @@ impl Core {
         self.foca.num_members() > 1 && Duration::from_millis(now.since_ms(self.last_heard)) >= limit
     }
 
-    /// Discards all suspicions and failures, which would force healthy members to rejoin. foca cannot withdraw them, so it is replaced.
+    /// Discards all suspicions and failures, which would force healthy members to rejoin. foca cannot
+    /// withdraw them, so it is replaced.
     fn forget_failures(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let members = self.foca.iter_members();
         let alive = Vec::from_iter(
@@ -201,8 +204,8 @@ impl Core {
         });
     }
 
-    /// Shortens a suspicion after a refused connection. The member can still refute it, because the refusal is not
-    /// authenticated and may come from a firewall.
+    /// Shortens a suspicion after a refused connection. The member can still refute it, because the refusal
+    /// is not authenticated and may come from a firewall.
     fn shorten_suspicion(&mut self, now: Moment, member: &MemberIdentity) {
         let latest = now.plus_ms(self.crash_suspicion_ms);
         let shortened: Vec<_> = self.timers.extract_if((latest, 0).., |_, timer| {
@@ -211,8 +214,8 @@ impl Core {
         self.timers.extend(shortened);
     }
 
-    /// Returns whether a timer belongs to a suspicion that has been refuted. foca 2.0.0 would keep the member alive but
-    /// still notify it that it is down (`Timer::ChangeSuspectToDown`), so such a timer is dropped.
+    /// Returns whether a timer belongs to a suspicion that has been refuted. foca 2.0.0 would keep the member
+    /// alive but still notify it that it is down (`Timer::ChangeSuspectToDown`), so such a timer is dropped.
     fn is_refuted(&self, timer: &Timer<MemberIdentity>) -> bool {
         let Timer::ChangeSuspectToDown {
             member_id,
@@ -285,8 +288,8 @@ impl Core {
         self.attempt(now, effects, |foca, runtime| {
             foca.change_identity(identity, runtime)
         });
-        // foca gossips a new identity to only a few members. Announcing to every known member reaches all of them, and
-        // their responses bring missed updates.
+        // foca gossips a new identity to only a few members. Announcing to every known member reaches all of
+        // them, and their responses bring missed updates.
         let others: Vec<_> = self
             .foca
             .iter_members()

@@ -9,9 +9,10 @@ const DOUBLINGS_MAX: u32 = 24;
 
 /// Returns the next generation.
 ///
-/// It consists of the wall clock in milliseconds, followed by random bits. If the clock has gone back, the others hold
-/// a higher generation for this node and declare the new one dead at once, so the node retries. Each failed attempt
-/// doubles the step above the previous number, which overtakes any distance in a few attempts.
+/// It consists of the wall clock in milliseconds, followed by random bits. If the clock has gone back, the
+/// others hold a higher generation for this node and declare the new one dead at once, so the node retries.
+/// Each failed attempt doubles the step above the previous number, which overtakes any distance in a few
+/// attempts.
 pub fn next_generation(unix_ms: u64, previous: Option<Generation>, attempt: u32, random: u16) -> Generation {
     let by_clock = (unix_ms << RANDOM_BITS) | u64::from(random);
     let above = previous.map_or(0, |previous| {

@@ -18,8 +18,9 @@ pub enum MemberState {
 
 /// One generation of a node, with its advertised state.
 ///
-/// Two identities with the same name are the same node, and the later one wins: first by generation, which increases
-/// with every restart or rejoin, and then by revision, which increases with every change of state within a generation.
+/// Two identities with the same name are the same node, and the later one wins: first by generation, which
+/// increases with every restart or rejoin, and then by revision, which increases with every change of state
+/// within a generation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MemberIdentity {
     /// The node's name. It is empty only in the destination of an announcement to a seed address.
@@ -76,8 +77,8 @@ impl MemberIdentity {
 
 /// A node's name as foca compares it. The empty name matches any.
 ///
-/// The decoder allows an empty name only in the destination of an announcement, so the comparison is still transitive
-/// among members.
+/// The decoder allows an empty name only in the destination of an announcement, so the comparison is still
+/// transitive among members.
 #[derive(Debug, Clone)]
 pub struct NameOrAny(String);
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 /// The number of indirect probes after a probe times out, and the fan-out of each gossip round.
 const HELPERS: NonZeroUsize = nonzero(3);
-/// How often each node retransmits an update. It is high because a suspected node must receive the suspicion, and its
-/// refutation must spread, before it is declared dead. That has to succeed thousands of times in a row at 30 % loss.
+/// How often each node retransmits an update. It is high because a suspected node must receive the suspicion,
+/// and its refutation must spread, before it is declared dead. That has to succeed thousands of times in a
+/// row at 30 % loss.
 const TRANSMISSIONS: NonZeroU8 = match NonZeroU8::new(40) {
     Some(number) => number,
     None => NonZeroU8::MIN,

@@ -21,7 +21,8 @@ fn a_dead_node_is_seen_by_all_within_three_seconds() {
     }
 }
 
-/// Returns clusters of several sizes, at different phases of their probe cycle, whose first node begins to stall.
+/// Returns clusters of several sizes, at different phases of their probe cycle, whose first node begins to
+/// stall.
 fn stalled_for(milliseconds: u64) -> impl Iterator<Item = Cluster> {
     (0..15)
         .zip([3, 5, 16].into_iter().cycle())

@@ -1,18 +1,19 @@
-//! Encrypted gossip datagrams. Only holders of the cluster secret can write or read one, and replays are rejected.
+//! Encrypted gossip datagrams. Only holders of the cluster secret can write or read one, and replays are
+//! rejected.
 //!
 //! ```text
 //! version 1 | key tag 8 | boot 8 | counter 8 | ciphertext … | AEAD tag 16
 //! ```
 //!
-//! The AEAD key is derived from the ring's gossip key and the sender's random boot number, so the counter alone is a
-//! nonce that never repeats. The header and the cluster ID are authenticated with the content, so a datagram of another
-//! cluster fails authentication even if both share a secret. This module does no I/O.
+//! The AEAD key is derived from the ring's gossip key and the sender's random boot number, so the counter
+//! alone is a nonce that never repeats. The header and the cluster ID are authenticated with the content, so
+//! a datagram of another cluster fails authentication even if both share a secret. This module does no I/O.
 //!
-//! The counter's top byte is the highest feature level that the sender supports. Nodes that predate feature levels send
-//! 0 there and accept any counter.
+//! The counter's top byte is the highest feature level that the sender supports. Nodes that predate feature
+//! levels send 0 there and accept any counter.
 //!
-//! A receiver loses its replay state when it restarts. A datagram that is replayed after that is addressed to its
-//! previous identity, so membership ignores it.
+//! A receiver loses its replay state when it restarts. A datagram that is replayed after that is addressed to
+//! its previous identity, so membership ignores it.
 
 mod header;
 mod opener;
@@ -32,7 +33,8 @@ pub enum Rejection {
     /// Another format version.
     #[error("unknown datagram version")]
     Version,
-    /// Encrypted with a key that is not in the ring: it is from another cluster, or this node's ring is outdated.
+    /// Encrypted with a key that is not in the ring: it is from another cluster, or this node's ring is
+    /// outdated.
     #[error("datagram encrypted with an unknown key")]
     UnknownKey,
     /// Altered, or meant for another cluster.

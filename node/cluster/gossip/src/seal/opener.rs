@@ -8,8 +8,8 @@ use aws_lc_rs::aead::LessSafeKey;
 use std::collections::HashMap;
 use tim_core::feature::FeatureGate;
 
-/// The maximum number of sender boots that are tracked. The least recently heard is evicted. Only authentic datagrams
-/// add one.
+/// The maximum number of sender boots that are tracked. The least recently heard is evicted. Only authentic
+/// datagrams add one.
 pub const BOOTS_MAX: usize = 1_024;
 
 /// Decrypts datagrams and rejects replays.

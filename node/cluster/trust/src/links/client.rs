@@ -25,8 +25,8 @@ const AUTHORITY: &str = "http://peer";
 /// An outgoing stream; dropping it cancels its token.
 type Dialled = PeerStream<tokio_rustls::client::TlsStream<TcpStream>, DropGuard, ()>;
 
-/// Opens a channel from the operator or the supervisor to one node's `NodeControl`. It does not reconnect, so open a
-/// new one when calls fail as unavailable.
+/// Opens a channel from the operator or the supervisor to one node's `NodeControl`. It does not reconnect, so
+/// open a new one when calls fail as unavailable.
 ///
 /// # Errors
 /// The address is unreachable, or its peer is not that node of that cluster.
@@ -73,7 +73,8 @@ pub async fn dial(
     Ok((PeerStream::new(stream, (), guard), exporter, closed))
 }
 
-/// Runs HTTP/2 over exactly this stream. A channel that reconnected by itself would skip the cluster handshake.
+/// Runs HTTP/2 over exactly this stream. A channel that reconnected by itself would skip the cluster
+/// handshake.
 pub async fn channel(stream: Dialled) -> Result<Channel, String> {
     let only = Arc::new(Mutex::new(Some(stream)));
     let connector = service_fn(move |_: Uri| {

@@ -19,12 +19,12 @@ pub enum LinkError {
         /// Why the last attempt failed.
         reason: String,
     },
-    /// The node rejected this node's proof or gave no valid one, so the cluster secrets differ. This lasts until one of
-    /// them is corrected.
+    /// The node rejected this node's proof or gave no valid one, so the cluster secrets differ. This lasts
+    /// until one of them is corrected.
     #[error("node {node} has a different cluster secret")]
     Secret { node: NodeName },
-    /// The peer at that address has another identity's certificate. This lasts until the addresses or certificates are
-    /// corrected.
+    /// The peer at that address has another identity's certificate. This lasts until the addresses or
+    /// certificates are corrected.
     #[error("the peer at the address of node {node} has a different node or cluster identity")]
     OtherPeer { node: NodeName },
     /// The peer's certificate or this node's has expired.

@@ -7,7 +7,8 @@ use tim_telemetry::{Counter, counter, names};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
-/// A stream `S`, a guard `G` that is dropped with it, and the connection info `C` that tonic attaches to requests.
+/// A stream `S`, a guard `G` that is dropped with it, and the connection info `C` that tonic attaches to
+/// requests.
 pub struct PeerStream<S, G, C> {
     stream: S,
     connection: C,

@@ -14,8 +14,8 @@ use tim_catalogue::{Cause, node};
 use x509_parser::parse_x509_certificate;
 use zeroize::Zeroizing;
 
-/// Why a certificate, key and roots cannot be used. The previous ones stay in use, and correcting the files clears the
-/// error.
+/// Why a certificate, key and roots cannot be used. The previous ones stay in use, and correcting the files
+/// clears the error.
 #[derive(Debug, thiserror::Error)]
 pub enum MaterialError {
     /// A file cannot be read.
@@ -162,7 +162,8 @@ impl Material {
     }
 }
 
-/// Returns the program's crypto provider. It is passed explicitly, so that nothing depends on a process-wide default.
+/// Returns the program's crypto provider. It is passed explicitly, so that nothing depends on a process-wide
+/// default.
 pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }

@@ -1,7 +1,8 @@
 //! Reloads certificates and the key ring when their files change.
 //!
-//! It polls, because Kubernetes updates a mounted Secret by swapping a symbolic link, which file watchers miss. Files
-//! are written one at a time, so a brief mismatch is normal: the previous material stays in use until all files match.
+//! It polls, because Kubernetes updates a mounted Secret by swapping a symbolic link, which file watchers
+//! miss. Files are written one at a time, so a brief mismatch is normal: the previous material stays in use
+//! until all files match.
 
 use super::identity::PeerIdentity;
 use super::material::{Material, MaterialError};
@@ -15,7 +16,8 @@ use tim_catalogue::{Report, configuration, node};
 use tim_gossip::keyring::{KeyRing, KeyRingError};
 use tokio::time::Instant;
 
-/// How long each step towards an incompatible key ring lasts. Kubernetes updates all pods' files within this time.
+/// How long each step towards an incompatible key ring lasts. Kubernetes updates all pods' files within this
+/// time.
 pub(super) const RING_STEP: Duration = Duration::from_secs(120);
 
 /// The files that hold the certificates and the key ring.
@@ -108,7 +110,8 @@ impl TrustReloader {
         self.keys.clone()
     }
 
-    /// Checks the files once, and reloads them if they have changed. A node that does not serve takes any key ring at once.
+    /// Checks the files once, and reloads them if they have changed. A node that does not serve takes any key
+    /// ring at once.
     pub fn look(&mut self, now: Instant, is_serving: bool) -> ReloadOutcome {
         self.say_expiry();
         let files = fingerprint(&self.files);

@@ -1,5 +1,5 @@
-//! A certificate from an external authority, with its key. A listener presents it to clients that do not trust the
-//! cluster's own authority, such as browsers.
+//! A certificate from an external authority, with its key. A listener presents it to clients that do not
+//! trust the cluster's own authority, such as browsers.
 
 use super::material::provider;
 use rustls::sign::CertifiedKey;

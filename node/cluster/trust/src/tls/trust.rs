@@ -83,15 +83,15 @@ impl Trust {
         self.current.load().server.clone()
     }
 
-    /// Returns the configuration for one accepted connection without a client certificate: HTTP/1.1 over TLS 1.2 or
-    /// newer.
+    /// Returns the configuration for one accepted connection without a client certificate: HTTP/1.1 over TLS
+    /// 1.2 or newer.
     pub fn public_server_config(&self) -> Arc<ServerConfig> {
         self.current.load().public.clone()
     }
 
-    /// Like [`Trust::public_server_config`], with a certificate from an external authority. A client that requests the
-    /// node's own name (Server Name Indication) still gets the node's certificate, which is how the node's tools verify
-    /// it.
+    /// Like [`Trust::public_server_config`], with a certificate from an external authority. A client that
+    /// requests the node's own name (Server Name Indication) still gets the node's certificate, which is how
+    /// the node's tools verify it.
     ///
     /// # Errors
     /// The TLS library rejects the combination.

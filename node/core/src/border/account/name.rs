@@ -40,7 +40,8 @@ impl NameBinding {
     }
 }
 
-/// Sets an account's domain, and returns whether that changes it. The default domain is recorded only in place of another.
+/// Sets an account's domain, and returns whether that changes it. The default domain is recorded only in
+/// place of another.
 ///
 /// Of two domains, the one with the greater binding wins a merge, so a correction renews the binding.
 pub fn record_domain(

@@ -1,11 +1,11 @@
 //! One register per field of an account's profile.
 //!
-//! A profile is a Thrift `TimUserBean`. Its fields have the stamp of the whole profile, unless a further Thrift field lists an
-//! older one. Versions before 0.4.0 store and relay that field as part of the profile's bytes, and drop it when they change the
-//! profile, which therefore counts as a write to all of its fields.
+//! A profile is a Thrift `TimUserBean`. Its fields have the stamp of the whole profile, unless a further
+//! Thrift field lists an older one. Versions before 0.4.0 store and relay that field as part of the profile's
+//! bytes, and drop it when they change the profile, which therefore counts as a write to all of its fields.
 //!
-//! Those versions keep the profile with the highest stamp, and the sweep compares only that stamp. A merge that combines fields
-//! of two profiles therefore gives its result a higher stamp than both.
+//! Those versions keep the profile with the highest stamp, and the sweep compares only that stamp. A merge
+//! that combines fields of two profiles therefore gives its result a higher stamp than both.
 
 #[cfg(test)]
 mod tests;
@@ -24,8 +24,8 @@ pub const MAX_BYTES: usize = 64 << 10;
 
 /// The number of the Thrift field that lists the stamps.
 const STAMPS_ID: i16 = i16::MAX;
-/// The number of the Thrift field that hides the account from the people directory. `TimUserBean` lacks it, so no client reads or
-/// overwrites it with a profile.
+/// The number of the Thrift field that hides the account from the people directory. `TimUserBean` lacks it,
+/// so no client reads or overwrites it with a profile.
 const UNLISTED_ID: i16 = i16::MAX - 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -110,11 +110,11 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Returns a stored profile with the fields of `given`, or `None` if that would exceed [`MAX_BYTES`]. An unreadable one counts as
-/// empty, so that it can be overwritten.
+/// Returns a stored profile with the fields of `given`, or `None` if that would exceed [`MAX_BYTES`]. An
+/// unreadable one counts as empty, so that it can be overwritten.
 ///
-/// Pass `stamping` if the account is replicated. Every given field is then written, even if it has that value here, because it
-/// may have a concurrent change to override.
+/// Pass `stamping` if the account is replicated. Every given field is then written, even if it has that value
+/// here, because it may have a concurrent change to override.
 #[must_use]
 pub fn update(stored: &[u8], given: &[u8], stamping: Option<(&mut Stamps, Writer)>) -> Option<Vec<u8>> {
     let mut before = Stamp::default();
@@ -165,7 +165,8 @@ pub fn unlisted(stored: &[u8]) -> Vec<u8> {
     update(stored, &listing, None).unwrap_or(listing)
 }
 
-/// Returns a stored profile without the times of its changes, for comparing it or for showing it to another cluster.
+/// Returns a stored profile without the times of its changes, for comparing it or for showing it to another
+/// cluster.
 #[must_use]
 pub fn without_stamps(stored: &[u8]) -> Vec<u8> {
     let none = Stamp::default();
@@ -178,7 +179,8 @@ pub fn differ(one: &[u8], other: &[u8]) -> bool {
     one != other && without_stamps(one) != without_stamps(other)
 }
 
-/// Merges two profiles with their stamps. The later one wins whole if either is unreadable, or if the result would be too large.
+/// Merges two profiles with their stamps. The later one wins whole if either is unreadable, or if the result
+/// would be too large.
 pub(super) fn merge(ours: (Stamp, &[u8]), theirs: (Stamp, &[u8])) -> (Stamp, Vec<u8>) {
     let earlier = ours.min(theirs);
     let later = ours.max(theirs);
@@ -191,7 +193,8 @@ fn combined(earlier: (Stamp, &[u8]), later: (Stamp, &[u8])) -> Option<(Stamp, Ve
     if !(fields.merge(Fields::decode(earlier.1, earlier.0)?) && fields.fits()) {
         return None;
     }
-    // The step is at most a millisecond. It varies, so that different combinations with `later` rarely get the same stamp.
+    // The step is at most a millisecond. It varies, so that different combinations with `later` rarely get
+    // the same stamp.
     let step = 1 + placement::hash(&fields.encode(later.0)) % 256;
     let stamp = Stamp(later.0.0.checked_add(step)?);
     Some((stamp, fields.encode(stamp)))

@@ -82,7 +82,8 @@ fn change() -> impl Strategy<Value = Change> {
 }
 
 proptest! {
-    /// Each step changes the account in one data centre, whose clock is arbitrary, and then delivers any earlier record to it.
+    /// Each step changes the account in one data centre, whose clock is arbitrary, and then delivers any
+    /// earlier record to it.
     #[test]
     fn data_centers_converge(
         creations in prop::array::uniform3(1..3_i64),

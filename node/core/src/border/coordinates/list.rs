@@ -97,7 +97,8 @@ impl List {
         Some(difference)
     }
 
-    /// Replaces the page's range, so that sessions which stay open never disappear. Returns `None` for an unexpected page.
+    /// Replaces the page's range, so that sessions which stay open never disappear. Returns `None` for an
+    /// unexpected page.
     pub(super) fn apply_page(&mut self, page: Page, config: &Config) -> Option<Difference> {
         let starts = page.after == 0 && page.version > self.version;
         let continues = self.cursor == Some(page.after) && page.version == self.version;

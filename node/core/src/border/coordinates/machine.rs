@@ -7,7 +7,8 @@ use super::{Change, Config, Effect, Event, ListId, Message, Peer, Session, Summa
 use crate::id::{DataCenterNumber, NodeName};
 use crate::time::Moment;
 
-/// An expired list's heartbeat is kept for this many expiry periods, so that peers whose copies expire later cannot revive it.
+/// An expired list's heartbeat is kept for this many expiry periods, so that peers whose copies expire later
+/// cannot revive it.
 const EXPIRED_KEPT_PERIODS: u64 = 6;
 
 #[derive(Debug, Default)]
@@ -70,7 +71,8 @@ pub struct Coordinates {
 }
 
 impl Coordinates {
-    /// Creates the machine that publishes the list `own`. `peers` are the other data centres that are not retired.
+    /// Creates the machine that publishes the list `own`. `peers` are the other data centres that are not
+    /// retired.
     #[must_use]
     pub fn new(config: Config, own: ListId, peers: Vec<DataCenterNumber>, now: Moment) -> Self {
         Self {
@@ -87,7 +89,8 @@ impl Coordinates {
     pub fn handle(&mut self, now: Moment, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::Changed(changes) => self.publish(changes, effects),
-            // A former gateway keeps its copies until they expire, which gives its successor time to load them.
+            // A former gateway keeps its copies until they expire, which gives its successor time to load
+            // them.
             Event::Gateway(gateway) => self.gateway = gateway,
             Event::Peers(peers) => self.peers = peers,
             Event::Received { from, message } => self.receive(now, &from, message, effects),
@@ -136,7 +139,8 @@ impl Coordinates {
         };
         let mut message = held.delta(id, after, &self.config);
         if self.is_gateway() {
-            // Repeating the previous change keeps one lost push from blocking the following ones until the next repair.
+            // Repeating the previous change keeps one lost push from blocking the following ones until the
+            // next repair.
             if message.is_some() && held.list.version - after < self.config.page_max as u64 {
                 message = held.delta(id, after.saturating_sub(1), &self.config).or(message);
             }
@@ -228,7 +232,8 @@ impl Coordinates {
         Some(Message::Page(held.summary(id), page?))
     }
 
-    /// Records a list's heartbeat. Returns the copy, unless the list has expired or is not accepted from this sender.
+    /// Records a list's heartbeat. Returns the copy, unless the list has expired or is not accepted from this
+    /// sender.
     fn hear(&mut self, now: Moment, from: &Peer, summary: &Summary) -> Option<&mut Held> {
         let id = &summary.list;
         let is_accepted = match from {

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::DataCenterNumber;
 
-/// A deployment keeps its registrar until it has had this many members, because a majority of two survives no outage.
+/// A deployment keeps its registrar until it has had this many members, because a majority of two survives no
+/// outage.
 const MEMBERS_MIN: usize = 3;
 
 /// The members that were not retired at some time.
@@ -18,13 +19,15 @@ pub struct Electorate {
 }
 
 impl Electorate {
-    /// Returns the electorate of a member list, in which `true` marks a retired member. A short list has none.
+    /// Returns the electorate of a member list, in which `true` marks a retired member. A short list has
+    /// none.
     #[must_use]
     pub fn of(members: &[(DataCenterNumber, bool)]) -> Option<Self> {
         let highest = members.iter().map(|(number, _)| u16::from(number.0)).max()?;
         let live = members.iter().filter(|(_, is_retired)| !is_retired);
         let voters: BTreeSet<_> = live.map(|(number, _)| *number).collect();
-        // A new member has the highest number. Retired ones are not counted, because a list omits one whose name was reused.
+        // A new member has the highest number. Retired ones are not counted, because a list omits one whose
+        // name was reused.
         let generation = (2 * highest).saturating_sub(voters.len() as u16);
         (members.len() >= MEMBERS_MIN).then_some(Self { generation, voters })
     }
@@ -36,7 +39,8 @@ impl Electorate {
     }
 }
 
-/// The electorates that bind one data centre. There are none under a registrar, and several during a handover.
+/// The electorates that bind one data centre. There are none under a registrar, and several during a
+/// handover.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Electorates {
     adopted: BTreeSet<Electorate>,
@@ -109,8 +113,8 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// Returns the quorum of a deployment whose first registrar is retired. Any member may be the only one that has its last
-    /// accounts, so the successor needs them all until its first handover.
+    /// Returns the quorum of a deployment whose first registrar is retired. Any member may be the only one
+    /// that has its last accounts, so the successor needs them all until its first handover.
     #[must_use]
     pub fn after_succession(self) -> Self {
         let is_registrar = self.electorates.settled().is_none() && self.proposer() == self.own;
@@ -120,7 +124,8 @@ impl Quorum {
         }
     }
 
-    /// Returns the data centre that runs this one's creations: the registrar until the first handover, and then itself.
+    /// Returns the data centre that runs this one's creations: the registrar until the first handover, and
+    /// then itself.
     #[must_use]
     pub fn proposer(&self) -> DataCenterNumber {
         let registrar = self.live.first().filter(|_| self.electorates.settled().is_none());
@@ -140,8 +145,8 @@ impl Quorum {
         voters.copied().chain([self.own, self.proposer()]).collect()
     }
 
-    /// Returns whether these data centres suffice. If an electorate's majority is retired, all live members stand in,
-    /// because a new one may be the only one that has its last accounts.
+    /// Returns whether these data centres suffice. If an electorate's majority is retired, all live members
+    /// stand in, because a new one may be the only one that has its last accounts.
     #[must_use]
     pub fn is_met_by(&self, votes: &BTreeSet<DataCenterNumber>) -> bool {
         let mut adopted = self.electorates.adopted.iter();

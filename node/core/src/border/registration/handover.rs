@@ -4,9 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{DECISION_TIMEOUT_MS, Electorate, Electorates};
 
-/// The wait for creations that began under an earlier quorum. It leaves time for a slow commit after their timeout.
+/// The wait for creations that began under an earlier quorum. It leaves time for a slow commit after their
+/// timeout.
 const GRACE_MS: u64 = DECISION_TIMEOUT_MS + 22_000;
-/// How often all backlogs must drain. An account that is older than a member reaches it through another member's backlog.
+/// How often all backlogs must drain. An account that is older than a member reaches it through another
+/// member's backlog.
 const DRAINS: u8 = 2;
 
 /// A data centre's report on its part in a handover.
@@ -42,13 +44,15 @@ impl Change {
 #[derive(Debug, Default)]
 pub struct Handover {
     generation: u16,
-    /// The accounts that were owed at this time must be delivered next. `None` until all voters have adopted the electorate.
+    /// The accounts that were owed at this time must be delivered next. `None` until all voters have adopted
+    /// the electorate.
     mark_ms: Option<u64>,
     drains: u8,
 }
 
 impl Handover {
-    /// Takes the standings of the voters of `wanted` that have responded to a poll, and the poll's start and end on a monotonic clock.
+    /// Takes the standings of the voters of `wanted` that have responded to a poll, and the poll's start and
+    /// end on a monotonic clock.
     pub fn handle(
         &mut self,
         electorates: &Electorates,

@@ -65,7 +65,8 @@ impl Proposal {
         self.quorum.voters()
     }
 
-    /// Takes a voter's reply to `request`, or `None` if the call has failed. Returns `None` while more replies are needed.
+    /// Takes a voter's reply to `request`, or `None` if the call has failed. Returns `None` while more
+    /// replies are needed.
     pub fn handle(
         &mut self,
         voter: DataCenterNumber,

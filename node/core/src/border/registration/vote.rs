@@ -5,14 +5,16 @@ use serde::{Deserialize, Serialize};
 /// Orders the attempts to decide an ID. The order of the fields is their precedence.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ballot {
-    /// That of the proposer's newest electorate, so that a delayed request of a replaced one outranks nothing.
+    /// That of the proposer's newest electorate, so that a delayed request of a replaced one outranks
+    /// nothing.
     pub generation: u16,
     pub round: u32,
     /// A random number, which tells the proposers apart.
     pub nonce: u64,
 }
 
-/// An encoded [account](crate::border::account::AccountRecord). Its creation time and salted hash identify the registration.
+/// An encoded [account](crate::border::account::AccountRecord). Its creation time and salted hash identify
+/// the registration.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
     pub record: Vec<u8>,

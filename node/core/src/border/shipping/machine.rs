@@ -363,8 +363,8 @@ impl Shipper {
         }
     }
 
-    /// Handles a page and returns the shipment to send, if any. `part` ends at the last entry that was owed before the
-    /// read.
+    /// Handles a page and returns the shipment to send, if any. `part` ends at the last entry that was owed
+    /// before the read.
     fn page(
         &mut self,
         now: Moment,
@@ -389,7 +389,8 @@ impl Shipper {
         shipment
     }
 
-    /// Returns a shipment of the events to send at once, and schedules an offer if the page ends with omitted events.
+    /// Returns a shipment of the events to send at once, and schedules an offer if the page ends with omitted
+    /// events.
     fn select(&mut self, now: Moment, part: Part, events: Vec<LogEvent>) -> Option<(Part, Shipment)> {
         let ends = self.ends;
         let relays_rooms = self.config.relays_rooms;

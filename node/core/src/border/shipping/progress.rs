@@ -91,7 +91,8 @@ impl Progress {
         through >= self.resume
     }
 
-    /// Returns the next entries to read: at most `limit`, and at most `ahead` beyond the last acknowledgement.
+    /// Returns the next entries to read: at most `limit`, and at most `ahead` beyond the last
+    /// acknowledgement.
     pub(super) fn unread(&self, limit: u64, ahead: u64) -> Option<(Seq, Seq)> {
         // A resend that may fail again is tested with a single shipment.
         let is_probing = self.rewind.is_some_and(|rewind| rewind.from == self.resume);
@@ -134,8 +135,8 @@ impl Progress {
         self.rewind.take_if(|rewind| rewind.stuck_at <= through);
     }
 
-    /// Records that the peer lacks part of the log up to `through`, and picks a remedy. The caller starts a new
-    /// attempt.
+    /// Records that the peer lacks part of the log up to `through`, and picks a remedy. The caller starts a
+    /// new attempt.
     pub(super) fn missing(&mut self, through: Seq) -> Remedy {
         self.relay_until = self.last;
         let rewind = match self.rewind {

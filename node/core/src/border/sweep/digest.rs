@@ -1,4 +1,5 @@
-//! Digests of single items, and hashes of many. The hashes cross the link, so their functions must not change.
+//! Digests of single items, and hashes of many. The hashes cross the link, so their functions must not
+//! change.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +19,8 @@ pub struct Digest {
     pub key: [u8; 16],
     /// Equal hashes mean equal state.
     pub hash: u64,
-    /// An account's stamps, the `mid`s of a conversation's heads, or the [mark](Self::mark_encrypted) of encryption.
+    /// An account's stamps, the `mid`s of a conversation's heads, or the [mark](Self::mark_encrypted) of
+    /// encryption.
     pub versions: Vec<u64>,
 }
 
@@ -78,7 +80,8 @@ impl Digest {
         }
     }
 
-    /// Returns the digest of a conversation's registers. Add those of its members with [`Self::add_registers`].
+    /// Returns the digest of a conversation's registers. Add those of its members with
+    /// [`Self::add_registers`].
     #[must_use]
     pub fn of_registers(slot: Slot, key: [u8; 16], parts: &[Baseline]) -> Self {
         let mut digest = Self {
@@ -91,7 +94,8 @@ impl Digest {
         digest
     }
 
-    /// Adds registers, in any order. Those that no event has written are left out, because no repair can change them.
+    /// Adds registers, in any order. Those that no event has written are left out, because no repair can
+    /// change them.
     pub fn add_registers(&mut self, part: &Baseline) {
         for write in part
             .writes
@@ -103,13 +107,14 @@ impl Digest {
         }
     }
 
-    /// Marks the digest of registers as that of an encrypted conversation. The hash stays as version 0.3.0 computes it.
+    /// Marks the digest of registers as that of an encrypted conversation. The hash stays as version 0.3.0
+    /// computes it.
     pub fn mark_encrypted(&mut self) {
         self.versions = vec![1];
     }
 
-    /// Adds the [mark](Self::mark_encrypted) to the hash of registers. Call it once on the digests of both sides, if the
-    /// peer sets the mark.
+    /// Adds the [mark](Self::mark_encrypted) to the hash of registers. Call it once on the digests of both
+    /// sides, if the peer sets the mark.
     pub fn hash_encryption(&mut self) {
         self.hash = self.hash.wrapping_add(u64::from(!self.versions.is_empty()));
     }

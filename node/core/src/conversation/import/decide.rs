@@ -1,4 +1,5 @@
-//! Decides the changes of one conversation: its room, its messages by time, then relations, members and read positions.
+//! Decides the changes of one conversation: its room, its messages by time, then relations, members and read
+//! positions.
 //!
 //! The changes are a set. Their order matters only among messages of the same time, and among duplicates.
 

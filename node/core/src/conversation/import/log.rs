@@ -1,7 +1,7 @@
 //! Decides where in time a new message may enter a conversation.
 //!
-//! Clients hold positions, so a log can only grow at its end. History, retention and members' windows go by position. They follow
-//! time because this module keeps the two in step.
+//! Clients hold positions, so a log can only grow at its end. History, retention and members' windows go by
+//! position. They follow time because this module keeps the two in step.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,8 @@ use super::{Found, Late, Limits, Numbered, Obstacle, Rules, Runs, Verdict};
 use crate::conversation::ConversationState;
 use crate::id::{MessageKey, Seq};
 
-/// A message that is not later than its predecessor moves behind it if that takes less than a millisecond. Clients page by time.
+/// A message that is not later than its predecessor moves behind it if that takes less than a millisecond.
+/// Clients page by time.
 const TIE_NS: i64 = 1_000_000;
 
 /// Returns whether a message that was sent at `sent_ns` may be stored with a timestamp.

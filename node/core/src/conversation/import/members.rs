@@ -83,8 +83,8 @@ impl Settings {
 }
 
 impl Decider {
-    /// Returns the bits of the last imported settings if the rest of the room is as imported. The mark is their XOR with its
-    /// fingerprint.
+    /// Returns the bits of the last imported settings if the rest of the room is as imported. The mark is
+    /// their XOR with its fingerprint.
     fn imported_settings(&self, room: &Room) -> Option<u128> {
         Some(u128::from_be_bytes(self.mark.0) ^ fingerprint_of(room)).filter(|bits| *bits < 8)
     }
@@ -242,7 +242,8 @@ impl Decider {
     /// Stores `room` with an account's new status.
     fn set(&mut self, mut room: Room, account: &AccountId, status: Status) {
         let state = &mut self.found.state;
-        // A new member's window covers the imported messages at the end, but nothing that was sent here before it joined.
+        // A new member's window covers the imported messages at the end, but nothing that was sent here
+        // before it joined.
         let last_sent_here = self.runs.skip_back(state.head, Unread::default());
         let row = self.found.members.entry(account.clone());
         let row = row.or_insert_with(|| RoomMember::non_member(account.clone()));
@@ -255,7 +256,8 @@ impl Decider {
             }
             (true, false) => {
                 row.windows.close(state.head);
-                // No entry records this removal, so having been a member at the head must not count as being one.
+                // No entry records this removal, so having been a member at the head must not count as being
+                // one.
                 room.members = room.members.saturating_sub(1);
                 room.members_since = state.head.next();
             }
@@ -268,7 +270,8 @@ impl Decider {
             room.managers.push(account.clone());
             room.managers.sort();
         }
-        // Until its first message, a room's time can go back, and a mandate from before would then end all later links.
+        // Until its first message, a room's time can go back, and a mandate from before would then end all
+        // later links.
         if let Some(before) = state.room.as_ref().filter(|_| state.head > Seq(0)) {
             room.update_mandates(before, state.last_timestamp_ns);
         }

@@ -1,4 +1,5 @@
-//! Decides the reactions to a message. They have no entries, so they are never delivered and take no place in the log.
+//! Decides the reactions to a message. They have no entries, so they are never delivered and take no place in
+//! the log.
 
 use super::decide::Decider;
 use super::{Change, Verdict};

@@ -12,11 +12,13 @@ impl MessageKey {
     /// The first bytes of every key from [`Self::imported`].
     pub const IMPORTED_PREFIX: [u8; 4] = PREFIX;
 
-    /// Returns the key of an imported message. `hash` is a keyed hash of its conversation and its ID in the source.
+    /// Returns the key of an imported message. `hash` is a keyed hash of its conversation and its ID in the
+    /// source.
     #[must_use]
     pub fn imported(mut hash: [u8; 16], source_id: &str) -> Self {
         hash[..4].copy_from_slice(&PREFIX);
-        // The bits of a float rise with its value, so numbered messages are appended to their conversation's part of the index.
+        // The bits of a float rise with its value, so numbered messages are appended to their conversation's
+        // part of the index.
         if let Ok(number) = source_id.parse::<u64>() {
             hash[4..8].copy_from_slice(&(number as f32).to_bits().to_be_bytes());
         }
@@ -27,14 +29,16 @@ impl MessageKey {
 }
 
 impl Entry {
-    /// Returns whether an import has stored it. An event never counts, because another cluster may have chosen its key.
+    /// Returns whether an import has stored it. An event never counts, because another cluster may have
+    /// chosen its key.
     #[must_use]
     pub fn is_imported(&self) -> bool {
         self.key.0.starts_with(&PREFIX) && self.mid.is_none()
     }
 }
 
-/// The imported messages that an account has not read. The default is none, and the later range is the greater.
+/// The imported messages that an account has not read. The default is none, and the later range is the
+/// greater.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Unread {
     /// Inclusive upper bound: the newest imported message when the range was set.
@@ -50,8 +54,8 @@ impl Unread {
     }
 }
 
-/// A conversation's longest runs of imported messages and its newest one, as `(after, until]` in order. Readers skip them, and
-/// check the entries of evicted runs one by one.
+/// A conversation's longest runs of imported messages and its newest one, as `(after, until]` in order.
+/// Readers skip them, and check the entries of evicted runs one by one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Runs(Vec<(Seq, Seq)>);
 
@@ -115,7 +119,8 @@ impl Runs {
         may_have_evicted || self.0.first().is_some_and(|(after, _)| *after < seq)
     }
 
-    /// Returns the range that is in effect. A message that was imported later counts as read, and so do all before it.
+    /// Returns the range that is in effect. A message that was imported later counts as read, and so do all
+    /// before it.
     #[must_use]
     pub fn unread(&self, stored: Unread) -> Unread {
         if stored.until < self.newest() {

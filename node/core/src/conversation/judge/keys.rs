@@ -89,8 +89,9 @@ impl Decider<'_> {
         }
     }
 
-    /// Returns whether the epoch has a term for each present member and invitee. It then follows the merged members in any order of arrival,
-    /// so the events that an outsider can cause need not count. Federated rooms have no such events.
+    /// Returns whether the epoch has a term for each present member and invitee. It then follows the merged
+    /// members in any order of arrival, so the events that an outsider can cause need not count. Federated
+    /// rooms have no such events.
     fn epoch_covers_members(&self) -> bool {
         let is_enabled = |own: Replication<'_>| own.level.enables(Feature::Convergence);
         let is_signed = self
@@ -101,8 +102,8 @@ impl Decider<'_> {
         self.replication.is_some_and(is_enabled) && self.state.room.is_some() && !is_signed
     }
 
-    /// Returns whether the entry changes the membership. An event counts even if its write loses, so that the epoch
-    /// does not depend on the order of arrival.
+    /// Returns whether the entry changes the membership. An event counts even if its write loses, so that the
+    /// epoch does not depend on the order of arrival.
     fn changes_membership(&self, submission: &Submission, allowed: &Allowed) -> bool {
         use RoomOperation::{Block, Join, Leave, Refuse};
         let is_open_to_outsiders = matches!(

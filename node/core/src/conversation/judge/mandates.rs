@@ -10,7 +10,8 @@ impl Decider<'_> {
         let Some(before) = self.state.room.as_deref() else {
             return;
         };
-        // A baseline has no time of its own: it may restate an appointment that is older than the leader's links.
+        // A baseline has no time of its own: it may restate an appointment that is older than the leader's
+        // links.
         let is_baseline = submission.replicated.is_some() && submission.event().is_none();
         if let Some(room) = &mut step.room {
             room.update_mandates(before, if is_baseline { 0 } else { entry.timestamp_ns });

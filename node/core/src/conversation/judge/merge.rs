@@ -67,7 +67,8 @@ impl Decider<'_> {
         Mid::next(now_ns, self.state.last_timestamp_ns, origin)
     }
 
-    /// Concurrent changes can leave a room without a leader. The next member who sends a message becomes its founder.
+    /// Concurrent changes can leave a room without a leader. The next member who sends a message becomes its
+    /// founder.
     fn replace_missing_founder(&self, registers: &Registers, submission: &Submission, allowed: &mut Allowed) {
         if submission.operation == Operation::Room(RoomOperation::Message)
             && let Some(room) = self
@@ -187,7 +188,8 @@ impl Decider<'_> {
         allowed.target = target;
         let mut entry = self.entry(submission, &allowed, Some(header.mid));
         if header.kind.is_extension() {
-            // A twin counts under its own `mid` too, so that every data centre finds the same latest edit or reaction.
+            // A twin counts under its own `mid` too, so that every data centre finds the same latest edit or
+            // reaction.
             let annotation = Entry {
                 seq: twin_of.unwrap_or(entry.seq),
                 kind: header.kind,
@@ -230,7 +232,8 @@ impl Decider<'_> {
         self.merge_state(submission, submission.key, &writes, baseline)
     }
 
-    /// Applies the writes of deleted events and a baseline's floor. A change takes a silent entry that is not an event.
+    /// Applies the writes of deleted events and a baseline's floor. A change takes a silent entry that is not
+    /// an event.
     fn merge_state(
         &mut self,
         submission: &Submission,
@@ -454,7 +457,8 @@ fn note_parties(replica: &mut Replica, submission: &Submission) {
     }
 }
 
-/// Returns the key of a twin's silent entry. The event's own ID may be the key of the entry that holds the content.
+/// Returns the key of a twin's silent entry. The event's own ID may be the key of the entry that holds the
+/// content.
 fn twin_key(event: EventRef) -> MessageKey {
     MessageKey(xxhash_rust::xxh3::xxh3_128_with_seed(&event.id.0, event.mid.0).to_be_bytes())
 }

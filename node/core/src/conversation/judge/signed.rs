@@ -1,7 +1,7 @@
 //! The steps of a decision in a conversation whose events are signed.
 //!
-//! An event's ID is the hash of its header. A local operation is therefore first *proposed*, which changes nothing. The caller
-//! signs the proposal and merges it like a received event.
+//! An event's ID is the hash of its header. A local operation is therefore first *proposed*, which changes
+//! nothing. The caller signs the proposal and merges it like a received event.
 
 use std::sync::Arc;
 
@@ -89,7 +89,8 @@ impl Decider<'_> {
         })
     }
 
-    /// Refuses a local submission. After a retry it raises the version, so that an earlier attempt cannot commit.
+    /// Refuses a local submission. After a retry it raises the version, so that an earlier attempt cannot
+    /// commit.
     pub fn refuse(&mut self, submission: &Submission, refusal: Refusal) -> Verdict {
         self.changed |= submission.attempt > 1;
         Verdict::Refuse(refusal)
@@ -111,8 +112,8 @@ impl Decider<'_> {
         verdict
     }
 
-    /// Handles a stored erasure that found nothing at its target `message`, by erasing that message's stored twin
-    /// instead.
+    /// Handles a stored erasure that found nothing at its target `message`, by erasing that message's stored
+    /// twin instead.
     pub fn erase_twin(&mut self, erasure: &mut Verdict, message: &Submission) {
         let Verdict::Store {
             erases: erases @ None,
@@ -137,8 +138,8 @@ impl Decider<'_> {
         }
     }
 
-    /// Merges the admitted event of a local submission. The entry keeps the submission's identity, by which lanes, echoes and
-    /// retries find it.
+    /// Merges the admitted event of a local submission. The entry keeps the submission's identity, by which
+    /// lanes, echoes and retries find it.
     pub fn merge_own(&mut self, event: &Submission, local: &Submission, refusal: Option<Refusal>) -> Verdict {
         let mut verdict = self.merge_signed(event);
         if let Verdict::Store {

@@ -18,7 +18,8 @@ pub(super) struct Target {
 }
 
 impl Decider<'_> {
-    /// Returns the target of a local operation, if it has one. Fails unless the sender may do this to that message.
+    /// Returns the target of a local operation, if it has one. Fails unless the sender may do this to that
+    /// message.
     pub(super) fn target(&self, submission: &Submission) -> Result<Option<Target>, Refusal> {
         let operation = submission.operation;
         let sender = &submission.sender;
@@ -30,7 +31,8 @@ impl Decider<'_> {
             Operation::Delete(_) | Operation::Room(RoomOperation::Delete(_))
         );
         let is_inherited = |message: &KnownEntry| !is_deletion && self.predates(sender, message.seq);
-        // A room's new member may read what preceded it. In a direct conversation, that is another account's history.
+        // A room's new member may read what preceded it. In a direct conversation, that is another account's
+        // history.
         let found = self.find_message(submission, mid);
         let found = found.filter(|(_, message)| self.state.room.is_some() || !is_inherited(message));
         let is_own = found.is_some_and(|(_, message)| message.sender == *sender && !is_inherited(message));
@@ -82,8 +84,8 @@ impl Decider<'_> {
         Ok(Some(Target { event, seq }))
     }
 
-    /// Allows a reaction that [removes](crate::id::MessageKey::removing) its sender's present one. It needs no permission to
-    /// send and no key epoch.
+    /// Allows a reaction that [removes](crate::id::MessageKey::removing) its sender's present one. It needs
+    /// no permission to send and no key epoch.
     pub(super) fn own_removal(&self, submission: &Submission) -> Option<Allowed> {
         let (mid, kind, step) = match (submission.operation, &self.state.room) {
             (Operation::React(mid), None) => (mid, EntryKind::Reaction, None),
@@ -130,8 +132,8 @@ impl Decider<'_> {
             .then_some((EventRef { mid, id }, message))
     }
 
-    /// Picks among messages with the same `mid`, which another cluster can reuse. Prefers the author that the operation
-    /// implies, and then the first message to arrive.
+    /// Picks among messages with the same `mid`, which another cluster can reuse. Prefers the author that the
+    /// operation implies, and then the first message to arrive.
     fn choose_message(
         &self,
         submission: &Submission,
@@ -152,14 +154,15 @@ impl Decider<'_> {
         best.map(|(_, event)| event)
     }
 
-    /// Returns whether an entry is certainly older than the account's participation in the conversation. If such an
-    /// entry names the account's ID, it belongs to a deleted account that had the same ID.
+    /// Returns whether an entry is certainly older than the account's participation in the conversation. If
+    /// such an entry names the account's ID, it belongs to a deleted account that had the same ID.
     pub(super) fn predates(&self, account: &AccountId, seq: Seq) -> bool {
         let windows = self.members.get(account).map(|row| &row.windows);
         match (&self.state.room, &self.state.replica) {
             (None, _) => windows.is_some_and(|windows| seq <= windows.floor()),
             (Some(_), None) => windows.is_none_or(|windows| windows.begin_after(seq)),
-            // A concurrent message can lie outside its author's windows. Replicating clusters never free an ID.
+            // A concurrent message can lie outside its author's windows. Replicating clusters never free an
+            // ID.
             (Some(_), Some(_)) => false,
         }
     }
@@ -182,7 +185,8 @@ impl Decider<'_> {
         rows.find(|(place, _)| *place == seq).map(|(_, row)| row)
     }
 
-    /// Records `entry` in its target's annotations, if it is an edit or a reaction. Storing it then erases the one that it replaces.
+    /// Records `entry` in its target's annotations, if it is an edit or a reaction. Storing it then erases
+    /// the one that it replaces.
     pub(super) fn annotate(&mut self, target: Option<Target>, entry: &Entry) {
         let Some(Target { seq, .. }) = target.filter(|_| entry.kind.is_extension()) else {
             return;

@@ -514,8 +514,8 @@ fn any_submission() -> impl Strategy<Value = Submission> {
 }
 
 proptest! {
-    /// For any submissions in any batches: sequence numbers have no gaps, time and version never decrease, each key
-    /// gets one number, and a batch that reports no change leaves the state as it was.
+    /// For any submissions in any batches: sequence numbers have no gaps, time and version never decrease,
+    /// each key gets one number, and a batch that reports no change leaves the state as it was.
     #[test]
     fn decisions_keep_their_invariants(
         batches in prop::collection::vec((prop::collection::vec(any_submission(), 1..6), 0i64..100), 1..8),

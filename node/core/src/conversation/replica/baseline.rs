@@ -36,8 +36,8 @@ impl Baseline {
         })
     }
 
-    /// Returns the part that carries the pins. They have their own stamps, so the write gets a fixed one. It must not
-    /// be the default stamp, which digests omit.
+    /// Returns the part that carries the pins. They have their own stamps, so the write gets a fixed one. It
+    /// must not be the default stamp, which digests omit.
     fn of_pins(member: &RoomMember) -> Option<Self> {
         let stamp = EventRef {
             mid: Mid(1),
@@ -84,8 +84,8 @@ impl Baseline {
 }
 
 impl Submission {
-    /// Returns the part that enables encryption. It follows the conversation's own registers, both in a baseline and in a
-    /// repair by the sweep. `key` must be random.
+    /// Returns the part that enables encryption. It follows the conversation's own registers, both in a
+    /// baseline and in a repair by the sweep. `key` must be random.
     #[must_use]
     pub fn encryption_baseline(conversation: ConversationId, is_room: bool, key: MessageKey) -> Self {
         let operation = if is_room {
@@ -96,8 +96,8 @@ impl Submission {
         Self::key_baseline(conversation, operation, Bytes::new(), key)
     }
 
-    /// Returns a part of an encrypted conversation's baseline: the [`Operation::on_keys`] with its body, which follows the first
-    /// part. `key` must be random.
+    /// Returns a part of an encrypted conversation's baseline: the [`Operation::on_keys`] with its body,
+    /// which follows the first part. `key` must be random.
     #[must_use]
     pub fn key_baseline(
         conversation: ConversationId,
@@ -114,8 +114,8 @@ impl Submission {
 }
 
 impl Replica {
-    /// Returns the first parts of a baseline: the conversation's own registers. Send [`Self::member_baseline`] for each member
-    /// row after them, and [`Self::floor_baseline`] last.
+    /// Returns the first parts of a baseline: the conversation's own registers. Send
+    /// [`Self::member_baseline`] for each member row after them, and [`Self::floor_baseline`] last.
     #[must_use]
     pub fn baseline(&self, room: Option<&Room>) -> Vec<Baseline> {
         match room {
@@ -142,7 +142,8 @@ impl Replica {
         writes.chunks(MAX_WRITES).map(part).collect()
     }
 
-    /// Returns the part of a baseline for one member's row, unless the remaining events write all of its registers.
+    /// Returns the part of a baseline for one member's row, unless the remaining events write all of its
+    /// registers.
     #[must_use]
     pub fn member_baseline(&self, member: &RoomMember) -> Option<Baseline> {
         Baseline::of_pins(member).or_else(|| {
@@ -162,8 +163,8 @@ impl Replica {
         }
     }
 
-    /// Keeps only the writes of deleted events. Later writes travel with their events, so that members join and leave
-    /// at the right entries.
+    /// Keeps only the writes of deleted events. Later writes travel with their events, so that members join
+    /// and leave at the right entries.
     fn deleted_writes(&self, writes: impl IntoIterator<Item = (EventRef, Write)>) -> Baseline {
         let is_deleted = |(stamp, _): &(EventRef, Write)| self.floor.covers(stamp.mid);
         Baseline {

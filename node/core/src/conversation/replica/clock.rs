@@ -6,7 +6,8 @@ use crate::id::{DataCenterNumber, Mid, Seq};
 const EPOCH_NS: i64 = 1_767_225_600_000_000_000;
 /// A sixteenth of a millisecond.
 const TICK_NS: i64 = 62_500;
-/// The wall clock counts up to this tick, in 2095. The rest is left for events after a clock was set too far ahead.
+/// The wall clock counts up to this tick, in 2095. The rest is left for events after a clock was set too far
+/// ahead.
 const MAX_WALL_TICK: u64 = (Mid::MAX.0 >> 8) - (1 << 36);
 
 impl Mid {
@@ -15,7 +16,8 @@ impl Mid {
     /// The highest `mid`: the largest integer that JavaScript represents exactly.
     pub const MAX: Self = Self((1 << 53) - 1);
 
-    /// Returns the `mid` of a new event: later than both the wall clock and the conversation's newest timestamp.
+    /// Returns the `mid` of a new event: later than both the wall clock and the conversation's newest
+    /// timestamp.
     #[must_use]
     pub fn next(now_ns: i64, last_timestamp_ns: i64, origin: DataCenterNumber) -> Self {
         let tick = |ns: i64| u64::try_from(ns.saturating_sub(EPOCH_NS).div_euclid(TICK_NS)).unwrap_or(0);

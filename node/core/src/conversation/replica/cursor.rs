@@ -20,8 +20,8 @@ pub enum CursorPosition {
 /// Finds the longest prefix of the local log that consists of confirmed events and their ancestors.
 ///
 /// Start at the confirmed head with the highest local `seq` and visit the records in descending order, until
-/// [`Self::visit`] breaks or the walk reaches the local cursor. Wait for an absent head first, unless the floor
-/// [may hide](super::Floor::may_hide) it.
+/// [`Self::visit`] breaks or the walk reaches the local cursor. Wait for an absent head first, unless the
+/// floor [may hide](super::Floor::may_hide) it.
 #[derive(Debug, Clone)]
 pub struct CursorWalk {
     /// Confirmed events that have not been visited yet.

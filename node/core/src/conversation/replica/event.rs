@@ -1,7 +1,8 @@
 //! Events: entries in the form in which they travel between data centres.
 //!
-//! Events are stored and sent with postcard, which numbers variants by position. Add variants only at the end, here and in
-//! [`Operation`], [`RoomOperation`](crate::conversation::RoomOperation), [`EntryKind`] and [`Write`].
+//! Events are stored and sent with postcard, which numbers variants by position. Add variants only at the
+//! end, here and in [`Operation`], [`RoomOperation`](crate::conversation::RoomOperation), [`EntryKind`] and
+//! [`Write`].
 
 use std::sync::Arc;
 
@@ -43,7 +44,8 @@ pub struct EventHeader {
     pub writes: Vec<Write>,
 }
 
-/// The part of a submission that comes from another data centre. Such a submission is merged without authorisation.
+/// The part of a submission that comes from another data centre. Such a submission is merged without
+/// authorisation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Replicated {
     /// An event.
@@ -201,8 +203,9 @@ pub struct EventRecord {
     pub header: EventHeader,
     /// The position in the local log.
     pub seq: Seq,
-    /// The entry that holds its content. This is `seq`, unless the event is a *twin*: a message that a client sent to two
-    /// data centres. The twin that arrives second has a silent entry, and history lists the lower `mid` of the two.
+    /// The entry that holds its content. This is `seq`, unless the event is a *twin*: a message that a client
+    /// sent to two data centres. The twin that arrives second has a silent entry, and history lists the lower
+    /// `mid` of the two.
     pub content: Seq,
     /// The conversation's heads after it.
     pub heads: Vec<EventRef>,
@@ -215,8 +218,8 @@ impl EventRecord {
         event_ref(&self.header, self.id)
     }
 
-    /// Rebuilds the event for another data centre from the entry at [`Self::content`]. If retention has deleted that
-    /// entry, pass the one at [`Self::seq`].
+    /// Rebuilds the event for another data centre from the entry at [`Self::content`]. If retention has
+    /// deleted that entry, pass the one at [`Self::seq`].
     #[must_use]
     pub fn to_submission(
         &self,

@@ -6,8 +6,9 @@ use crate::id::Mid;
 
 /// A version vector: the highest deleted `mid` of each data centre, in the order of their numbers.
 ///
-/// Each event descends from the previous one of the same origin, and retention deletes ancestors first. So the floor covers
-/// exactly the deleted events. The exception is an origin that lost commits: its later events also cover the lost ones.
+/// Each event descends from the previous one of the same origin, and retention deletes ancestors first. So
+/// the floor covers exactly the deleted events. The exception is an origin that lost commits: its later
+/// events also cover the lost ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Floor(Vec<Mid>);
 
@@ -21,8 +22,8 @@ impl Floor {
 
     /// Returns whether an absent event may never arrive, so that a cursor must not wait for it.
     ///
-    /// No peer resends the ancestors of a covered event. If that event was lost instead of deleted, its ancestors of any
-    /// origin can be absent without being covered. All of them have a lower `mid`.
+    /// No peer resends the ancestors of a covered event. If that event was lost instead of deleted, its
+    /// ancestors of any origin can be absent without being covered. All of them have a lower `mid`.
     #[must_use]
     pub fn may_hide(&self, mid: Mid) -> bool {
         self.mids().any(|highest| mid <= highest)

@@ -1,8 +1,9 @@
 //! One register per field of a room's profile.
 //!
-//! No request clears a field, so a [`Write::Profile`] writes the fields that are set in it. Version 0.2.0 replaces the whole profile
-//! with the first such write of an event and ignores any other. To change only some fields, an event therefore has the whole
-//! profile, followed by a *mask* that has empty values in those fields.
+//! No request clears a field, so a [`Write::Profile`] writes the fields that are set in it. Version 0.2.0
+//! replaces the whole profile with the first such write of an event and ignores any other. To change only
+//! some fields, an event therefore has the whole profile, followed by a *mask* that has empty values in those
+//! fields.
 
 use super::{EventRef, Write};
 use crate::conversation::RoomProfile;

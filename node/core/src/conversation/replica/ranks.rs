@@ -11,7 +11,8 @@ use crate::id::AccountId;
 /// With this many single changes, the next change writes the whole list, which replaces them.
 const MAX_CHANGES: usize = 64;
 
-/// A handover, a new list of managers and a manager's departure write different registers, so none of them undoes another.
+/// A handover, a new list of managers and a manager's departure write different registers, so none of them
+/// undoes another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ranks {
     founder: Register<AccountId>,

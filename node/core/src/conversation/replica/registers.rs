@@ -23,8 +23,8 @@ pub struct Register<T> {
     pub stamp: EventRef,
 }
 
-/// Returns whether a write replaces a register's value. A retry after lost commits can repeat a stamp with another value; the
-/// higher value then wins.
+/// Returns whether a write replaces a register's value. A retry after lost commits can repeat a stamp with
+/// another value; the higher value then wins.
 pub(super) fn wins<T: Ord>(write: (EventRef, &T), register: (EventRef, &T)) -> bool {
     write.0 != EventRef::default() && write > register
 }
@@ -138,7 +138,8 @@ pub enum Write {
     Creation(Creation),
     /// The room's founder and managers.
     Leaders(Leaders),
-    /// Fields of the room's profile: those that are set in the event's last such write, with the values of its first.
+    /// Fields of the room's profile: those that are set in the event's last such write, with the values of
+    /// its first.
     Profile(Box<RoomProfile>),
     /// Whether the room has ended.
     Cancelled(bool),
@@ -148,7 +149,8 @@ pub enum Write {
     HistoryHidden(bool),
     /// See [`RoomMember::muted_until_ms`].
     Muted(AccountId, i64),
-    /// The room's founder. This write and the next two need [`Feature::Convergence`](crate::feature::Feature::Convergence).
+    /// The room's founder. This write and the next two need
+    /// [`Feature::Convergence`](crate::feature::Feature::Convergence).
     Founder(AccountId),
     /// The room's managers. It replaces every earlier [`Self::Manager`].
     Managers(Vec<AccountId>),
@@ -235,9 +237,11 @@ impl MemberRegisters {
         (value == Part::Invited && stamp != EventRef::default()).then_some(stamp)
     }
 
-    /// Returns the event that last made the account a member. `None` if it is none, or has been one since before replication.
+    /// Returns the event that last made the account a member. `None` if it is none, or has been one since
+    /// before replication.
     ///
-    /// No request writes these registers for an account that is and stays a member, so that event has their highest stamp.
+    /// No request writes these registers for an account that is and stays a member, so that event has their
+    /// highest stamp.
     #[must_use]
     pub fn last_join(self) -> Option<Mid> {
         let stamp = self.part.stamp.max(self.banned.stamp).max(self.blocked.stamp);
@@ -272,8 +276,8 @@ impl MemberRegisters {
     }
 }
 
-/// The registers of a conversation. They are equal in data centres that hold the same events and have deleted the same
-/// accounts. Where the value is in the [`Room`], only the stamp is here.
+/// The registers of a conversation. They are equal in data centres that hold the same events and have deleted
+/// the same accounts. Where the value is in the [`Room`], only the stamp is here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registers {
     pub(super) added: [Register<bool>; 2],
@@ -292,7 +296,8 @@ pub struct Registers {
     pub fields: FieldRegisters,
 }
 
-/// The registers within a room's profile and leaders. Each part is `None` while one write accounts for its whole value.
+/// The registers within a room's profile and leaders. Each part is `None` while one write accounts for its
+/// whole value.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldRegisters {
     profile: Option<Box<ProfileStamps>>,
@@ -436,8 +441,9 @@ impl Registers {
         self.fields.ranks = (ranks != Ranks::of(&self.leaders)).then(|| Box::new(ranks));
     }
 
-    /// Applies writes, and updates the member's standing and the room's attributes and leaders from the result.
-    /// `is_member` is called for the [`Write::leaders`] and reports their membership before the writes.
+    /// Applies writes, and updates the member's standing and the room's attributes and leaders from the
+    /// result. `is_member` is called for the [`Write::leaders`] and reports their membership before the
+    /// writes.
     pub(in crate::conversation) fn apply(
         &mut self,
         writes: &[(EventRef, &Write)],

@@ -11,15 +11,17 @@ use crate::conversation::{
 use crate::id::{AccountId, Seq};
 
 impl Replica {
-    /// Updates the registers after an account was deleted from the conversation. `room` is the room without the account.
+    /// Updates the registers after an account was deleted from the conversation. `room` is the room without
+    /// the account.
     ///
-    /// The founder's place in the register becomes vacant. The successor in `room` is a local choice, so this returns whether
-    /// the place is vacant or `room` differs from the registers. The caller then submits
+    /// The founder's place in the register becomes vacant. The successor in `room` is a local choice, so this
+    /// returns whether the place is vacant or `room` differs from the registers. The caller then submits
     /// [`RoomOperation::Restate`](crate::conversation::RoomOperation::Restate). The call may be repeated.
     pub fn remove_account(&mut self, account: &AccountId, room: Option<&Room>) -> bool {
         let registers = &mut self.registers;
         let Some(room) = room else {
-            // The stamps go too: data centres that learned of the deletion earlier never applied some of the writes.
+            // The stamps go too: data centres that learned of the deletion earlier never applied some of the
+            // writes.
             (registers.added, registers.blocked) = Default::default();
             self.parties = None;
             return false;
@@ -108,8 +110,8 @@ impl Submission {
         left
     }
 
-    /// Returns the grants without a deleted account. Its own grants stay if its messages are kept, because their
-    /// recipients still need the keys.
+    /// Returns the grants without a deleted account. Its own grants stay if its messages are kept, because
+    /// their recipients still need the keys.
     fn grants_without(&self, account: &AccountId, sent: SentMessages) -> Option<Bytes> {
         let mut grants = Grants::from_body(&self.body)?;
         grants.boxes.retain(|(recipient, _)| recipient != account);

@@ -4,10 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{DataCenterNumber, Mid};
 
-/// A deployment has at most eight data centres. In a federated room with more hosts, the least recent ones share one limit.
+/// A deployment has at most eight data centres. In a federated room with more hosts, the least recent ones
+/// share one limit.
 const MAX_ORIGINS: usize = 8;
 
-/// The highest `mid` of each origin. An origin's events descend from each other, so the set includes its lower ones.
+/// The highest `mid` of each origin. An origin's events descend from each other, so the set includes its
+/// lower ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionVector {
     /// The set includes the events of every origin up to here.
@@ -59,8 +61,9 @@ impl VersionVector {
         self.origins.sort_unstable_by(|one, other| other.cmp(one));
     }
 
-    /// Returns the set with a limit for `own` that covers the time of the conversation's newest entry, so that this origin's
-    /// later events are no [gap](Self::first_gap). A higher limit could cover a future event without its ancestors.
+    /// Returns the set with a limit for `own` that covers the time of the conversation's newest entry, so
+    /// that this origin's later events are no [gap](Self::first_gap). A higher limit could cover a future
+    /// event without its ancestors.
     #[must_use]
     pub fn with_own(mut self, own: DataCenterNumber, newest_ns: i64) -> Self {
         let earliest_next = Mid::next(i64::MIN, newest_ns, own);

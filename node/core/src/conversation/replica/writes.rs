@@ -1,7 +1,8 @@
 //! Chooses the registers that a local request writes.
 //!
-//! A request writes every register that it sets, even to the value that it has here, because another data centre may have changed
-//! it. It writes no other register unless the value differs, so that it does not undo a concurrent change.
+//! A request writes every register that it sets, even to the value that it has here, because another data
+//! centre may have changed it. It writes no other register unless the value differs, so that it does not undo
+//! a concurrent change.
 
 use super::registers::{SIDES, creation};
 use super::{Leaders, MemberRegisters, Registers, Write, profile};
@@ -65,8 +66,8 @@ impl RoomRequest<'_> {
 }
 
 impl Registers {
-    /// Returns the writes of a request that leaves two accounts with `relations`. `is_refused` is set for a friend request
-    /// between friends.
+    /// Returns the writes of a request that leaves two accounts with `relations`. `is_refused` is set for a
+    /// friend request between friends.
     pub(in crate::conversation) fn writes_for_relations(
         &self,
         submission: &Submission,
@@ -130,8 +131,9 @@ impl Registers {
         writes
     }
 
-    /// Returns whether the request changes the membership of the founder or of an absent leader. The registers may
-    /// still list former leaders, who must not regain their rank by joining, or when a stand-in leaves.
+    /// Returns whether the request changes the membership of the founder or of an absent leader. The
+    /// registers may still list former leaders, who must not regain their rank by joining, or when a stand-in
+    /// leaves.
     fn moves_leader(&self, request: RoomRequest<'_>) -> bool {
         let row = request.member.map(|(row, _)| row);
         row.is_some_and(|row| self.is_absent(&row.account) || row.account == request.after.founder)

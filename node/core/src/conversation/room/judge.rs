@@ -147,8 +147,8 @@ fn empty(found: &Found<'_>, made: RoomCreation, founder: AccountId) -> Room {
     }
 }
 
-/// Creates a mirror of an external member list. An existing room becomes a mirror and keeps its members until they are
-/// compared with that list.
+/// Creates a mirror of an external member list. An existing room becomes a mirror and keeps its members until
+/// they are compared with that list.
 fn mirror(found: &Found<'_>, made: RoomCreation) -> Result<Step, Refusal> {
     let system = AccountId::system();
     let room = match found.room {
@@ -328,8 +328,8 @@ impl Operation<'_> {
                 room.managers = managers;
             }
         }
-        // The field is ignored unless the founder sends it, because upstream tim's clients send back the values that
-        // they received.
+        // The field is ignored unless the founder sends it, because upstream tim's clients send back the
+        // values that they received.
         if let Some(founder) = change
             .founder
             .filter(|founder| is_founder && *founder != room.founder)
@@ -364,7 +364,8 @@ impl Operation<'_> {
         let by_administrator = *self.sender == AccountId::system();
         if !by_administrator {
             let is_muted = row.muted_until_ms > self.found.now_ns / 1_000_000;
-            // A mute can be concurrent with a hand-over in another data centre, and no leader outranks the new founder.
+            // A mute can be concurrent with a hand-over in another data centre, and no leader outranks the
+            // new founder.
             let ends_own = self.sender == self.target && is_muted && mute.until_ms <= 0;
             if !(ends_own && self.by_founder().is_ok()) {
                 self.above_target()?;
@@ -400,8 +401,8 @@ impl Operation<'_> {
         })
     }
 
-    /// Checks that the sender may make these accounts leaders: it is the founder, they are members, and they are within
-    /// the limit.
+    /// Checks that the sender may make these accounts leaders: it is the founder, they are members, and they
+    /// are within the limit.
     fn may_lead(&self, is_founder: bool, accounts: &[AccountId]) -> Result<(), Refusal> {
         if !is_founder {
             return Err(Refusal::NotAllowed);

@@ -8,8 +8,8 @@ use super::{Rank, Room};
 use crate::conversation::Entry;
 use crate::id::AccountId;
 
-/// For each leader, the timestamp of the entry that last appointed or muted it. A leader without one has led the room since
-/// its creation, or since a node of version 0.3 last wrote the row.
+/// For each leader, the timestamp of the entry that last appointed or muted it. A leader without one has led
+/// the room since its creation, or since a node of version 0.3 last wrote the row.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mandates(BTreeMap<AccountId, i64>);
 
@@ -40,7 +40,8 @@ impl Invitation {
 }
 
 impl Room {
-    /// Returns whether an account has been a leader, and has not been muted, since this timestamp of the room's log.
+    /// Returns whether an account has been a leader, and has not been muted, since this timestamp of the
+    /// room's log.
     #[must_use]
     pub fn is_led_since(&self, account: &AccountId, timestamp_ns: i64) -> bool {
         let since_ns = self.mandates.0.get(account);
@@ -54,7 +55,8 @@ impl Room {
         inviter.is_some_and(|inviter| !self.private || self.is_led_since(inviter, invitation.timestamp_ns))
     }
 
-    /// Drops the mandates of former leaders, and starts one for each account that did not lead the room `before`.
+    /// Drops the mandates of former leaders, and starts one for each account that did not lead the room
+    /// `before`.
     pub fn update_mandates(&mut self, before: &Self, timestamp_ns: i64) {
         if (&self.founder, &self.managers) == (&before.founder, &before.managers) {
             return;

@@ -20,7 +20,8 @@ pub struct RoomSettings {
     /// Only the founder and the managers may send. Older rows lack it, so the store appends it.
     #[serde(skip)]
     pub announcement: bool,
-    /// Only the links that were created under this value are valid. Older rows lack it, so the store appends it.
+    /// Only the links that were created under this value are valid. Older rows lack it, so the store appends
+    /// it.
     #[serde(skip)]
     pub link_epoch: u64,
 }
@@ -110,10 +111,12 @@ impl RoomSettings {
 }
 
 impl Room {
-    /// Checks that an account may send, edit, react, type or relay in the room at `now_ms` (Unix milliseconds).
+    /// Checks that an account may send, edit, react, type or relay in the room at `now_ms` (Unix
+    /// milliseconds).
     ///
     /// # Errors
-    /// [`Refusal::NotAMember`], [`Refusal::RoomClosed`], [`Refusal::Muted`] or [`Refusal::AnnouncementOnly`], in that order.
+    /// [`Refusal::NotAMember`], [`Refusal::RoomClosed`], [`Refusal::Muted`] or [`Refusal::AnnouncementOnly`],
+    /// in that order.
     pub fn may_speak(&self, member: &RoomMember, now_ms: i64) -> Result<(), Refusal> {
         if !member.standing.is_member() {
             Err(Refusal::NotAMember)
@@ -128,8 +131,9 @@ impl Room {
         }
     }
 
-    /// Checks that an account may change what others see apart from messages: the room's details, its pins and its links, and
-    /// the text of a notice. A closing by a leader does not prevent that, because any leader can undo it.
+    /// Checks that an account may change what others see apart from messages: the room's details, its pins
+    /// and its links, and the text of a notice. A closing by a leader does not prevent that, because any
+    /// leader can undo it.
     ///
     /// # Errors
     /// [`Refusal::RoomClosed`] or [`Refusal::Muted`], in that order.

@@ -1,9 +1,9 @@
-//! Runs of room entries that most members can skip: joins and leaves, which only the account concerned receives, and
-//! join requests, which only leaders receive.
+//! Runs of room entries that most members can skip: joins and leaves, which only the account concerned
+//! receives, and join requests, which only leaders receive.
 //!
-//! Without this index, after 100,000 accounts were added to a room, each of their first logins would scan all 100,000
-//! entries. Entries that concern the reader are at the edges of its [`Windows`], and are never skipped. Leaders skip
-//! nothing; see [`Room::quiet_for`](super::Room::quiet_for).
+//! Without this index, after 100,000 accounts were added to a room, each of their first logins would scan all
+//! 100,000 entries. Entries that concern the reader are at the edges of its [`Windows`], and are never
+//! skipped. Leaders skip nothing; see [`Room::quiet_for`](super::Room::quiet_for).
 
 use serde::{Deserialize, Serialize};
 
@@ -49,8 +49,8 @@ impl QuietRuns {
         self.0.push(QuietRun { after, until: seq });
     }
 
-    /// Returns how far an account that has read up to `place` can skip, or `place` if it cannot. It must read on from
-    /// the result.
+    /// Returns how far an account that has read up to `place` can skip, or `place` if it cannot. It must read
+    /// on from the result.
     #[must_use]
     pub fn pass(&self, windows: &Windows, mut place: Seq) -> Seq {
         for run in &self.0 {

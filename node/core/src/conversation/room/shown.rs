@@ -22,9 +22,10 @@ impl Shown {
         }
     }
 
-    /// Returns the next range within the account's windows, skipping quiet runs. `head` is the newest entry when
-    /// `windows` were read. The range stops there, because the next entry may have removed the account. After the last
-    /// window, the range is empty and lies at `head`: a session may be waiting for an entry outside the windows.
+    /// Returns the next range within the account's windows, skipping quiet runs. `head` is the newest entry
+    /// when `windows` were read. The range stops there, because the next entry may have removed the account.
+    /// After the last window, the range is empty and lies at `head`: a session may be waiting for an entry
+    /// outside the windows.
     #[must_use]
     pub fn in_room(from: Seq, windows: &Windows, quiet: &QuietRuns, head: Seq) -> Self {
         let mut from = from;

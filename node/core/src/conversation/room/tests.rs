@@ -195,8 +195,8 @@ fn code(world: &World, by: &str, target: &str, operation: RoomOperation) -> i32 
         .map_or(0, Refusal::wire_code)
 }
 
-/// The accounts: founder `f`, managers `m` and `n`, members `p` and `q`, applicant `a`, banned `b`, `x` who has blocked
-/// the room, and outsider `s`.
+/// The accounts: founder `f`, managers `m` and `n`, members `p` and `q`, applicant `a`, banned `b`, `x` who
+/// has blocked the room, and outsider `s`.
 #[test]
 fn permission_matrix() {
     use RoomOperation::*;
@@ -467,8 +467,8 @@ fn any_operation() -> impl Strategy<Value = (usize, usize, RoomOperation)> {
 }
 
 proptest! {
-    /// A reader that starts at any position, with windows from any earlier moment, receives every entry in those
-    /// windows that is addressed to it.
+    /// A reader that starts at any position, with windows from any earlier moment, receives every entry in
+    /// those windows that is addressed to it.
     #[test]
     fn skipping_never_drops_an_entry_for_the_reader(
         private: bool,
@@ -514,8 +514,9 @@ proptest! {
         }
     }
 
-    /// After any operations: the founder of a room that is not cancelled is a member, managers are members, the member
-    /// count is correct and bounded, and each account sees exactly the messages sent while it was a member.
+    /// After any operations: the founder of a room that is not cancelled is a member, managers are members,
+    /// the member count is correct and bounded, and each account sees exactly the messages sent while it was
+    /// a member.
     #[test]
     fn rooms_keep_their_invariants(private: bool, steps in prop::collection::vec(any_operation(), 1..60)) {
         const NAMES: [&str; 7] = ["f", "m", "p", "q", "a", "b", "c"];

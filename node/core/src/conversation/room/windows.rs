@@ -22,8 +22,8 @@ impl Window {
     }
 }
 
-/// All windows of an account, in order. Each begins with the notice that opened it and ends with the notice that closed
-/// it, if the account gets those. Adjacent windows are therefore not merged.
+/// All windows of an account, in order. Each begins with the notice that opened it and ends with the notice
+/// that closed it, if the account gets those. Adjacent windows are therefore not merged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Windows(Vec<Window>);
 
@@ -84,7 +84,8 @@ impl Windows {
         windows.any(|window| window.after < seq && window.reaches(seq))
     }
 
-    /// Returns whether every window that the account has ever had begins after `seq`. `false` if one may have been dropped.
+    /// Returns whether every window that the account has ever had begins after `seq`. `false` if one may have
+    /// been dropped.
     #[must_use]
     pub fn begin_after(&self, seq: Seq) -> bool {
         self.0.len() < MAX_WINDOWS && self.0.first().is_none_or(|first| first.after >= seq)

@@ -1,7 +1,8 @@
-//! Binds an identity to the `sub` of its first user, because a provider can give a claim such as `email` to another person.
+//! Binds an identity to the `sub` of its first user, because a provider can give a claim such as `email` to
+//! another person.
 //!
-//! A *binding* is a [`Link`] of that `sub`, whose claim `sub:IDENTITY:CLIENT` no token has. Nodes of 0.6.0 therefore store, merge
-//! and export it, and never find an account through it.
+//! A *binding* is a [`Link`] of that `sub`, whose claim `sub:IDENTITY:CLIENT` no token has. Nodes of 0.6.0
+//! therefore store, merge and export it, and never find an account through it.
 
 use std::collections::BTreeSet;
 
@@ -81,7 +82,8 @@ impl Identity {
         }
     }
 
-    /// A removed binding of nobody, which says that the account's earlier subjects are not those of this link.
+    /// A removed binding of nobody, which says that the account's earlier subjects are not those of this
+    /// link.
     fn reset_marker(&self) -> Self {
         self.binding("", "")
     }
@@ -103,7 +105,8 @@ impl SignOns {
             .filter(|link| !link.is_removed && link.identity.is_binding())
     }
 
-    /// Like [`Self::link`]. An identity that was not linked is open to its next user, and a linked one stays with its user.
+    /// Like [`Self::link`]. An identity that was not linked is open to its next user, and a linked one stays
+    /// with its user.
     pub fn link_unbound(&mut self, identity: &Identity, origin: Origin, now_ms: i64) -> bool {
         let was_removed = self.links.get(&identity.key()).map(|link| link.is_removed);
         if !self.link(identity, origin, now_ms) {
@@ -143,7 +146,8 @@ impl SignOns {
         })
     }
 
-    /// Binds a linked identity to a person. Returns false if it is another's, or if the account has too many bindings.
+    /// Binds a linked identity to a person. Returns false if it is another's, or if the account has too many
+    /// bindings.
     pub fn bind(&mut self, identity: &Identity, person: &Person, scope: Scope, now_ms: i64) -> bool {
         let is_allowed =
             self.link_of(&identity.key()).is_some() && self.owner(identity, person, scope) != Owner::Other;

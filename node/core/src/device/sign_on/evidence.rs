@@ -3,7 +3,8 @@
 /// With independent random errors, at most about one check in 130,000 starts a series of this length.
 const ROUNDS_NEEDED: u32 = 8;
 
-/// Counts the consecutive rounds in which a provider has confirmed another user, and then failed for this one.
+/// Counts the consecutive rounds in which a provider has confirmed another user, and then failed for this
+/// one.
 #[derive(Debug, Default)]
 pub struct Evidence {
     rounds: u32,
@@ -11,7 +12,8 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// Records a round, and returns whether the sign-on ends. `control_failures` counts the failed checks of other users so far.
+    /// Records a round, and returns whether the sign-on ends. `control_failures` counts the failed checks of
+    /// other users so far.
     pub fn add_round(&mut self, control_failures: u64) -> bool {
         if control_failures != self.control_failures {
             *self = Self {

@@ -1,7 +1,8 @@
 //! A refresh token, and the lease under which one node at a time uses it.
 //!
-//! A provider that rotates refresh tokens ends the session when one is used twice. A node therefore takes the lease under the
-//! account's row lock, merges the records of the other data centres, and proceeds only if it still holds the lease.
+//! A provider that rotates refresh tokens ends the session when one is used twice. A node therefore takes the
+//! lease under the account's row lock, merges the records of the other data centres, and proceeds only if it
+//! still holds the lease.
 
 use std::cmp::Ordering;
 use std::fmt;

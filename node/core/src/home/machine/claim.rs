@@ -1,7 +1,9 @@
-//! Lets a home commit to a conversation that another home keeps busy, as on the two sides of a network partition.
+//! Lets a home commit to a conversation that another home keeps busy, as on the two sides of a network
+//! partition.
 //!
-//! The other home commits between each load and commit of this one, and never has a conflict itself. A *claim* before the
-//! load raises the stored version, so that the other home loses a transaction and has to load too.
+//! The other home commits between each load and commit of this one, and never has a conflict itself. A
+//! *claim* before the load raises the stored version, so that the other home loses a transaction and has to
+//! load too.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +14,13 @@ use crate::home::{Effect, RequestId};
 use crate::id::ConversationId;
 use crate::time::Moment;
 
-/// How long conflicts last before a claim, and between two, in milliseconds. Without it, two homes could only interrupt each other.
+/// How long conflicts last before a claim, and between two, in milliseconds. Without it, two homes could only
+/// interrupt each other.
 const CLAIM_AFTER_MS: u64 = 1_000;
 /// The most conversations whose conflicts are tracked.
 const CONTESTED_MAX: usize = 16_384;
-/// A full table evicts conversations without a conflict for this long, such as those whose home has moved. In milliseconds.
+/// A full table evicts conversations without a conflict for this long, such as those whose home has moved. In
+/// milliseconds.
 const STALE_MS: u64 = 10_000;
 /// The most claims in flight. Other conversations claim when their lanes reopen.
 const CLAIMS_MAX: usize = 4;

@@ -23,8 +23,8 @@ impl Home {
         self.hosted.values().map(idle_at).min()
     }
 
-    /// Enforces the conversation limit after `added` was inserted. Evicts others until a quarter of the limit is free, and
-    /// refuses `added` if it still does not fit.
+    /// Enforces the conversation limit after `added` was inserted. Evicts others until a quarter of the limit
+    /// is free, and refuses `added` if it still does not fit.
     pub(super) fn hold_conversations(
         &mut self,
         now: Moment,
@@ -45,8 +45,8 @@ impl Home {
         self.end_tenure_because(added, OpenRefusal::Busy, effects);
     }
 
-    /// Enforces the member limit after `room` gained `more` members in memory. Evicts other rooms until a quarter of the
-    /// limit is free, and `room` itself if it still does not fit and is not the only one.
+    /// Enforces the member limit after `room` gained `more` members in memory. Evicts other rooms until a
+    /// quarter of the limit is free, and `room` itself if it still does not fit and is not the only one.
     pub(super) fn hold_members(&mut self, more: usize, room: ConversationId, effects: &mut Vec<Effect>) {
         // Members that left and rooms that were evicted are subtracted only at the next recount.
         self.members_at_most += more;
@@ -63,9 +63,9 @@ impl Home {
         }
     }
 
-    /// Evicts conversations other than `keep` until their total weight is three quarters of `limit`, and returns the total.
-    /// Idle ones go first, least recently used first. Then come those that wait for a failing database, so that its
-    /// outage cannot fill the cache and block the other databases.
+    /// Evicts conversations other than `keep` until their total weight is three quarters of `limit`, and
+    /// returns the total. Idle ones go first, least recently used first. Then come those that wait for a
+    /// failing database, so that its outage cannot fill the cache and block the other databases.
     fn evict(
         &mut self,
         limit: usize,

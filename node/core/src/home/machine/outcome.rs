@@ -194,8 +194,8 @@ impl Home {
         }
     }
 
-    /// Ends the tenure after a conflict or an unknown outcome. Submissions that are stored anyway are acknowledged, and
-    /// the others get a conflict, in order.
+    /// Ends the tenure after a conflict or an unknown outcome. Submissions that are stored anyway are
+    /// acknowledged, and the others get a conflict, in order.
     fn conflict(
         &mut self,
         now: Moment,
@@ -226,7 +226,8 @@ impl Home {
         let mut untold = Vec::new();
         for (queued, known) in items.into_iter().zip(known) {
             match known {
-                // The room's current members are unknown here. The next tenure loads them and finds the entry again.
+                // The room's current members are unknown here. The next tenure loads them and finds the entry
+                // again.
                 Some(known) if !in_room(&queued) => told.push((queued, Verdict::Known(known))),
                 _ => untold.push(answer(queued, Answer::Conflict)),
             }

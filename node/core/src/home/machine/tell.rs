@@ -93,7 +93,8 @@ fn answer_all(
                 }
             }
             Verdict::Known(mut known) => {
-                // The home that stored it may have failed before delivering it. Without its body, it is left to the repair.
+                // The home that stored it may have failed before delivering it. Without its body, it is left
+                // to the repair.
                 entries.extend(known.body.is_some().then(|| CommittedEntry {
                     entry: Arc::new(rebuild(submission, &known)),
                     session,
@@ -112,9 +113,9 @@ fn answer_all(
     (entries, erased)
 }
 
-/// Addresses each entry to the accounts that were members when it was stored, grouping the entries between two
-/// membership changes. An account that joins or leaves is notified at once; the others get that entry with the next one
-/// for all members.
+/// Addresses each entry to the accounts that were members when it was stored, grouping the entries between
+/// two membership changes. An account that joins or leaves is notified at once; the others get that entry
+/// with the next one for all members.
 fn tell_room(
     conversation: ConversationId,
     members: &mut Members,

@@ -17,7 +17,8 @@ fn load(rig: &mut Rig, effects: &[Effect]) {
     rig.event(Event::Loaded { request, found });
 }
 
-/// Runs a tenure every 250 ms for 3 s. Each ends in a conflict after `commits` commits. Returns the times of the claims.
+/// Runs a tenure every 250 ms for 3 s. Each ends in a conflict after `commits` commits. Returns the times of
+/// the claims.
 fn claims(commits: u32, result_of_claim: fn(&[ConversationBatch]) -> BatchResult) -> Vec<u64> {
     let mut rig = Rig::new(Config::default(), HomePlacement::PerDatabase);
     let mut times = Vec::new();

@@ -1,6 +1,7 @@
 use super::*;
 
-/// Commits one message in each conversation, each in `took_ms`, and returns when the next transaction starts after the last.
+/// Commits one message in each conversation, each in `took_ms`, and returns when the next transaction starts
+/// after the last.
 fn interval_after(peers: &[&str], took_ms: u64, idle_ms: u64) -> u64 {
     let mut config = Config::default();
     config.pacing.busy_conversations = 3;

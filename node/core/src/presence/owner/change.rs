@@ -21,7 +21,8 @@ impl Owner {
         let mut outgoing = Outgoing::default();
         let mut touched = BTreeSet::new();
         for registration in registrations {
-            // Lookups would treat a session on a node outside this view as absent, so refuse it until the views agree.
+            // Lookups would treat a session on a node outside this view as absent, so refuse it until the
+            // views agree.
             let known = self.view.may_have_sessions(&registration.entry.node);
             let place = placement::of_account(&registration.account);
             if !known || !self.is_primary(place) {
@@ -43,8 +44,8 @@ impl Owner {
         self.keep_device_limits(now, &touched, effects);
     }
 
-    /// Evicts the sessions above the device limits. An entry is removed when its node reports that the session has
-    /// ended.
+    /// Evicts the sessions above the device limits. An entry is removed when its node reports that the
+    /// session has ended.
     fn keep_device_limits(
         &self,
         now: Moment,
@@ -71,8 +72,8 @@ impl Owner {
         );
     }
 
-    /// Returns whether an account key has more entries, live or not, than the lower device limit. This is rare, and
-    /// only such accounts are checked for evictions at each heartbeat.
+    /// Returns whether an account key has more entries, live or not, than the lower device limit. This is
+    /// rare, and only such accounts are checked for evictions at each heartbeat.
     pub(super) fn is_crowded(&self, place: AccountHash) -> bool {
         let limits = self.config.devices;
         limits
@@ -103,8 +104,8 @@ impl Owner {
         outgoing.send(effects);
     }
 
-    /// Renews the known sessions and returns the missing ones. `whole` marks the last part of a list under the current
-    /// view.
+    /// Renews the known sessions and returns the missing ones. `whole` marks the last part of a list under
+    /// the current view.
     pub(super) fn heartbeat(
         &mut self,
         now: Moment,
@@ -182,7 +183,8 @@ impl Owner {
         {
             self.renewals.remove(session);
         }
-        // This also applies to a session that is missing here: its node had not registered it again, and never will.
+        // This also applies to a session that is missing here: its node had not registered it again, and
+        // never will.
         self.departed(now, registration.clone(), true);
     }
 }

@@ -1,9 +1,9 @@
 //! Departures: accounts whose last session has ended.
 //!
-//! Both owners of a shard notice each departure: the session's node reports it, the entry expires, or the node leaves
-//! the view. The primary announces it unless the account reconnects in time. If the primary fails first, the other
-//! owner takes over. A primary with an incomplete shard waits, because the missing sessions register again after a view
-//! change.
+//! Both owners of a shard notice each departure: the session's node reports it, the entry expires, or the
+//! node leaves the view. The primary announces it unless the account reconnects in time. If the primary fails
+//! first, the other owner takes over. A primary with an incomplete shard waits, because the missing sessions
+//! register again after a view change.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -14,10 +14,11 @@ use crate::presence::owner::{Outgoing, Owner};
 use crate::presence::{Config, Departure, Lookup, OwnerEffect, Registration, SessionEntry};
 use crate::time::Moment;
 
-/// The interval between checks for due departures, in milliseconds. It batches departures, each of which has its own
-/// due time.
+/// The interval between checks for due departures, in milliseconds. It batches departures, each of which has
+/// its own due time.
 const LOOK_MS: u64 = 500;
-/// The maximum number of departures kept. This node does not announce further ones. Each takes a few hundred bytes.
+/// The maximum number of departures kept. This node does not announce further ones. Each takes a few hundred
+/// bytes.
 const HELD_MAX: usize = 500_000;
 /// A follower drops a departure after this many milliseconds, assuming that the primary announced it and the
 /// notification was lost.
@@ -88,8 +89,8 @@ impl Departures {
         }
     }
 
-    /// Records that an account has lost its last session. `ended` is set if the session's node reported it, and unset
-    /// if it expired or its node left.
+    /// Records that an account has lost its last session. `ended` is set if the session's node reported it,
+    /// and unset if it expired or its node left.
     fn note(&mut self, now: Moment, registration: Registration, ended: bool) {
         let Registration { account, entry } = registration;
         let Some(held) = self.held.get_mut(&account) else {

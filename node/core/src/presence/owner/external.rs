@@ -84,15 +84,17 @@ impl Owner {
         }
     }
 
-    /// Counts the heartbeats of nodes that had the new view first. Snapshots cannot complete an external store, so the owner
-    /// would otherwise wait for their next heartbeats. The store also has the sessions that were refused under the old view.
+    /// Counts the heartbeats of nodes that had the new view first. Snapshots cannot complete an external
+    /// store, so the owner would otherwise wait for their next heartbeats. The store also has the sessions
+    /// that were refused under the old view.
     pub(super) fn count_early_heartbeats(&mut self) {
         for (from, view) in std::mem::take(&mut self.heard_early) {
             self.heard_from(&from, view == self.view.hash(), &[]);
         }
     }
 
-    /// Requests the sessions of nodes that have left the view. They are only read, because this node's view may be wrong.
+    /// Requests the sessions of nodes that have left the view. They are only read, because this node's view
+    /// may be wrong.
     pub(super) fn query_lost_nodes(&self, before: &View, effects: &mut Vec<OwnerEffect>) {
         let lost = before
             .with_sessions()
@@ -150,7 +152,8 @@ impl Owner {
         self.evict_excess(accounts.into_iter().collect(), effects);
     }
 
-    /// Evicts sessions above the device limits. Their accounts are checked again at the next sweep, in case that is lost.
+    /// Evicts sessions above the device limits. Their accounts are checked again at the next sweep, in case
+    /// that is lost.
     fn evict_excess(
         &mut self,
         accounts: BTreeMap<AccountId, Vec<SessionEntry>>,

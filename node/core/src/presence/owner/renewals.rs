@@ -1,8 +1,8 @@
 //! The time of each session's last renewal.
 //!
-//! Every heartbeat renews every session at both owners of its shard, and little else happens to idle sessions. Renewals
-//! are therefore kept apart from the entries: a renewal is one lookup by session ID, and never reads, hashes or
-//! compares an account's name.
+//! Every heartbeat renews every session at both owners of its shard, and little else happens to idle
+//! sessions. Renewals are therefore kept apart from the entries: a renewal is one lookup by session ID, and
+//! never reads, hashes or compares an account's name.
 
 use std::collections::HashMap;
 
@@ -64,8 +64,8 @@ impl Renewals {
         self.age_ms(now, session).is_some()
     }
 
-    /// Removes and returns the expired sessions with their accounts' keys. They are sorted by ID, so that a simulated
-    /// run does not depend on the hash table's order.
+    /// Removes and returns the expired sessions with their accounts' keys. They are sorted by ID, so that a
+    /// simulated run does not depend on the hash table's order.
     pub(super) fn take_expired(&mut self, now: Moment) -> Vec<(SessionId, AccountHash)> {
         let expiry_ms = self.expiry_ms;
         let expired = self

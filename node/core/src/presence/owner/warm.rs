@@ -1,4 +1,5 @@
-//! Warms up newly owned shards, from the other owner's snapshot and later writes, or from the heartbeats of all nodes.
+//! Warms up newly owned shards, from the other owner's snapshot and later writes, or from the heartbeats of
+//! all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use crate::time::Moment;
 use crate::view::View;
 
 impl Owner {
-    /// Drops the shards that have moved away, adds new ones, and requests their snapshots from the other owner.
+    /// Drops the shards that have moved away, adds new ones, and requests their snapshots from the other
+    /// owner.
     pub(super) fn change_view(&mut self, now: Moment, view: Arc<View>, effects: &mut Vec<OwnerEffect>) {
         let before = std::mem::replace(&mut self.view, view);
         self.has_unknown_nodes = true;

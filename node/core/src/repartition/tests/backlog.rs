@@ -7,8 +7,8 @@ use super::*;
 /// Records that a drain removes.
 const BATCH: u64 = 1_000;
 
-/// Runs 200 chunks of a copy and what follows, while writers add `written` records during each step that does not block them.
-/// Returns the largest backlog.
+/// Runs 200 chunks of a copy and what follows, while writers add `written` records during each step that does
+/// not block them. Returns the largest backlog.
 fn run_beside_writers(drive: &mut Drive, mut backlog: u64, written: u64) -> u64 {
     let mut chunks = 0;
     let mut largest = 0;

@@ -1,6 +1,8 @@
-//! The receipts of processes that stopped while their database was unavailable, and so could not close their rows.
+//! The receipts of processes that stopped while their database was unavailable, and so could not close their
+//! rows.
 //!
-//! Volumes and peers get them as text. Each line has a process, its high-water mark, and `TAG:MARK:MARKED_MS:LOWEST_ID` per receipt.
+//! Volumes and peers get them as text. Each line has a process, its high-water mark, and
+//! `TAG:MARK:MARKED_MS:LOWEST_ID` per receipt.
 
 use std::collections::BTreeSet;
 use std::fmt;

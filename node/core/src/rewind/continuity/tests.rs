@@ -33,7 +33,8 @@ fn writer(node: usize, state: WriterState) -> Writer {
     }
 }
 
-/// Each step advances one connection. Tags count the commits in the server's order. Returns the receipts and the acknowledged tags.
+/// Each step advances one connection. Tags count the commits in the server's order. Returns the receipts and
+/// the acknowledged tags.
 fn run(steps: &[(usize, usize)]) -> (Vec<Receipts>, Vec<u64>) {
     let mut nodes = vec![Receipts::default(); NODES];
     let mut connections = [[Connection::Idle; CONNECTIONS]; NODES];

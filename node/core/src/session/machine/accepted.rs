@@ -1,9 +1,9 @@
 //! Echoes: each stored submission of the session is acknowledged by sending its entry back, in order.
 //!
-//! Usually the echo is delivered like any other entry of its conversation. But the entry may lie before this session's
-//! starting position, because the account has already acknowledged it: on an earlier connection of this client that
-//! lost the echo, or on another device of its class. It may also have been skipped because it was erased. In these
-//! cases the echo is sent separately, and moves no cursor.
+//! Usually the echo is delivered like any other entry of its conversation. But the entry may lie before this
+//! session's starting position, because the account has already acknowledged it: on an earlier connection of
+//! this client that lost the echo, or on another device of its class. It may also have been skipped because
+//! it was erased. In these cases the echo is sent separately, and moves no cursor.
 
 use std::sync::Arc;
 
@@ -63,16 +63,17 @@ impl Session {
     }
 }
 
-/// The maximum number of the account's own skipped entries that are remembered. Only those whose home's response is
-/// still in flight matter.
+/// The maximum number of the account's own skipped entries that are remembered. Only those whose home's
+/// response is still in flight matter.
 const PASSED_OVER_MAX: usize = 64;
 
-/// The session's stored submissions whose echoes have not been written. Each gets an echo, whatever happens to its
-/// entry.
+/// The session's stored submissions whose echoes have not been written. Each gets an echo, whatever happens
+/// to its entry.
 #[derive(Debug, Default)]
 pub(super) struct PendingEchoes {
     waiting: Vec<(ConversationId, Arc<Entry>)>,
-    /// Own entries that were skipped because they were already erased, possibly before the home's response arrived.
+    /// Own entries that were skipped because they were already erased, possibly before the home's response
+    /// arrived.
     passed_over: Vec<(ConversationId, Seq)>,
 }
 

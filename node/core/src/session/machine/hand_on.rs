@@ -73,8 +73,9 @@ impl Session {
 
     /// Skips the range that a fetch found invisible to this account, and returns the entries to send next.
     ///
-    /// A former member's revocation, or removal of its reaction, lies outside its windows, so no fetch returns it. The skip stops
-    /// before one whose echo is pending, and that entry replaces the fetched ones, which are read again.
+    /// A former member's revocation, or removal of its reaction, lies outside its windows, so no fetch
+    /// returns it. The skip stops before one whose echo is pending, and that entry replaces the fetched ones,
+    /// which are read again.
     pub(super) fn apply_skip(
         &mut self,
         conversation: ConversationId,
@@ -91,7 +92,8 @@ impl Session {
             channel.skip(from, Seq(erasure.seq.0 - 1));
             return vec![Arc::clone(erasure)];
         }
-        // The range may reach the room's head, and so cover a revocation whose commit result is still in flight.
+        // The range may reach the room's head, and so cover a revocation whose commit result is still in
+        // flight.
         let to = if entries.is_empty() {
             to.min(channel.wanted)
         } else {
@@ -182,8 +184,8 @@ impl Session {
         self.schedule(until);
     }
 
-    /// Runs [`Self::pump`] for every conversation that is behind. Starts no more fetches than the window has room for,
-    /// because further entries would be discarded and read again.
+    /// Runs [`Self::pump`] for every conversation that is behind. Starts no more fetches than the window has
+    /// room for, because further entries would be discarded and read again.
     pub(super) fn pump_all(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         self.blocked = false;
         self.has_deferred_fetches = false;
@@ -238,8 +240,8 @@ impl Session {
             })
     }
 
-    /// Sends or skips an entry if it is next and the window allows it. Returns `true` if it did, or if the position is
-    /// already past the entry.
+    /// Sends or skips an entry if it is next and the window allows it. Returns `true` if it did, or if the
+    /// position is already past the entry.
     fn try_hand_on(
         &mut self,
         now: Moment,
@@ -323,9 +325,9 @@ impl Session {
         });
     }
 
-    /// Returns whether an entry is the echo of this client's own submission. The client's next frame acknowledges such
-    /// an echo, because the client resubmits anything that gets none. That does not hold for the account's other
-    /// devices, which cannot know that they missed an entry.
+    /// Returns whether an entry is the echo of this client's own submission. The client's next frame
+    /// acknowledges such an echo, because the client resubmits anything that gets none. That does not hold
+    /// for the account's other devices, which cannot know that they missed an entry.
     fn answers_client(&self, conversation: ConversationId, entry: &Entry) -> bool {
         let believes = self.config.mutations.believe_any_frame();
         self.is_echo(entry) && (believes || self.owed.waits_for(conversation, entry.seq))

@@ -1,7 +1,8 @@
 //! Recovery after the database has lost commits, as in a failover to an asynchronous replica.
 //!
-//! The conversation's sequence numbers are then assigned a second time. A session that kept its position would discard the new
-//! entries as duplicates, so it resets the conversation and resumes at the database's cursor.
+//! The conversation's sequence numbers are then assigned a second time. A session that kept its position
+//! would discard the new entries as duplicates, so it resets the conversation and resumes at the database's
+//! cursor.
 
 use crate::conversation::Entry;
 use crate::id::{ConversationId, Seq};
@@ -35,8 +36,8 @@ impl Session {
         }
     }
 
-    /// Reads the cursor again if the session is past an entry that it never saw. That is usually a late copy of an
-    /// acknowledged entry, but only the database can tell.
+    /// Reads the cursor again if the session is past an entry that it never saw. That is usually a late copy
+    /// of an acknowledged entry, but only the database can tell.
     pub(super) fn recheck_if_unseen(
         &mut self,
         now: Moment,

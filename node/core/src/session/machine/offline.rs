@@ -1,5 +1,5 @@
-//! Offline messages on request: each batch follows the acknowledgement of the previous one, and an end marker follows
-//! the last.
+//! Offline messages on request: each batch follows the acknowledgement of the previous one, and an end marker
+//! follows the last.
 
 use std::sync::Arc;
 
@@ -27,8 +27,8 @@ impl Session {
         }
     }
 
-    /// Handles the timeouts. If the client sent no request, its backlog is pushed. If the search is incomplete, the
-    /// known entries are sent.
+    /// Handles the timeouts. If the client sent no request, its backlog is pushed. If the search is
+    /// incomplete, the known entries are sent.
     pub(super) fn offline_wait_over(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         match self.offline {
             Offline::Waiting(until) if until <= now => {}
@@ -39,8 +39,8 @@ impl Session {
         self.pump_all(now, effects);
     }
 
-    /// Removes an unreadable conversation from the queue, so that it delays no other. Its entries are pushed after the
-    /// end marker.
+    /// Removes an unreadable conversation from the queue, so that it delays no other. Its entries are pushed
+    /// after the end marker.
     pub(super) fn offline_without(&mut self, conversation: ConversationId) {
         if let Offline::Sending(sending) = &mut self.offline {
             sending.queue.retain(|other| *other != conversation);
@@ -58,7 +58,8 @@ impl Session {
         self.offline_step(now, effects);
     }
 
-    /// Fetches entries for the batch, sends it when it is full or nothing is left, and finally sends the end marker.
+    /// Fetches entries for the batch, sends it when it is full or nothing is left, and finally sends the end
+    /// marker.
     pub(super) fn offline_step(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let until = now.plus_ms(self.config.answer_timeout_ms);
         let Offline::Sending(sending) = &mut self.offline else {
@@ -73,7 +74,8 @@ impl Session {
         }
         let mut room = self.config.offline_batch.saturating_sub(sending.batch.len()) as u64;
         if !sending.is_full && room > 0 && !sending.queue.is_empty() {
-            // All conversations that the batch has room for are fetched together, so that one statement can read them.
+            // All conversations that the batch has room for are fetched together, so that one statement can
+            // read them.
             let mut expected_bytes = 0;
             for &conversation in &sending.queue {
                 let channel = self.channels.get_mut(&conversation);
@@ -162,7 +164,8 @@ impl Session {
             channel.hand_on(&entry, !shown);
             if shown {
                 self.owed.shown(conversation, &entry);
-                // Reading the next entry only to find that it does not fit would double the cost of large ones.
+                // Reading the next entry only to find that it does not fit would double the cost of large
+                // ones.
                 sending.is_full |= entry.body.len() >= self.config.max_unconfirmed_bytes;
                 sending.batch.push((conversation, entry));
             } else if entry.sender == self.account {

@@ -1,4 +1,5 @@
-//! Searches for undelivered messages: at registration, on request and daily. Without a journal, also at every check.
+//! Searches for undelivered messages: at registration, on request and daily. Without a journal, also at every
+//! check.
 
 use std::sync::Arc;
 
@@ -11,7 +12,8 @@ use crate::session::{Config, Effect, Position};
 use crate::slots::Slots;
 use crate::time::Moment;
 
-/// After this many consecutive incomplete searches, a client that requested offline messages gets the known ones.
+/// After this many consecutive incomplete searches, a client that requested offline messages gets the known
+/// ones.
 const FAILURES_BEFORE_PARTIAL: u32 = 3;
 
 /// The schedule and state of a session's searches.
@@ -81,8 +83,8 @@ impl Search {
         self.want_in(now.plus_ms(wait), self.scope.clone());
     }
 
-    /// Returns whether a waiting client should get a partial result. A database that was only busy would have responded
-    /// by then.
+    /// Returns whether a waiting client should get a partial result. A database that was only busy would have
+    /// responded by then.
     fn has_failed_often(&self) -> bool {
         self.failures >= FAILURES_BEFORE_PARTIAL
     }
@@ -108,7 +110,8 @@ impl Search {
 }
 
 impl Session {
-    /// Sets whether the node follows the journals, and so reports every lost push with an [`Event::Head`](crate::session::Event::Head).
+    /// Sets whether the node follows the journals, and so reports every lost push with an
+    /// [`Event::Head`](crate::session::Event::Head).
     pub fn set_journaled(&mut self, is_journaled: bool) {
         self.search.is_journaled = is_journaled;
     }
@@ -119,7 +122,8 @@ impl Session {
         self.search.scope.clone()
     }
 
-    /// Returns whether the client waits for the search, because it has just logged in or requested its offline messages.
+    /// Returns whether the client waits for the search, because it has just logged in or requested its
+    /// offline messages.
     #[must_use]
     pub fn is_logging_in(&self) -> bool {
         !self.search.answered || self.offline.holds_backlog()
@@ -166,7 +170,8 @@ impl Session {
         if search.deadline().is_some_and(|deadline| deadline > now) {
             return;
         }
-        // After a timeout the first request may still be answered, so its start counts, and a search wanted since then follows.
+        // After a timeout the first request may still be answered, so its start counts, and a search wanted
+        // since then follows.
         if !search.is_running() {
             let needs_all = !search.is_journaled || now.since_ms(search.began) >= self.config.search_ms;
             if !std::mem::take(&mut search.is_wanted) && !needs_all {

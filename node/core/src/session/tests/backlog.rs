@@ -4,8 +4,8 @@ use super::*;
 
 const CONVERSATIONS: u8 = 200;
 
-/// Logs in with one entry in each conversation. Completes all open fetches together, and acknowledges when none is
-/// open. Returns the number of such rounds and of fetches.
+/// Logs in with one entry in each conversation. Completes all open fetches together, and acknowledges when
+/// none is open. Returns the number of such rounds and of fetches.
 fn drain(asks: bool) -> (usize, usize) {
     let ids = (0..CONVERSATIONS).map(|number| ConversationId([number; 16]));
     let positions: Vec<_> = ids.map(|id| (id, 0, 1)).collect();

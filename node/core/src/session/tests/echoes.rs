@@ -204,7 +204,8 @@ fn in_room(kind: EntryKind, sender: &str, seq: u64) -> Arc<Entry> {
     })
 }
 
-/// Returns the session of a former member whose window ends at entry 5, and whose revocations are stored at `seqs`.
+/// Returns the session of a former member whose window ends at entry 5, and whose revocations are stored at
+/// `seqs`.
 fn revoked_after_leaving(seqs: &[u64]) -> Rig {
     let (mut rig, _) = Rig::ready(Config::default(), &[(CHAT, 5, 5)]);
     for seq in seqs {

@@ -1,4 +1,5 @@
-//! A database outage withholds only that database's entries, and the client still gets the end of its offline messages.
+//! A database outage withholds only that database's entries, and the client still gets the end of its offline
+//! messages.
 
 use super::*;
 

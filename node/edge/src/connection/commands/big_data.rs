@@ -1,6 +1,6 @@
-//! Commands 95, 96 and 97: raw frames, which may span several WebSocket messages. Commands 95 and 96 go to an account's
-//! online sessions under the permissions of a message, without an echo or response. Command 97 pushes to a virtual
-//! room.
+//! Commands 95, 96 and 97: raw frames, which may span several WebSocket messages. Commands 95 and 96 go to an
+//! account's online sessions under the permissions of a message, without an echo or response. Command 97
+//! pushes to a virtual room.
 
 use super::{message, stream};
 use crate::connection::Connection;
@@ -52,8 +52,8 @@ fn too_large(connection: &mut Connection, length: usize, limit: usize) {
     refuse(connection, format!("frame: {length} bytes; at most {limit}"));
 }
 
-/// Handles a frame that was assembled from several messages. Only the first was checked against the memory limit, so
-/// the whole is checked here.
+/// Handles a frame that was assembled from several messages. Only the first was checked against the memory
+/// limit, so the whole is checked here.
 pub(crate) fn assembled(connection: &mut Connection, given: BigDataPiece) {
     let (tim_type, bytes) = match &given {
         BigDataPiece::Complete(big_data) if big_data.command != Command::BigBinaryStream => {

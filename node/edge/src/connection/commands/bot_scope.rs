@@ -11,7 +11,8 @@ use tim_wire::structs::operation::{APPLICATION_FIRST, NORMAL, REVOKE};
 use tim_wire::structs::{business, node_kind};
 use tim_wire::{ClientFrame, ClientRequest};
 
-/// The operations of command 41. The service lets a bot add only an account that has sent it a friend request.
+/// The operations of command 41. The service lets a bot add only an account that has sent it a friend
+/// request.
 const BUSINESS: &[i32] = &[
     business::ROSTER,
     business::ADD_ROSTER,
@@ -21,7 +22,8 @@ const BUSINESS: &[i32] = &[
     business::LEAVE_ROOM,
 ];
 
-/// Checks a frame of a bot's session. One that cannot be decoded passes, so that its handler reports the cause.
+/// Checks a frame of a bot's session. One that cannot be decoded passes, so that its handler reports the
+/// cause.
 pub(super) fn check_frame(frame: &ClientFrame) -> Result<(), Error> {
     let is_allowed = match frame.number {
         COMMAND => frame

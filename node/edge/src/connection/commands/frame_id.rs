@@ -1,4 +1,5 @@
-//! Reads the client's ID from a frame whose other fields may be malformed, so that a refusal can name the frame.
+//! Reads the client's ID from a frame whose other fields may be malformed, so that a refusal can name the
+//! frame.
 
 use tim_wire::extension::COMMAND;
 use tim_wire::thrift::{Kind, RawFields, Reader};

@@ -62,9 +62,9 @@ pub(super) fn begin(connection: &mut Connection, request: &TimReq) {
     );
 }
 
-/// Encodes a page as one frame, because timgo passes frames to the application in any order, and an application may
-/// take a short page for the start of the conversation. A client that accepts only small frames may get several; the ID
-/// of each but the last gives the number that follow.
+/// Encodes a page as one frame, because timgo passes frames to the application in any order, and an
+/// application may take a short page for the start of the conversation. A client that accepts only small
+/// frames may get several; the ID of each but the last gives the number that follow.
 fn answer(messages: Vec<Bytes>, form: frames::Form) -> VecDeque<Bytes> {
     let encoding = form.encoding;
     let mut runs = pieces::runs(messages, form.frame_bytes_max - AROUND_BYTES, Bytes::len);

@@ -1,5 +1,5 @@
-//! Command 42, queries for account profiles and room details. Clients query all members of a room at once, so the
-//! response is split into frames that every client can read.
+//! Command 42, queries for account profiles and room details. Clients query all members of a room at once, so
+//! the response is split into frames that every client can read.
 
 use super::pieces;
 use crate::connection::{Connection, Continuation};
@@ -67,8 +67,8 @@ pub(super) fn ask<S: Subject>(connection: &mut Connection, nodes: TimNodes) -> R
     Ok(())
 }
 
-/// Handles a query without a type. It is about `First` if one of its leading IDs names such an object, and about
-/// `Second` otherwise.
+/// Handles a query without a type. It is about `First` if one of its leading IDs names such an object, and
+/// about `Second` otherwise.
 pub(super) fn ask_either<First: Subject, Second: Subject>(connection: &mut Connection, nodes: TimNodes) {
     let Some(viewer) = viewer(connection) else { return };
     let leading = nodes.nodelist.iter().flatten().take(READ_AT_ONCE).cloned();

@@ -87,9 +87,9 @@ async fn read(
     ))
 }
 
-/// Encodes a list. The protocol cannot mark a list as continued, and some clients treat the last frame as the whole
-/// list, so it is one frame of up to half their limit. A client that accepts only small frames gets several: atim
-/// passes each to the application, which then queries the profiles in it.
+/// Encodes a list. The protocol cannot mark a list as continued, and some clients treat the last frame as the
+/// whole list, so it is one frame of up to half their limit. A client that accepts only small frames gets
+/// several: atim passes each to the application, which then queries the profiles in it.
 fn written(list: &TimNodes, listed: Vec<String>, form: frames::Form) -> VecDeque<Bytes> {
     let bytes_max = form.frame_bytes_max.min(FRAME_BYTES_MAX) - AROUND_LIST_BYTES;
     let runs = pieces::runs(listed, bytes_max, |listed| listed.len() + AROUND_BYTES);

@@ -1,7 +1,7 @@
 //! Command 16: login. Later frames wait for its result.
 //!
-//! Existing clients treat an error response as final, and log out or exit, but they reconnect after a close. So only
-//! errors that the user can fix get a response, and transient ones close the connection.
+//! Existing clients treat an error response as final, and log out or exit, but they reconnect after a close.
+//! So only errors that the user can fix get a response, and transient ones close the connection.
 
 use crate::connection::Connection;
 use crate::edge::Edge;
@@ -92,7 +92,8 @@ fn record(connection: &Connection, outcome: &'static str, mut attempt: Attempt) 
     );
 }
 
-/// Closes the connection because this node is leaving. The client reconnects to another node, or to this one later.
+/// Closes the connection because this node is leaving. The client reconnects to another node, or to this one
+/// later.
 fn elsewhere(connection: &mut Connection, attempt: Attempt) {
     record(connection, "busy", attempt);
     connection.out.close(CloseReason::Restart);

@@ -1,4 +1,5 @@
-//! Command 98 without a login. `mailboxInfo` dedicates the connection to mailboxes, and it can never log in afterwards.
+//! Command 98 without a login. `mailboxInfo` dedicates the connection to mailboxes, and it can never log in
+//! afterwards.
 
 use super::extension::Call;
 use crate::connection::Connection;

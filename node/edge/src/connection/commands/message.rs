@@ -188,7 +188,8 @@ fn moderate(connection: &mut Connection, frame: Command, unmoderated: Box<Unmode
 }
 
 impl Connection {
-    /// Submits or refuses moderated drafts in the order of their frames. Ready when none waits for the send hook.
+    /// Submits or refuses moderated drafts in the order of their frames. Ready when none waits for the send
+    /// hook.
     pub(crate) fn poll_moderation(&mut self, context: &mut Context<'_>) -> Poll<()> {
         while let Some(live) = &mut self.live
             && let Some(Moderated { key, trace, draft }) = ready!(live.pending.moderation.poll_next(context))

@@ -1,4 +1,5 @@
-//! Dispatches client frames, with one file per command. An unsupported command gets an error and is never ignored.
+//! Dispatches client frames, with one file per command. An unsupported command gets an error and is never
+//! ignored.
 
 mod big_data;
 mod bot_scope;
@@ -44,7 +45,8 @@ use tim_node_service::tim;
 use tim_wire::structs::message_kind;
 use tim_wire::{ClientFrame, ClientRequest, Command, DecodeError, TimAck};
 
-/// Handles one frame. A connection's frames are handled in order. `whole` is the frame including its first byte.
+/// Handles one frame. A connection's frames are handled in order. `whole` is the frame including its first
+/// byte.
 pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
     if connection.live.is_none() {
         return before_login(connection, frame);
@@ -141,8 +143,8 @@ fn undecodable(connection: &mut Connection, frame: &ClientFrame, error: &DecodeE
         .answer(connection, frame.tim_type());
 }
 
-/// Returns whether the request's result or permission may depend on the client's preceding messages. Stored messages
-/// are ordered by their lanes anyway.
+/// Returns whether the request's result or permission may depend on the client's preceding messages. Stored
+/// messages are ordered by their lanes anyway.
 fn sees_what_was_done(request: &ClientRequest) -> bool {
     match request {
         ClientRequest::Message { message, .. } => {
@@ -157,8 +159,8 @@ fn sees_what_was_done(request: &ClientRequest) -> bool {
     }
 }
 
-/// Longest wait of a request for the messages before it. A failed database holds its messages back, which must not
-/// block other requests.
+/// Longest wait of a request for the messages before it. A failed database holds its messages back, which
+/// must not block other requests.
 const OUTCOMES_LIMIT: Duration = Duration::from_secs(2);
 
 /// Calls `go_on` once all of the client's earlier messages have outcomes. Later frames wait too.
@@ -182,8 +184,8 @@ fn logged_in_already(connection: &mut Connection) {
     }
 }
 
-/// Infers the client's frame size limit from its own requests. Messages are skipped, because they are frequent and
-/// never get long responses.
+/// Infers the client's frame size limit from its own requests. Messages are skipped, because they are
+/// frequent and never get long responses.
 fn learn(connection: &mut Connection, frame: &ClientFrame, request: &ClientRequest) {
     use ClientRequest::{Business, Nodes, PullMessages, VirtualRoom};
     if let (Business(_) | Nodes(_) | PullMessages(_) | VirtualRoom(_), Some(live)) =
@@ -193,8 +195,8 @@ fn learn(connection: &mut Connection, frame: &ClientFrame, request: &ClientReque
     }
 }
 
-/// Handles a message or subscription that an administrator sends as this session. The session's rate limits and
-/// permissions apply, but the frame is not client activity, so it confirms nothing.
+/// Handles a message or subscription that an administrator sends as this session. The session's rate limits
+/// and permissions apply, but the frame is not client activity, so it confirms nothing.
 pub(crate) fn send_as(connection: &mut Connection, frame: &ClientFrame, whole: &Bytes) {
     let passes = |connection: &mut Connection| {
         // Never delayed, because the client's own frames must not wait for an administrator's.
@@ -215,8 +217,8 @@ pub(crate) fn send_as(connection: &mut Connection, frame: &ClientFrame, whole: &
     }
 }
 
-/// Before login a client may log in, turn to mailboxes, or ping, which is not answered. Anything else ends the connection, as
-/// in upstream tim.
+/// Before login a client may log in, turn to mailboxes, or ping, which is not answered. Anything else ends
+/// the connection, as in upstream tim.
 fn before_login(connection: &mut Connection, frame: &ClientFrame) {
     match frame.command() {
         _ if connection.mailboxes.is_some() => mailbox::handle(connection, frame),

@@ -133,8 +133,8 @@ pub(super) fn answer(connection: &mut Connection, mut pending: Pending, error: E
         .answer(connection, pending.tim_type);
 }
 
-/// Reports a rejection. Clients distinguish a non-friend from a nonexistent account, which is looked up only here, so
-/// that messages between friends cost no query.
+/// Reports a rejection. Clients distinguish a non-friend from a nonexistent account, which is looked up only
+/// here, so that messages between friends cost no query.
 fn refused(connection: &mut Connection, pending: Pending, refusal: conversation::Refusal) {
     let error = Error::rejected(pending.operation, refusal);
     if refusal != conversation::Refusal::NotFriends {

@@ -33,8 +33,8 @@ pub(super) fn change(connection: &mut Connection, request: TimReq) {
             Ok(PasswordChange::Changed) => {
                 let answer = TimAck {
                     t: Some(i64::from(business::MODIFY_AUTH)),
-                    // Upstream tim sets no name here, but existing clients read one in every success response to this
-                    // command.
+                    // Upstream tim sets no name here, but existing clients read one in every success response
+                    // to this command.
                     n: Some(account.as_str().to_owned()),
                     ..TimAck::success(Command::Business)
                 };

@@ -37,8 +37,8 @@ pub(super) fn runs<T>(items: Vec<T>, bytes_max: usize, bytes_of: impl Fn(&T) -> 
     runs
 }
 
-/// Sends the frames, and then calls `then`. If the client falls behind, the remaining frames and its later requests
-/// wait until it catches up.
+/// Sends the frames, and then calls `then`. If the client falls behind, the remaining frames and its later
+/// requests wait until it catches up.
 pub(super) fn send(connection: &mut Connection, mut frames: VecDeque<Bytes>, then: Continuation) {
     while !connection.out.is_behind() {
         match frames.pop_front() {

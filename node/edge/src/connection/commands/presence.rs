@@ -1,5 +1,5 @@
-//! Commands 19 and 91: presence. It is forwarded to online sessions and not stored. Only errors get a response, and for
-//! command 91 only permanent ones.
+//! Commands 19 and 91: presence. It is forwarded to online sessions and not stored. Only errors get a
+//! response, and for command 91 only permanent ones.
 
 use crate::connection::Connection;
 use crate::refusal::Refusal;
@@ -29,8 +29,8 @@ pub(super) fn begin(connection: &mut Connection, command: Command, presence: Tim
             let Err(mut refusal) = sent.map_err(Refusal::from) else {
                 return;
             };
-            // Online targets have been notified. Clients send this command to every friend that comes online, and some
-            // exit on an error, so a transient one is not reported.
+            // Online targets have been notified. Clients send this command to every friend that comes online,
+            // and some exit on an error, so a transient one is not reported.
             if command == Command::Presence && refusal.passes() {
                 return refusal.count_as_message(&connection.edge.runtime.metrics);
             }

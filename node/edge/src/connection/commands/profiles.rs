@@ -110,9 +110,9 @@ impl Subject for Profiles {
     }
 }
 
-/// Returns a placeholder for a visible account without a profile: a deleted one, or an external user who has never
-/// logged in. webtim shows no page of messages until it has the profiles of all authors, and polls twice a second until
-/// then.
+/// Returns a placeholder for a visible account without a profile: a deleted one, or an external user who has
+/// never logged in. webtim shows no page of messages until it has the profiles of all authors, and polls
+/// twice a second until then.
 fn without_profile(id: &AccountId) -> Found<TimUserBean> {
     Found {
         id: id.as_str().to_owned(),

@@ -1,4 +1,5 @@
-//! Command 42, the details of rooms. Those of a private room are for its members and invitees. Founder and managers change them.
+//! Command 42, the details of rooms. Those of a private room are for its members and invitees. Founder and
+//! managers change them.
 
 use super::information::{Found, Subject};
 use super::message;

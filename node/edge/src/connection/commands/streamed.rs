@@ -25,8 +25,8 @@ pub(super) type Respond = Box<dyn FnOnce(&mut Connection, Result<TimResponse, Er
 pub(crate) struct Writers {
     /// A stream that the server has ended stays, so that its next request gets the reason.
     open: HashMap<i64, Writer>,
-    /// Later frames do not wait for these, so that a commit does not delay the connection's other streams. Each open
-    /// stream also has one that waits for a reader's stop.
+    /// Later frames do not wait for these, so that a commit does not delay the connection's other streams.
+    /// Each open stream also has one that waits for a reader's stop.
     finishing: FuturesUnordered<Operation>,
 }
 
@@ -45,8 +45,8 @@ impl Writers {
     }
 }
 
-/// Handles a frame if it is a valid piece within its stream's rate. Any other frame must take the general path, with its rate
-/// limits, telemetry and error responses.
+/// Handles a frame if it is a valid piece within its stream's rate. Any other frame must take the general
+/// path, with its rate limits, telemetry and error responses.
 pub(super) fn try_append(connection: &mut Connection, frame: &ClientFrame) -> bool {
     let Some(writers) = connection.writers.as_mut().filter(|_| frame.number == COMMAND) else {
         return false;

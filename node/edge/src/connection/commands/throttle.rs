@@ -1,4 +1,5 @@
-//! Rejects disabled commands, rate-limited requests and those that a bot may not make, before they are handled.
+//! Rejects disabled commands, rate-limited requests and those that a bot may not make, before they are
+//! handled.
 
 use super::{big_data, bot_scope, extension, frame_id, message};
 use crate::connection::Connection;
@@ -15,8 +16,8 @@ use tokio::sync::oneshot;
 /// How long a rate-limited query may be delayed before it is rejected.
 const TURN_LIMIT_MS: u64 = 2_000;
 
-/// Returns whether a frame is exempt from rate limits: confirmations, pings and repeated logins cost nothing or free
-/// resources.
+/// Returns whether a frame is exempt from rate limits: confirmations, pings and repeated logins cost nothing
+/// or free resources.
 fn is_free(frame: &ClientFrame) -> bool {
     matches!(
         frame.command(),
@@ -24,9 +25,9 @@ fn is_free(frame: &ClientFrame) -> bool {
     )
 }
 
-/// Returns whether a frame is a query, which is delayed at the rate limit because clients may never retry it. webtim
-/// requests the history of all friends at once, and a chat whose request is rejected stays empty. Messages are rejected
-/// at once, because their senders retry.
+/// Returns whether a frame is a query, which is delayed at the rate limit because clients may never retry it.
+/// webtim requests the history of all friends at once, and a chat whose request is rejected stays empty.
+/// Messages are rejected at once, because their senders retry.
 pub(super) fn is_question(frame: &ClientFrame) -> bool {
     use Command::{BroadcastPresence, Business, Nodes, OfflineMessages, Presence, PullMessages, VirtualRoom};
     frame.number == EXTENSION
@@ -101,8 +102,8 @@ fn not_for_bots(connection: &Connection, frame: &ClientFrame) -> Option<Refusal>
     bot_scope::check_frame(frame).err().map(Refusal::from)
 }
 
-/// Rejects a large message at the node's limit on uncommitted bytes, because it holds memory while it waits for a
-/// lookup. Live streams never wait, and queries count against another limit.
+/// Rejects a large message at the node's limit on uncommitted bytes, because it holds memory while it waits
+/// for a lookup. Live streams never wait, and queries count against another limit.
 fn no_room(connection: &Connection, frame: &ClientFrame, whole: &Bytes) -> Option<Refusal> {
     let live = connection.live.as_ref()?;
     let is_live = matches!(frame.command(), Some(Command::Stream | Command::BigBinaryStream));

@@ -115,7 +115,8 @@ pub(super) fn room(
         })
 }
 
-/// Parses the request's account. This command reports every invalid field as error 4104, including account IDs.
+/// Parses the request's account. This command reports every invalid field as error 4104, including account
+/// IDs.
 fn account(connection: &Connection, request: &TimReq) -> Result<AccountId, Refusal> {
     tim::account(
         &connection.edge.runtime.ids,

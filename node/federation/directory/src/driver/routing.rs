@@ -15,12 +15,13 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 
 const DIAL_BACK_ADDRESSES_MAX: usize = 4;
-/// The number of farthest buckets to refresh. Kademlia draws 16 random keys to hit a bucket, and usually misses all but
-/// the farthest four.
+/// The number of farthest buckets to refresh. Kademlia draws 16 random keys to hit a bucket, and usually
+/// misses all but the farthest four.
 const REFRESHED_BUCKETS: u32 = 4;
 
 impl Driver {
-    /// Adds the stored peers to the table directly, because they were dialled successfully before the restart.
+    /// Adds the stored peers to the table directly, because they were dialled successfully before the
+    /// restart.
     pub(super) fn restore_known_peers(&mut self) {
         for address in std::mem::take(&mut self.config.known_peers) {
             if let Some((_, Some(peer))) = parse(&address) {
@@ -34,8 +35,8 @@ impl Driver {
         self.dial_bootstrap_peers();
     }
 
-    /// Dials the bootstrap peers. A peer's addresses are dialled together, because only one dial per peer runs at a
-    /// time.
+    /// Dials the bootstrap peers. A peer's addresses are dialled together, because only one dial per peer
+    /// runs at a time.
     pub(super) fn dial_bootstrap_peers(&mut self) {
         let mut peers = BTreeMap::<PeerId, Vec<Multiaddr>>::new();
         for address in &self.config.bootstrap {
@@ -126,8 +127,8 @@ impl Driver {
         }
     }
 
-    /// Skips the redundant lookups of a refresh, which looks up the local ID and then a key in each bucket, nearest
-    /// first.
+    /// Skips the redundant lookups of a refresh, which looks up the local ID and then a key in each bucket,
+    /// nearest first.
     pub(super) fn on_refresh_progress(
         &mut self,
         id: kad::QueryId,

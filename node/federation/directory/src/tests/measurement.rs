@@ -1,7 +1,7 @@
 //! Lookup success among 200 swarms.
 //!
-//! The swarms join through one peer. Lookups come from clients, which hold no copy, and succeed only with the latest
-//! version. Stopped peers refuse connections at once.
+//! The swarms join through one peer. Lookups come from clients, which hold no copy, and succeed only with the
+//! latest version. Stopped peers refuse connections at once.
 
 use super::support::*;
 use crate::*;

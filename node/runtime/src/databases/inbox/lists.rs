@@ -1,4 +1,5 @@
-//! Reads and caches accounts' lists of conversations. A login's search shares its list with the session's first sync.
+//! Reads and caches accounts' lists of conversations. A login's search shares its list with the session's
+//! first sync.
 
 use crate::capacity::cache_bytes;
 use crate::change_feed::Changes;

@@ -1,4 +1,5 @@
-//! Decides whether an empty database is new, or should hold data. Nodes create their tables only in a new one.
+//! Decides whether an empty database is new, or should hold data. Nodes create their tables only in a new
+//! one.
 
 use super::{assemble, is_founded, read_fences};
 use crate::databases::Databases;
@@ -22,7 +23,8 @@ pub(in crate::databases) struct Expected {
     empty: Mutex<BTreeSet<DatabaseName>>,
 }
 
-/// Returns the databases whose rows the running repartition needs. A lost target can be replaced after a cancellation.
+/// Returns the databases whose rows the running repartition needs. A lost target can be replaced after a
+/// cancellation.
 fn moving(state: &ControlState) -> BTreeSet<DatabaseName> {
     let Some(running) = state.running() else {
         return BTreeSet::new();
@@ -56,7 +58,8 @@ impl Databases {
         self.is_in_map(name) || self.expected.moving.lock().contains(name)
     }
 
-    /// Returns `true` if an empty database is new, and `false` while that depends on a database that is unavailable.
+    /// Returns `true` if an empty database is new, and `false` while that depends on a database that is
+    /// unavailable.
     ///
     /// # Errors
     /// [`StoreError::Empty`] if it should hold data.

@@ -8,7 +8,8 @@ use tim_core::id::Slot;
 use tim_core::map::PartitionMap;
 use tim_core::placement::SLOT_COUNT;
 
-/// Returns the first slots of the ranges that have a gap. An unreachable database is assumed to have its slots.
+/// Returns the first slots of the ranges that have a gap. An unreachable database is assumed to have its
+/// slots.
 fn missing(seen: &Seen, map: &PartitionMap) -> BTreeSet<Slot> {
     let fences = seen.fences.iter().map(|(_, _, fence)| fence);
     let serving: Vec<_> = fences.filter(|fence| fence.is_serving()).collect();

@@ -1,8 +1,8 @@
 //! Completes a cutover whose coordinator has failed, and makes the fences agree again after a rewind.
 //!
-//! A slot belongs to the highest epoch that any fence or map gives it. If that database has lost it, the source of the last move takes
-//! it back, or else the newest fence that still serves it. A database that returns gets such slots again.
-//! The fences are read at different times, so the store checks each again.
+//! A slot belongs to the highest epoch that any fence or map gives it. If that database has lost it, the
+//! source of the last move takes it back, or else the newest fence that still serves it. A database that
+//! returns gets such slots again. The fences are read at different times, so the store checks each again.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,5 @@
-//! Abridges a long backlog for a client that accepts gaps. It leaves out only what the account can read in history.
+//! Abridges a long backlog for a client that accepts gaps. It leaves out only what the account can read in
+//! history.
 
 use super::{PAGE_BYTES_MAX, Reader};
 use crate::session::Envelope;
@@ -8,7 +9,8 @@ use tim_store::{Database, EntriesAfter, StoreError, gap};
 use tim_wire::extension::message::GAP;
 use tim_wire::{Tid, TimMessage};
 
-/// A backlog of up to this many entries is delivered whole. That takes one read, and the client keeps its stored messages.
+/// A backlog of up to this many entries is delivered whole. That takes one read, and the client keeps its
+/// stored messages.
 const WHOLE_MAX: u32 = 256;
 /// This many entries follow a gap. Together with the notice, they fill two offline batches.
 const NEWEST: u64 = 19;
@@ -25,7 +27,8 @@ impl Reader<'_> {
         (is_member && is_long).then(|| Seq((head.0 - NEWEST).min(shown.after.0 + GAP_MAX)))
     }
 
-    /// Returns the entries of an [`Abridged`](tim_core::session::Event::Abridged) event, or `None` if the backlog needs an ordinary read.
+    /// Returns the entries of an [`Abridged`](tim_core::session::Event::Abridged) event, or `None` if the
+    /// backlog needs an ordinary read.
     #[crate::boxed]
     pub(in crate::databases) async fn abridge(
         &self,
@@ -65,7 +68,8 @@ impl Reader<'_> {
     }
 }
 
-/// Returns the notice that takes the place of a gap's first entry, with the addresses that name its conversation.
+/// Returns the notice that takes the place of a gap's first entry, with the addresses that name its
+/// conversation.
 fn notice(first: Entry) -> Option<Entry> {
     let original = Envelope::open(&first.body).and_then(Envelope::message).ok()?;
     let is_room = first.kind.is_of_room();

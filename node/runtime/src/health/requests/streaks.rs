@@ -1,4 +1,5 @@
-//! Decides which kinds of request keep failing. A pure state machine; `docs/design/request-health.md` explains its rules.
+//! Decides which kinds of request keep failing. A pure state machine; `docs/design/request-health.md`
+//! explains its rules.
 
 use std::collections::BTreeMap;
 use tim_catalogue::Report;

@@ -1,5 +1,5 @@
-//! What a running request has used, and what it waits for. Clients get only an error's code, so the database's name and
-//! message travel in a task-local value.
+//! What a running request has used, and what it waits for. Clients get only an error's code, so the
+//! database's name and message travel in a task-local value.
 
 use super::streaks::Failure;
 use super::{HealthRegistry, Key, RequestKind, Requests};
@@ -110,7 +110,8 @@ pub(super) struct Calls {
     pub(super) waits: BTreeMap<u64, Wait>,
 }
 
-/// A request's wait for a database or service. If it is dropped before [`Self::end`], the request has given up.
+/// A request's wait for a database or service. If it is dropped before [`Self::end`], the request has given
+/// up.
 #[derive(Debug)]
 #[must_use]
 pub struct Call<'a> {
@@ -119,7 +120,8 @@ pub struct Call<'a> {
 }
 
 impl HealthRegistry {
-    /// Records that the current request begins to wait. Only such waits count as hanging, so a slow client never does.
+    /// Records that the current request begins to wait. Only such waits count as hanging, so a slow client
+    /// never does.
     pub fn begin_call(&self, callee: Callee) -> Call<'_> {
         let requests = &self.requests;
         let number = with(|trace| {

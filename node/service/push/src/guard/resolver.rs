@@ -11,8 +11,8 @@ type Lookup = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
 /// A resolver that fails with [`Forbidden::NonGlobalAddress`] if any address of a name is not global.
 ///
-/// The client resolves once per direct connection and dials the returned addresses, so DNS rebinding cannot bypass the
-/// check. It skips the resolver for IP literals, which [`Policy`](super::Policy) refuses.
+/// The client resolves once per direct connection and dials the returned addresses, so DNS rebinding cannot
+/// bypass the check. It skips the resolver for IP literals, which [`Policy`](super::Policy) refuses.
 #[derive(Clone)]
 pub(crate) struct Resolver {
     pub(crate) lookup: Arc<dyn Fn(String) -> Lookup + Send + Sync>,

@@ -1,7 +1,7 @@
 //! The address guard, TLS and timeouts on real connections.
 //!
-//! The injected resolver returns only the test's own listeners, with their ports, so even a broken guard could reach
-//! nothing else.
+//! The injected resolver returns only the test's own listeners, with their ports, so even a broken guard
+//! could reach nothing else.
 
 use super::Fixture;
 use crate::Outcome;

@@ -1,7 +1,8 @@
 //! The job that erases a deleted account's data, and then its task.
 //!
-//! Each finished conversation leaves the account's list, so the stored position only has to cover the one in progress. The peer of a
-//! direct conversation keeps it listed, because the peer's own deletion finds its messages through that list.
+//! Each finished conversation leaves the account's list, so the stored position only has to cover the one in
+//! progress. The peer of a direct conversation keeps it listed, because the peer's own deletion finds its
+//! messages through that list.
 
 use super::address::close_address_of;
 use super::steps::{detach_one, notify_others};
@@ -30,7 +31,8 @@ struct Erasure {
     positions: Mutex<HashMap<[u8; 16], Seq>>,
 }
 
-/// Returns once the account is erased, or another node has taken over. It holds one of `turns` while it works.
+/// Returns once the account is erased, or another node has taken over. It holds one of `turns` while it
+/// works.
 #[crate::boxed]
 pub(super) async fn run(accounts: Arc<Accounts>, turns: Arc<Semaphore>, deletion: Deletion) {
     let Deletion {

@@ -1,14 +1,15 @@
 //! Account deletion. The request is durable before it is acknowledged, and any live node can complete it.
 //!
-//! 1. **Begin** ([`begin`]): one transaction in the account's partition clears its credential and profile and writes
-//!    the task. From then on the account cannot log in or enter new conversations, and every node ends its sessions.
-//! 2. **Detach**, at once: its relations, memberships and ranks are removed from every conversation in its list, so
-//!    that messages to and from it are refused.
-//! 3. **Erase**, once none of its requests can be in flight ([`tim_config::Deletion::settle_seconds`]): its messages,
-//!    cursors and lists are removed, and finally the task.
+//! 1. **Begin** ([`begin`]): one transaction in the account's partition clears its credential and profile and
+//!    writes the task. From then on the account cannot log in or enter new conversations, and every node ends
+//!    its sessions.
+//! 2. **Detach**, at once: its relations, memberships and ranks are removed from every conversation in its
+//!    list, so that messages to and from it are refused.
+//! 3. **Erase**, once none of its requests can be in flight ([`tim_config::Deletion::settle_seconds`]): its
+//!    messages, cursors and lists are removed, and finally the task.
 //!
-//! Every step is idempotent. The node that owns the task in the current view (`is_our_turn`) runs it, and the next owner continues
-//! at the stored position. Rows that a repartition is copying are erased after the copy.
+//! Every step is idempotent. The node that owns the task in the current view (`is_our_turn`) runs it, and the
+//! next owner continues at the stored position. Rows that a repartition is copying are erased after the copy.
 
 mod abandoned;
 mod address;
@@ -90,8 +91,8 @@ pub(super) async fn record(
     databases.begin_deletion(&wanted, unknown_too).await
 }
 
-/// Returns when a deleted account's block ends. An external user may return once none of its requests can be in flight;
-/// the database keeps it out until its deletion has finished.
+/// Returns when a deleted account's block ends. An external user may return once none of its requests can be
+/// in flight; the database keeps it out until its deletion has finished.
 fn out_until_ms(accounts: &Accounts) -> i64 {
     if !frees_ids(accounts) {
         return FOR_EVER_MS;
@@ -104,7 +105,8 @@ fn frees_id(accounts: &Accounts, deletion: &Deletion) -> bool {
     frees_ids(accounts) || (deletion.is_lost && !accounts.replicates())
 }
 
-/// Whether a deleted ID may be used again. With several data centres a deletion is final, so that late changes cannot undo it.
+/// Whether a deleted ID may be used again. With several data centres a deletion is final, so that late
+/// changes cannot undo it.
 fn frees_ids(accounts: &Accounts) -> bool {
     accounts.users.are_external() && !accounts.replicates()
 }
@@ -113,8 +115,8 @@ fn settle_ms(runtime: &Runtime) -> i64 {
     i64::try_from(runtime.config.accounts.deletion.settle_seconds * 1_000).unwrap_or(i64::MAX)
 }
 
-/// Handles a deletion notification: evicts the account from the caches and ends its local sessions. Returns their
-/// number.
+/// Handles a deletion notification: evicts the account from the caches and ends its local sessions. Returns
+/// their number.
 pub fn end_here(accounts: &Accounts, account: &AccountId) -> usize {
     accounts.forget(account);
     accounts.deletion_signal.begun.notify_one();
@@ -206,7 +208,8 @@ async fn poll(
     for deletion in &found {
         // This node missed the notification, so it may have sessions and stale cache entries.
         if !accounts.was_recently_deleted(&deletion.account) {
-            // Evict first: the block notification does not stop a later login, which must not find the account cached.
+            // Evict first: the block notification does not stop a later login, which must not find the
+            // account cached.
             accounts.forget(&deletion.account);
             blocks::end_here(accounts, &deletion.account, out_until_ms(accounts));
         }

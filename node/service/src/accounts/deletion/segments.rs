@@ -1,4 +1,5 @@
-//! The job that indexes the complete segments of conversations' logs, so that a deletion reads only those that name its account.
+//! The job that indexes the complete segments of conversations' logs, so that a deletion reads only those
+//! that name its account.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -83,12 +83,13 @@ async fn detach_from_room(runtime: &Runtime, room: &RoomId, deletion: &Deletion)
     Err(Stopped::Waiting("a room's members to stop changing"))
 }
 
-/// Replicates this data centre's choice of a successor. The store reports the replacement until that has happened, and the
-/// room stays in the account's list until then, so a crash in between loses nothing.
+/// Replicates this data centre's choice of a successor. The store reports the replacement until that has
+/// happened, and the room stays in the account's list until then, so a crash in between loses nothing.
 #[crate::boxed]
 async fn restate(runtime: &Runtime, room: &RoomId) -> Result<(), Stopped> {
-    // The store has ended the successor's mute without an event. A data centre that receives the new founder before it
-    // deletes the old one would keep the mute, and so would one whose mute has not arrived here yet.
+    // The store has ended the successor's mute without an event. A data centre that receives the new founder
+    // before it deletes the old one would keep the mute, and so would one whose mute has not arrived here
+    // yet.
     if let Some(found) = runtime.databases.room(room).await?
         && let Some(successor) = runtime.databases.room_member(room, &found.founder).await?
         && successor.standing.is_member()

@@ -102,7 +102,8 @@ impl Accounts {
         Ok(is_usable.then_some(name.id))
     }
 
-    /// Returns a token's user as links name it, if the user's tenant has single sign-on or the name can pass to another person.
+    /// Returns a token's user as links name it, if the user's tenant has single sign-on or the name can pass
+    /// to another person.
     pub(in crate::accounts) fn linkable(
         &self,
         tokens: &Tokens,
@@ -183,8 +184,9 @@ impl Accounts {
         self.issuers.of(tenant).is_some() || !self.sign_on_providers(tenant).is_empty()
     }
 
-    /// Prepares the account of an issuer's user for a login, and returns whether it can be used. Creates the account if
-    /// that is allowed, and locks a password that someone else may have chosen, unless it is to `keep` it.
+    /// Prepares the account of an issuer's user for a login, and returns whether it can be used. Creates the
+    /// account if that is allowed, and locks a password that someone else may have chosen, unless it is to
+    /// `keep` it.
     #[crate::boxed]
     pub(in crate::accounts) async fn open_account(
         &self,
@@ -234,8 +236,9 @@ impl Accounts {
         Ok(true)
     }
 
-    /// Returns whether an issuer may log in to an account, which may not exist yet. With `is_final`, the account has been
-    /// opened for the login. Until then, one with a derived ID may lack the domain that its name proves.
+    /// Returns whether an issuer may log in to an account, which may not exist yet. With `is_final`, the
+    /// account has been opened for the login. Until then, one with a derived ID may lack the domain that its
+    /// name proves.
     pub(in crate::accounts) async fn is_served_by(
         &self,
         tokens: &Tokens,
@@ -258,8 +261,9 @@ impl Accounts {
         self.has_issuer_or_provider(tenant) && !self.keeps_passwords(tenant)
     }
 
-    /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without an issuer
-    /// is not marked: the administrator could not know which user the issuer would give this account to.
+    /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without
+    /// an issuer is not marked: the administrator could not know which user the issuer would give this
+    /// account to.
     pub(in crate::accounts) async fn approved_by_administrator(
         &self,
         account: &AccountId,

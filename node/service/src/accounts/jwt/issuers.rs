@@ -37,8 +37,8 @@ impl Issuers {
             .any(|tokens| tokens.as_ref().is_none_or(Tokens::allows_registration))
     }
 
-    /// Returns the issuer that is to verify a token: a tenant's that its `iss` and `aud` name, or else the cluster's. The
-    /// login's `domain` decides between several audiences.
+    /// Returns the issuer that is to verify a token: a tenant's that its `iss` and `aud` name, or else the
+    /// cluster's. The login's `domain` decides between several audiences.
     pub(crate) fn for_token(&self, token: &str, domain: &str) -> Option<&Tokens> {
         if self.0.own.is_empty() {
             return self.0.cluster.as_ref();

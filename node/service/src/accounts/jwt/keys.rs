@@ -89,7 +89,8 @@ fn public(jwk: &serde_json::Value) -> Option<Key> {
     })
 }
 
-/// Decodes an RSA parameter. Some issuers add base64 padding or a leading zero byte (RFC 7518, section 6.3.1.1).
+/// Decodes an RSA parameter. Some issuers add base64 padding or a leading zero byte (RFC 7518, section
+/// 6.3.1.1).
 fn integer(text: &str) -> Option<Vec<u8>> {
     let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()?;
     Some(bytes.into_iter().skip_while(|byte| *byte == 0).collect())

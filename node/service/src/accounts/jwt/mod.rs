@@ -190,7 +190,8 @@ impl Tokens {
                 self.store.lock().read(keys, now);
             }
             Err(reason) => {
-                // Cached keys bridge only an outage of the issuer. A file may have been removed to revoke them.
+                // Cached keys bridge only an outage of the issuer. A file may have been removed to revoke
+                // them.
                 if self.config.jwks_url.is_empty() {
                     self.store.lock().clear();
                 }

@@ -77,8 +77,8 @@ pub(super) fn signed_claims(keys: &Known, header: &Header, token: &str) -> Resul
     claims.ok_or("the signature does not match any issuer key with this kid and algorithm")
 }
 
-/// Verifies the signature and then the claims, and returns the user. `now` is in Unix seconds. The error names the
-/// failed check.
+/// Verifies the signature and then the claims, and returns the user. `now` is in Unix seconds. The error
+/// names the failed check.
 pub(super) fn identity(
     config: &JsonWebTokens,
     keys: &Known,
@@ -103,7 +103,8 @@ pub(super) fn identity(
     })
 }
 
-/// Returns the name in a valid token that is signed with a shared secret. It lets the fuzzer run both steps without a key source.
+/// Returns the name in a valid token that is signed with a shared secret. It lets the fuzzer run both steps
+/// without a key source.
 pub fn name_in_token(config: &JsonWebTokens, secret: &[u8], token: &str, now: i64) -> Option<String> {
     let header = header(config, token).ok()?;
     let identity = identity(config, &Known::secret(secret), &header, token, now).ok()?;

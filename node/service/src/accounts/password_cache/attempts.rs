@@ -1,7 +1,8 @@
 //! Limits password attempts against the cache from addresses that have reached their limit of failed logins.
 //!
-//! A cached password is still accepted from such an address, because many clients may share it. But a cache check is
-//! almost free, so without a limit per account it would allow guessing a thousand times faster than hashing does.
+//! A cached password is still accepted from such an address, because many clients may share it. But a cache
+//! check is almost free, so without a limit per account it would allow guessing a thousand times faster than
+//! hashing does.
 
 use crate::limits::KeyedLimiter;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A cluster-wide cache of recently verified passwords, so that a reconnect to any node needs no new hash.
 //!
-//! A node caches its own verifications, and holds other nodes' tags for the accounts whose presence shards it owns.
-//! Both caches are in memory only, and bounded by count and age.
+//! A node caches its own verifications, and holds other nodes' tags for the accounts whose presence shards it
+//! owns. Both caches are in memory only, and bounded by count and age.
 
 mod attempts;
 mod owners;
@@ -69,8 +69,8 @@ impl PasswordCache {
         known.is_some_and(|known| known.is(tag))
     }
 
-    /// Counts an attempt from a rate-limited address against the account's own limit. Returns whether the cache may be
-    /// checked.
+    /// Counts an attempt from a rate-limited address against the account's own limit. Returns whether the
+    /// cache may be checked.
     pub(super) fn take_attempt(&self, account: &AccountId) -> bool {
         self.attempts.take(account, clock::now())
     }

@@ -130,7 +130,8 @@ async fn publish_queued(accounts: &Accounts) {
     }
 }
 
-/// Resends the tags of live sessions: to new owners after a view change, and to all owners before the tags expire.
+/// Resends the tags of live sessions: to new owners after a view change, and to all owners before the tags
+/// expire.
 async fn repeat(accounts: &Accounts) {
     let mut members = accounts.runtime.members.clone();
     let mut previous = members.borrow_and_update().clone();

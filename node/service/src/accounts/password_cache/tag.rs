@@ -1,7 +1,7 @@
 //! The tag of a verified password: an HMAC of the account, the stored hash and the password.
 //!
-//! All nodes share the key, so they can query each other. A password change alters the stored hash and thus the tag, so
-//! old cache entries never match again.
+//! All nodes share the key, so they can query each other. A password change alters the stored hash and thus
+//! the tag, so old cache entries never match again.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac;

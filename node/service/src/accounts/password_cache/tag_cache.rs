@@ -1,4 +1,5 @@
-//! A cache of tags, bounded by count and age. A node holds three per online account, so the size of an entry matters.
+//! A cache of tags, bounded by count and age. A node holds three per online account, so the size of an entry
+//! matters.
 
 use super::tag::Tag;
 use lru::LruCache;

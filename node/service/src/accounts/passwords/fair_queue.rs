@@ -1,8 +1,8 @@
 //! Fair scheduling of password hashes.
 //!
-//! Logins and new passwords alternate, and requesters are served round-robin, so a requester with a thousand jobs
-//! delays only itself. When a queue is full, the requester with the most jobs loses its newest one to a requester with
-//! fewer.
+//! Logins and new passwords alternate, and requesters are served round-robin, so a requester with a thousand
+//! jobs delays only itself. When a queue is full, the requester with the most jobs loses its newest one to a
+//! requester with fewer.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
@@ -34,8 +34,8 @@ impl<K: Copy + Eq + Hash, J> FairQueue<K, J> {
         }
     }
 
-    /// Queues a job behind the requester's others. If the queue is full, returns the rejected job: this one, or the
-    /// newest of the requester with the most.
+    /// Queues a job behind the requester's others. If the queue is full, returns the rejected job: this one,
+    /// or the newest of the requester with the most.
     pub(super) fn push(&mut self, purpose: Purpose, requester: K, job: J) -> Option<J> {
         match purpose {
             Purpose::Login => self.logins.push(requester, job),

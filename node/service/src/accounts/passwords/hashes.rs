@@ -1,7 +1,7 @@
 //! The formats of stored password hashes: argon2id in PHC format, and two from upstream tim.
 //!
-//! Upstream's bcrypt hashes are stored unchanged. Upstream 2.0 keeps a 64-bit checksum of an MD5 hash, which is hashed
-//! again before it is stored.
+//! Upstream's bcrypt hashes are stored unchanged. Upstream 2.0 keeps a 64-bit checksum of an MD5 hash, which
+//! is hashed again before it is stored.
 
 use super::{HashError, flags};
 use argon2::password_hash::{PasswordHash, Salt};
@@ -15,8 +15,8 @@ use zeroize::Zeroizing;
 const CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_XZ);
 /// Prefix of the argon2id hash of an upstream 2.0 checksum.
 const CHECKSUM_2_0: &str = "$tim-2.0";
-/// Memory in KiB and iterations for that hash. They are low because imports are large, and the first login replaces the
-/// hash.
+/// Memory in KiB and iterations for that hash. They are low because imports are large, and the first login
+/// replaces the hash.
 const CHECKSUM_COST: (u32, u32) = (1_024, 1);
 
 const SALT_BYTES: usize = 16;
@@ -26,8 +26,8 @@ pub(super) const HASH_BYTES: usize = 32;
 const BCRYPT: &str = "$2";
 /// bcrypt ignores input beyond this length, so upstream tim cannot have registered a longer one.
 const BCRYPT_BYTES_MAX: usize = 72;
-/// Highest costs that are verified. The Argon2 limits are those of `accounts.passwords`. One costlier hash could exhaust
-/// the node's memory or occupy a worker for hours.
+/// Highest costs that are verified. The Argon2 limits are those of `accounts.passwords`. One costlier hash
+/// could exhaust the node's memory or occupy a worker for hours.
 const BCRYPT_COST_MAX: u32 = 16;
 const ARGON2_MEMORY_KIB_MAX: u32 = 1 << 20;
 const ARGON2_ITERATIONS_MAX: u32 = 100;
@@ -234,7 +234,8 @@ fn checksum_of_2_0(before: &[u8], password: &str) -> u64 {
     CHECKSUM.checksum(&hashed.finalize())
 }
 
-/// Tries upstream tim's form, with its prefix, and then standard bcrypt. An imported hash does not show which it is.
+/// Tries upstream tim's form, with its prefix, and then standard bcrypt. An imported hash does not show which
+/// it is.
 fn verify_bcrypt(password: &str, stored: &Stored) -> Result<bool, HashError> {
     let matches = |input: &[u8]| bcrypt::verify(input, &stored.text).map_err(|_| HashError::Malformed);
     let prefixed = Zeroizing::new([stored.before.as_slice(), password.as_bytes()].concat());

@@ -38,7 +38,8 @@ fn check_id_token(provider: &Provider, claims: &Claims, nonce: Option<&str>) -> 
     claim_text(claims, "sub").ok_or_else(|| invalid("has no sub"))
 }
 
-/// Adds the user info if the ID token lacks a claim. Only the display name may stay missing because of an outage.
+/// Adds the user info if the ID token lacks a claim. Only the display name may stay missing because of an
+/// outage.
 async fn complete(
     provider: &Provider,
     granted: &Granted,
@@ -141,7 +142,8 @@ impl Accounts {
         })
     }
 
-    /// Applies the rules that can change after a sign-on to the result of a refresh, which need not have an ID token.
+    /// Applies the rules that can change after a sign-on to the result of a refresh, which need not have an
+    /// ID token.
     #[crate::boxed]
     pub(super) async fn admit_again(
         &self,

@@ -1,4 +1,5 @@
-//! The OAuth requests to a provider. The `oauth2` crate encodes and decodes them, and the node's HTTP client sends them.
+//! The OAuth requests to a provider. The `oauth2` crate encodes and decodes them, and the node's HTTP client
+//! sends them.
 
 use super::discovery::Metadata;
 use super::flow::Flow;
@@ -161,7 +162,8 @@ impl Provider {
             .as_str()
             .parse::<Uri>()
             .map_err(|_| outage("invalid endpoint"))?;
-        // A `sign_on` table's client is registered as a single-page app, which Entra ID serves only with the page's origin.
+        // A `sign_on` table's client is registered as a single-page app, which Entra ID serves only with the
+        // page's origin.
         if self.config.jwt_section.is_some()
             && let Ok(page) = Url::parse(&self.config.redirect_url)
             && let Ok(origin) = HeaderValue::try_from(page.origin().ascii_serialization())
@@ -186,7 +188,8 @@ impl Provider {
         Ok(response)
     }
 
-    /// Returns the user info of the user with this [`Self::subject_key`], or no claims if there is no such endpoint.
+    /// Returns the user info of the user with this [`Self::subject_key`], or no claims if there is no such
+    /// endpoint.
     #[crate::boxed]
     pub(super) async fn user_info(
         &self,
@@ -205,7 +208,8 @@ impl Provider {
         let response = self.send(endpoint, request).await?;
         match response.status().as_u16() {
             200 => {}
-            // An access token for another API is refused there. The ID token alone then decides about a new sign-on.
+            // An access token for another API is refused there. The ID token alone then decides about a new
+            // sign-on.
             401 if is_new => return Ok(Claims::new()),
             status => return Err(outage(&format!("status {status} for the user info")).ambiguous()),
         }
@@ -271,7 +275,8 @@ async fn request_with(
         TokenRequest::Refresh(token) => {
             let token = RefreshToken::new(token);
             let mut request = client.exchange_refresh_token(&token);
-            // Entra ID needs the scope of an API again. Other providers refuse a scope that they have not granted whole.
+            // Entra ID needs the scope of an API again. Other providers refuse a scope that they have not
+            // granted whole.
             if provider.config.scope.contains('/') {
                 request = request.add_scope(Scope::new(provider.config.scope.clone()));
             }

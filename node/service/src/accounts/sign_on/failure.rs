@@ -128,7 +128,8 @@ impl Failure {
         Self::of_setting(Kind::Misconfigured, config, key, &detail)
     }
 
-    /// Interprets the OAuth error of a refresh. A gateway's JSON can look like one, so only known errors are decisions.
+    /// Interprets the OAuth error of a refresh. A gateway's JSON can look like one, so only known errors are
+    /// decisions.
     pub(super) fn of_refresh(config: &tim_config::Provider, code: &str, description: &str) -> Self {
         let failure = Self::of_oauth(config, code, description);
         // Dex refuses a refresh token with `invalid_request`.

@@ -112,7 +112,8 @@ fn code_of(provider: &Provider, flow: &Flow, response: &str) -> Result<String, F
     }
 }
 
-/// Fails if a demanded authentication has not taken place. The user can remove that demand from the provider's URL.
+/// Fails if a demanded authentication has not taken place. The user can remove that demand from the
+/// provider's URL.
 fn authenticated_ms(flow: &Flow, auth_time: Option<i64>, is_reported: bool) -> Result<i64, Failure> {
     match auth_time {
         _ if !flow.is_fresh => Ok(auth_time.unwrap_or(0).saturating_mul(1_000)),
@@ -196,7 +197,8 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
     Ok(finished)
 }
 
-/// Returns the name if the profile has it afterwards. A failure must not cost the sign-on, whose code is used up.
+/// Returns the name if the profile has it afterwards. A failure must not cost the sign-on, whose code is used
+/// up.
 async fn store_name(accounts: &Accounts, account: &AccountId, name: String) -> Option<String> {
     let profile = TimUserBean {
         nick_name: Some(name),

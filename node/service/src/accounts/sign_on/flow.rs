@@ -1,6 +1,7 @@
 //! The state that a client keeps for the node: a sign-on in progress, and the hint for its logout.
 //!
-//! Both are encrypted under a key that all nodes and data centres share, so beginning a sign-on stores nothing.
+//! Both are encrypted under a key that all nodes and data centres share, so beginning a sign-on stores
+//! nothing.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::hmac;
@@ -57,7 +58,8 @@ impl Secrets {
         }
     }
 
-    /// Returns the login name of an identity's first, second or later account. Clients cannot compute it, so they cannot register it.
+    /// Returns the login name of an identity's first, second or later account. Clients cannot compute it, so
+    /// they cannot register it.
     pub(super) fn login_name(&self, identity: &Key, generation: u8) -> String {
         let tag = hmac::sign(&self.names, &[&identity[..], &[generation][..]].concat());
         tag.as_ref()
@@ -67,7 +69,8 @@ impl Secrets {
             .collect()
     }
 
-    /// Each value has a key of its own, because unauthenticated clients could exhaust the random nonces of one.
+    /// Each value has a key of its own, because unauthenticated clients could exhaust the random nonces of
+    /// one.
     fn cipher(&self, salt: &[u8]) -> Option<(LessSafeKey, Nonce)> {
         let key = UnboundKey::new(&AES_256_GCM, hmac::sign(&self.encryption, salt).as_ref()).ok()?;
         Some((

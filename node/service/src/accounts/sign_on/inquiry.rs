@@ -1,4 +1,5 @@
-//! Finds out whether an ambiguous error concerns one user, by alternating that user's checks with *control checks* of another.
+//! Finds out whether an ambiguous error concerns one user, by alternating that user's checks with *control
+//! checks* of another.
 
 use super::provider::Provider;
 use super::recheck::{Checked, Timing};
@@ -192,7 +193,8 @@ impl Control {
                 .local_accounts
                 .sessions_of(&candidate.account)
                 .is_empty();
-            // An unreachable data centre may have rotated the token, and using the old one would end the sign-on.
+            // An unreachable data centre may have rotated the token, and using the old one would end the
+            // sign-on.
             if !is_connected && accounts.refresh(&candidate.account).await.is_err() {
                 continue;
             }

@@ -189,7 +189,8 @@ impl Accounts {
         names
     }
 
-    /// Links an identity to the account whose ID derives from it. Returns false if it was unlinked from that account.
+    /// Links an identity to the account whose ID derives from it. Returns false if it was unlinked from that
+    /// account.
     #[crate::boxed]
     pub(in crate::accounts) async fn adopt(
         &self,
@@ -210,7 +211,8 @@ impl Accounts {
                 .await?;
             return Ok(true);
         }
-        // Like its password, such a link may be that of someone who registered the name before its owner came.
+        // Like its password, such a link may be that of someone who registered the name before its owner
+        // came.
         if known.links().any(|link| link.origin == Origin::User) && !self.keeps_passwords(&identity.domain) {
             self.unlink_where(account, &|link: &Link| link.origin == Origin::User)
                 .await?;
@@ -276,8 +278,8 @@ impl Accounts {
         Ok(())
     }
 
-    /// Links a provider's user for an administrator, who names the provider by its ID or its issuer. `subject`
-    /// is the value of the provider's `account_claim`.
+    /// Links a provider's user for an administrator, who names the provider by its ID or its issuer.
+    /// `subject` is the value of the provider's `account_claim`.
     #[crate::boxed]
     pub async fn link_subject(
         &self,
@@ -324,7 +326,8 @@ impl Accounts {
         Ok(identity)
     }
 
-    /// Returns the claim by which an issuer's users are found. It refuses a `wanted` one that no login would use.
+    /// Returns the claim by which an issuer's users are found. It refuses a `wanted` one that no login would
+    /// use.
     fn claim_of_issuer(&self, domain: &str, issuer: &str, wanted: Option<&str>) -> Result<String, Error> {
         let providers = self.sign_on_providers(domain);
         let jwt = self.jwt_section(domain);

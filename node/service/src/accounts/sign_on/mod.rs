@@ -1,7 +1,7 @@
 //! Single sign-on through OpenID Connect. See `docs/design/sign-on.md`.
 //!
-//! The node exchanges the provider's code for a device credential of its own, and keeps the refresh token to ask the provider
-//! whether the user may stay.
+//! The node exchanges the provider's code for a device credential of its own, and keeps the refresh token to
+//! ask the provider whether the user may stay.
 
 mod begin;
 mod claims;

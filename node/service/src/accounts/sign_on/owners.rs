@@ -30,8 +30,8 @@ pub(in crate::accounts) fn is_reassignable(claim: &str) -> bool {
 }
 
 impl Accounts {
-    /// Returns whether a person may open the account that an identity is linked to, and binds the identity to its first user.
-    /// Every path from a token to an account passes here.
+    /// Returns whether a person may open the account that an identity is linked to, and binds the identity to
+    /// its first user. Every path from a token to an account passes here.
     #[crate::boxed]
     pub(in crate::accounts) async fn admit_person(
         &self,
@@ -106,7 +106,8 @@ impl Accounts {
         }
     }
 
-    /// Links an identity without an account to the account that its person has under another one, and returns that account.
+    /// Links an identity without an account to the account that its person has under another one, and returns
+    /// that account.
     #[crate::boxed]
     pub(in crate::accounts) async fn follow_person(
         &self,
@@ -144,7 +145,8 @@ impl Accounts {
         .await
     }
 
-    /// Returns the account on which a person has used another value of the same claim, and the origin of that link.
+    /// Returns the account on which a person has used another value of the same claim, and the origin of that
+    /// link.
     #[crate::boxed]
     async fn previous_account(
         &self,
@@ -182,7 +184,8 @@ impl Accounts {
         Ok(None)
     }
 
-    /// Returns whether the identity may have an account without a link, from JWT logins before its provider was added.
+    /// Returns whether the identity may have an account without a link, from JWT logins before its provider
+    /// was added.
     async fn has_account_by_jwt(&self, identity: &Identity) -> Result<bool, Error> {
         let name =
             crate::accounts::jwt::login_name(&self.runtime.ids, &identity.subject, Some(&identity.domain));

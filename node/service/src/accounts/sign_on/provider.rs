@@ -36,7 +36,8 @@ type Discovery = Result<Arc<Discovered>, Failure>;
 #[derive(Debug)]
 pub(super) struct Provider {
     pub(super) config: tim_config::Provider,
-    /// Sign-ons are stored under this and not under the ID, so that a refresh token never goes to another issuer.
+    /// Sign-ons are stored under this and not under the ID, so that a refresh token never goes to another
+    /// issuer.
     pub(super) key: Key,
     /// The JWT section with the same issuer, whose accounts it shares.
     pub(super) jwt: Option<JsonWebTokens>,

@@ -146,7 +146,8 @@ impl Accounts {
         )
     }
 
-    /// Asks the provider if that is due, and returns the sign-on afterwards. Cancelling it could lose a rotated refresh token.
+    /// Asks the provider if that is due, and returns the sign-on afterwards. Cancelling it could lose a
+    /// rotated refresh token.
     #[crate::boxed]
     pub(super) async fn recheck(&self, signed_on: &SignedOn) -> Result<Option<State>, Error> {
         let SignedOn {
@@ -289,7 +290,8 @@ impl Accounts {
         result
     }
 
-    /// Ends the sign-ons of a grant if the reason still `applies`: another device's sign-on may have replaced its token.
+    /// Ends the sign-ons of a grant if the reason still `applies`: another device's sign-on may have replaced
+    /// its token.
     #[crate::boxed]
     pub(super) async fn end_grant(
         &self,

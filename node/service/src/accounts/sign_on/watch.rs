@@ -84,7 +84,8 @@ impl Watch {
         }
     }
 
-    /// Watches a new session. The first check comes soon, because the sign-on may have ended during the login.
+    /// Watches a new session. The first check comes soon, because the sign-on may have ended during the
+    /// login.
     pub(crate) fn add(&self, session: SessionId, signed_on: SignedOn) {
         self.schedule(session, signed_on, TICK);
     }
@@ -95,7 +96,8 @@ impl Watch {
             .insert((Instant::now() + wait, session), signed_on);
     }
 
-    /// Returns up to `limit` matching sign-ons. Those with the latest next check, and so the latest confirmation, come first.
+    /// Returns up to `limit` matching sign-ons. Those with the latest next check, and so the latest
+    /// confirmation, come first.
     pub(super) fn find(&self, limit: usize, matches: &dyn Fn(&SignedOn) -> bool) -> Vec<SignedOn> {
         let sessions = self.sessions.lock();
         sessions

@@ -1,7 +1,7 @@
 //! Synchronises a room's members with the external user database.
 //!
-//! Each difference is submitted to the room's home and validated like any other change, so concurrent synchronisations
-//! apply it only once.
+//! Each difference is submitted to the room's home and validated like any other change, so concurrent
+//! synchronisations apply it only once.
 
 use super::external::ExternalDatabase;
 use crate::error::Error;
@@ -21,8 +21,8 @@ use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::structs::operation;
 use tim_wire::{Tid, TimMessage};
 
-/// Concurrent changes per room, and conversation lists per write: enough for a group commit, and no more than one
-/// caller's share.
+/// Concurrent changes per room, and conversation lists per write: enough for a group commit, and no more than
+/// one caller's share.
 const AT_ONCE: usize = 64;
 
 /// The members to add and to remove.
@@ -46,8 +46,8 @@ impl Difference {
     }
 }
 
-/// Synchronises a room, and returns whether it exists. A room without external members counts as missing, and its
-/// stored members are left unchanged.
+/// Synchronises a room, and returns whether it exists. A room without external members counts as missing, and
+/// its stored members are left unchanged.
 #[crate::boxed]
 pub(super) async fn align(
     runtime: &Runtime,
@@ -104,8 +104,8 @@ fn count(span: &mut Span, name: &'static Attribute, accounts: &[AccountId]) {
     span.set(attribute(name, number));
 }
 
-/// Adds the room to the accounts' conversation lists, which are supersets and so are written first. Returns the
-/// accounts without those that are being deleted.
+/// Adds the room to the accounts' conversation lists, which are supersets and so are written first. Returns
+/// the accounts without those that are being deleted.
 async fn listed(runtime: &Runtime, room: &RoomId, accounts: &[AccountId]) -> Result<Vec<AccountId>, Error> {
     let listed = ListedConversation {
         conversation: placement::room_conversation(room),

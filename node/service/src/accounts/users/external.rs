@@ -1,8 +1,8 @@
 //! The external user database, which is queried with configured SQL statements.
 //!
-//! At most `requests_max` statements run or wait at once. After a failure, requests fail fast with a temporary error
-//! for `rest_millis`, which protects a database that is down. An unusable row or parameter is not such a failure, and
-//! affects only its own request.
+//! At most `requests_max` statements run or wait at once. After a failure, requests fail fast with a
+//! temporary error for `rest_millis`, which protects a database that is down. An unusable row or parameter is
+//! not such a failure, and affects only its own request.
 
 use super::Found;
 use super::lists::TooLarge;
@@ -184,7 +184,8 @@ impl ExternalDatabase {
         Ok(account)
     }
 
-    /// The hash to verify. It is empty, and matches no password, if the row's hash is absent, locked or unsupported.
+    /// The hash to verify. It is empty, and matches no password, if the row's hash is absent, locked or
+    /// unsupported.
     fn hash(&self, value: &ForeignValue) -> String {
         let hash = passwords::unlabelled(value.text().unwrap_or_default());
         if passwords::is_verifiable(hash) {
@@ -231,8 +232,8 @@ impl ExternalDatabase {
         Ok(first.is_some_and(ForeignValue::is_positive))
     }
 
-    /// Checks that the database accepts each statement and returns the expected columns. An unreachable database
-    /// passes.
+    /// Checks that the database accepts each statement and returns the expected columns. An unreachable
+    /// database passes.
     ///
     /// # Errors
     /// The report names the unusable statement, its fault and the remedy.

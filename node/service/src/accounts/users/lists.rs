@@ -1,5 +1,5 @@
-//! Reads friends, rooms and room members from the external user database. A list is never truncated, because an omitted
-//! account would be treated as removed.
+//! Reads friends, rooms and room members from the external user database. A list is never truncated, because
+//! an omitted account would be treated as removed.
 
 use super::external::{ExternalDatabase, ROOM_MEMBERS, ROOMS, ROSTER, Statement};
 use crate::error::Error;
@@ -67,7 +67,8 @@ impl ExternalDatabase {
     async fn list(&self, statement: Statement<'_>, about: &str) -> Result<Vec<String>, Error> {
         let rows = match self.query(statement, &[about], 1).await? {
             Some(rows) => rows,
-            // Clients choose room IDs. A room without members does not exist, and its stored members are left alone.
+            // Clients choose room IDs. A room without members does not exist, and its stored members are left
+            // alone.
             None if statement.0 == ROOM_MEMBERS => Vec::new(),
             None => {
                 let detail = format!("{}: the database rejected a value", statement.0);
@@ -87,7 +88,8 @@ impl ExternalDatabase {
         self.is_too_large((key, about), observed, remedy)
     }
 
-    /// Reports an oversized result, without naming its account or room. Only this request fails, and no backoff starts.
+    /// Reports an oversized result, without naming its account or room. Only this request fails, and no
+    /// backoff starts.
     fn is_too_large(&self, (key, about): (&'static str, &str), observed: String, remedy: &str) -> Error {
         *self.too_large.lock() = Some(TooLarge {
             key,
@@ -100,8 +102,8 @@ impl ExternalDatabase {
         refusal
     }
 
-    /// Clears the report for a query that has succeeded. [`Self::room_members`] does so itself, after checking the
-    /// member limit.
+    /// Clears the report for a query that has succeeded. [`Self::room_members`] does so itself, after
+    /// checking the member limit.
     pub(super) fn answered(&self, (key, parameters): (&'static str, &[&str])) {
         if key != ROOM_MEMBERS {
             self.fits((key, parameters.first().copied().unwrap_or_default()));

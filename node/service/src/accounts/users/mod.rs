@@ -1,11 +1,11 @@
 //! The source of users: the cluster's own accounts, any name, or an external user database.
 //!
-//! An external user gets a local row without a password at its first login, or when a backend sets its profile.
-//! Profiles, deletion and all other features then work as for local accounts.
+//! An external user gets a local row without a password at its first login, or when a backend sets its
+//! profile. Profiles, deletion and all other features then work as for local accounts.
 //!
-//! The source may also decide who may message whom. The sender's node then pre-authorises each message, as it does for
-//! one within a room, and caches the decision briefly. An external database may define room membership too; see
-//! [`rooms`].
+//! The source may also decide who may message whom. The sender's node then pre-authorises each message, as it
+//! does for one within a room, and caches the decision briefly. An external database may define room
+//! membership too; see [`rooms`].
 
 mod alignment;
 mod external;
@@ -32,7 +32,8 @@ use tim_wire::TimAuth;
 
 /// Maximum pairs of accounts with a cached decision.
 const PERMISSIONS_MAX: u64 = 100_000;
-/// Lifetime of a cached decision when friendship is not required. The conversation's home enforces a newer block.
+/// Lifetime of a cached decision when friendship is not required. The conversation's home enforces a newer
+/// block.
 const PERMISSION_TTL: Duration = Duration::from_secs(10);
 
 /// The source of users.
@@ -156,7 +157,8 @@ impl Users {
         Some(known.map_or(Ok(()), Err))
     }
 
-    /// Evicts the cached permissions after a deletion. They imply a listed conversation, which the ID's next owner lacks.
+    /// Evicts the cached permissions after a deletion. They imply a listed conversation, which the ID's next
+    /// owner lacks.
     pub(super) fn evict_permissions(&self) {
         if let Self::Anyone(permissions) | Self::Database(_, permissions, _) = self {
             permissions.0.clear();
@@ -216,7 +218,8 @@ async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> R
 }
 
 impl Accounts {
-    /// Fails unless `from` may message `to`. On success, their conversation is durably in both conversation lists.
+    /// Fails unless `from` may message `to`. On success, their conversation is durably in both conversation
+    /// lists.
     #[crate::boxed]
     pub async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
         if let Some(known) = self.users.cached_permission(from, to) {
@@ -253,7 +256,8 @@ impl Accounts {
         }
     }
 
-    /// Returns an account's friends if the external user database defines them. It never defines those of an address.
+    /// Returns an account's friends if the external user database defines them. It never defines those of an
+    /// address.
     pub async fn external_roster(&self, account: &AccountId) -> Option<Result<Vec<AccountId>, Error>> {
         if self.is_address(account) {
             return None;

@@ -1,7 +1,8 @@
-//! Rooms whose members the external user database defines. The local rooms mirror them and are synchronised before use.
+//! Rooms whose members the external user database defines. The local rooms mirror them and are synchronised
+//! before use.
 //!
-//! A node runs one synchronisation per room at a time. Its result is valid for `remembered_millis` from the start of
-//! the query.
+//! A node runs one synchronisation per room at a time. Its result is valid for `remembered_millis` from the
+//! start of the query.
 
 use super::{Users, alignment};
 use crate::accounts::users::external::ExternalDatabase;
@@ -95,8 +96,8 @@ impl Users {
         }
     }
 
-    /// Returns whether a room exists, or `None` if it must be synchronised first. Without external rooms it returns
-    /// `true`, and the room's home decides.
+    /// Returns whether a room exists, or `None` if it must be synchronised first. Without external rooms it
+    /// returns `true`, and the room's home decides.
     pub fn knows_room(&self, room: &RoomId) -> Option<bool> {
         match self {
             Self::Database(external, _, rooms) if external.has_rooms() => rooms.get(room),

@@ -10,7 +10,8 @@ use tim_store::attachment::Obstacle;
 use tokio::time::Instant;
 
 const QUEUED_MAX: usize = 10_000;
-/// A copy leaves the queue after this many failures in a row, which take 4 minutes. The next comparison queues it again.
+/// A copy leaves the queue after this many failures in a row, which take 4 minutes. The next comparison
+/// queues it again.
 const FAILURES_MAX: u32 = 20;
 const BACKOFF: Backoff = Backoff::from_millis(1_000, 16_000);
 /// An obstacle that may be transient is reported after this many failures in a row.
@@ -24,7 +25,8 @@ pub(super) enum Lane {
 }
 
 impl Lane {
-    /// Returns the most copies that it may hold and run. Another cluster is untrusted, and gets a small share.
+    /// Returns the most copies that it may hold and run. Another cluster is untrusted, and gets a small
+    /// share.
     fn limits(self) -> (usize, usize) {
         match self {
             Self::DataCenters => (QUEUED_MAX, 4),

@@ -1,7 +1,7 @@
 //! One step of a copy: reserving its record, fetching some content, or verifying it.
 //!
-//! Each step first checks that the message is still live, and only such a check ends a copy. So an erasure that races with the copy
-//! either finds the record, or is found by the next step.
+//! Each step first checks that the message is still live, and only such a check ends a copy. So an erasure
+//! that races with the copy either finds the record, or is found by the next step.
 
 use super::queue::Step;
 use crate::attachments::download::Download;
@@ -20,7 +20,8 @@ use tokio::time::{Instant, sleep};
 
 /// The content that one step fetches.
 const STEP_BYTES: u64 = 2 << 20;
-/// After fetching, a copy pauses for as long as that took, up to this limit. That leaves the link and the CPU to chat.
+/// After fetching, a copy pauses for as long as that took, up to this limit. That leaves the link and the CPU
+/// to chat.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// A file to copy.
@@ -75,7 +76,8 @@ impl Attachments {
                 self.sweep(record).await?;
                 return Ok(Step::Done);
             }
-            // What is left of an earlier copy, or an upload that was restored from before its message was sent.
+            // What is left of an earlier copy, or an upload that was restored from before its message was
+            // sent.
             Some(record)
                 if record.is_released()
                     || !wanted.carriers().iter().all(|one| record.is_carried_by(one.key)) =>
@@ -131,7 +133,8 @@ impl Attachments {
         }
     }
 
-    /// A copy counts towards its sender's quota and the ceiling. One from another data centre is never refused, because that has accepted it.
+    /// A copy counts towards its sender's quota and the ceiling. One from another data centre is never
+    /// refused, because that has accepted it.
     #[crate::boxed]
     async fn reserve_copy(&self, job: &Job, source: &Download) -> Result<Attachment, Failure> {
         let record = Attachment {
@@ -205,7 +208,8 @@ impl Attachments {
         let bytes = record.received().saturating_sub(offset);
         let mut pause = elapsed.min(PAUSE_MAX);
         if let Origin::Host(_) = origin {
-            // The host charges these bytes and this cluster's events to one quota, which is assumed to equal the local one.
+            // The host charges these bytes and this cluster's events to one quota, which is assumed to equal
+            // the local one.
             let rate = u64::from(self.runtime.config.federation.limits.bytes_per_second).div_ceil(2);
             pause = pause.max(Duration::from_millis(bytes * 1_000 / rate.max(1)).saturating_sub(elapsed));
         }

@@ -1,6 +1,7 @@
 //! Receives content in several requests, on any nodes.
 //!
-//! The record lists the parts and changes by compare-and-swap, so of two requests that continue at one offset, only one counts.
+//! The record lists the parts and changes by compare-and-swap, so of two requests that continue at one
+//! offset, only one counts.
 
 use super::UploadBody;
 use crate::attachments::{Attachments, object_name};
@@ -68,8 +69,9 @@ impl Attachments {
         Ok(Progress { offset, size })
     }
 
-    /// Stores `body`, which begins at [`Attachment::received`], and keeps what has arrived if it fails. Once the content is
-    /// complete, the record becomes `Stored` with these carriers. Updates `attachment` with each write.
+    /// Stores `body`, which begins at [`Attachment::received`], and keeps what has arrived if it fails. Once
+    /// the content is complete, the record becomes `Stored` with these carriers. Updates `attachment` with
+    /// each write.
     #[crate::boxed]
     pub(in crate::attachments) async fn append(
         &self,
@@ -150,7 +152,8 @@ impl Upload<'_> {
                 let wanted = (part_bytes - received % part_bytes).min(size - received) as usize;
                 unsaved.reserve_exact(wanted - unsaved.len());
                 unsaved.extend_from_slice(&data.split_to(data.len().min(wanted - unsaved.len())));
-                // The last part waits for the end of the body, so that content which is too long never becomes a file.
+                // The last part waits for the end of the body, so that content which is too long never
+                // becomes a file.
                 if unsaved.len() == wanted && received + (wanted as u64) < size {
                     self.save(std::mem::take(&mut unsaved)).await?;
                 }
@@ -242,8 +245,8 @@ impl Upload<'_> {
         }
     }
 
-    /// Assembles the file and deletes the parts. Requests that do so concurrently let each other run, so a client that retries
-    /// during a long assembly does not restart it.
+    /// Assembles the file and deletes the parts. Requests that do so concurrently let each other run, so a
+    /// client that retries during a long assembly does not restart it.
     #[crate::boxed]
     async fn complete(&mut self, carriers: &[Carrier]) -> Result<(), Error> {
         let ids = self.parts.ids.clone();
@@ -296,7 +299,8 @@ impl Upload<'_> {
         }
     }
 
-    /// Succeeds if another request has completed the file. If the upload was cancelled meanwhile, the file has no record.
+    /// Succeeds if another request has completed the file. If the upload was cancelled meanwhile, the file
+    /// has no record.
     #[crate::boxed]
     async fn after_failed_completion(&mut self, error: Error) -> Result<(), Error> {
         match self.current().await {
@@ -314,8 +318,9 @@ impl Upload<'_> {
         }
     }
 
-    /// Returns the error for a failure of the store, which another request may have caused by deleting parts. If a listed part
-    /// is lost, as after a restore from a backup, the upload starts again from the beginning.
+    /// Returns the error for a failure of the store, which another request may have caused by deleting parts.
+    /// If a listed part is lost, as after a restore from a backup, the upload starts again from the
+    /// beginning.
     #[crate::boxed]
     async fn explain(&mut self, error: &tim_blobs::Error) -> Error {
         let explained = async {

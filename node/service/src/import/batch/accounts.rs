@@ -140,7 +140,8 @@ impl Batch<'_> {
         let has_tenants = config.tenants.enabled;
         let (name, known) = self.resolver.name("account", &record.account)?;
         let existing = known.and_then(|known| known.account.as_ref());
-        // A login with a derived ID proves the domain, even the default one. Other IDs belong to the tenant that has them.
+        // A login with a derived ID proves the domain, even the default one. Other IDs belong to the tenant
+        // that has them.
         let derives_ids = self.importer.runtime.ids.derives_ids();
         let is_open =
             existing.is_none_or(|account| derives_ids && account.domain.is_none() && account.name.is_none());

@@ -70,7 +70,8 @@ impl Batch<'_> {
         self.result.storage = totals.into_values().collect();
     }
 
-    /// Returns an unused budget, if the sender may have one. A dry run knows the tenant of a new account only from its name.
+    /// Returns an unused budget, if the sender may have one. A dry run knows the tenant of a new account only
+    /// from its name.
     fn budget(&self, id: &AccountId, name: &Id) -> Option<Storage> {
         let config = &self.importer.runtime.config;
         let known = self

@@ -28,7 +28,8 @@ pub(super) struct Sum {
 }
 
 impl Ceiling {
-    /// Returns the pool's size, from its owner if that responds, and its greatest age. A `fresh` sum begins after this call.
+    /// Returns the pool's size, from its owner if that responds, and its greatest age. A `fresh` sum begins
+    /// after this call.
     #[crate::boxed]
     pub(super) async fn sum(&self, runtime: &Runtime, fresh: bool) -> Result<(u64, Duration), Report> {
         let pool = self.names().0.to_owned();

@@ -20,7 +20,8 @@ const COPY_WAIT: Duration = Duration::from_secs(3);
 const COPY_BACKOFF_SECONDS: [u64; 4] = [1, 10, 60, 600];
 
 impl Service {
-    /// Returns a message's entry, and its text as the reporter's history shows it. Records an edit or a deletion in `details`.
+    /// Returns a message's entry, and its text as the reporter's history shows it. Records an edit or a
+    /// deletion in `details`.
     #[crate::boxed]
     pub(super) async fn evidence(
         &self,

@@ -32,7 +32,8 @@ impl Service {
             .filter(|entry| entry.kind.is_message() && entry.timestamp_ns / 1_000_000 == message.sent_ms))
     }
 
-    /// Returns the file of an open report, and whether it is the report's own copy. Without a copy, it is the message's file.
+    /// Returns the file of an open report, and whether it is the report's own copy. Without a copy, it is the
+    /// message's file.
     #[crate::boxed]
     pub async fn reported_file(&self, filed: &Filed) -> Result<Option<(Download, bool)>, Error> {
         let report = &filed.report;

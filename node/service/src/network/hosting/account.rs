@@ -18,7 +18,8 @@ impl Addresses {
         Ok(record.and_then(into_live).map(shared))
     }
 
-    /// Merges the other host's [`Self::shared_account`]. It cannot set a password, or block or delete the account.
+    /// Merges the other host's [`Self::shared_account`]. It cannot set a password, or block or delete the
+    /// account.
     #[crate::boxed]
     pub async fn merge_shared_account(&self, address: &Address, theirs: AccountRecord) -> Result<(), Report> {
         let databases = &self.runtime.databases;

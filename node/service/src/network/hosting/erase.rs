@@ -20,8 +20,8 @@ impl Addresses {
             .map(drop)
     }
 
-    /// Erases the address's vault, devices and unshared conversations, and ends its hosting. Returns `false` if a repartition
-    /// or an unconfirmed rewind prevents that for now.
+    /// Erases the address's vault, devices and unshared conversations, and ends its hosting. Returns `false`
+    /// if a repartition or an unconfirmed rewind prevents that for now.
     #[crate::boxed]
     pub async fn erase_address(&self, address: Address) -> Result<bool, Report> {
         let databases = &self.runtime.databases;

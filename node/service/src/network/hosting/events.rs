@@ -45,15 +45,16 @@ impl Addresses {
         self.submit_all(vec![rekey]).await
     }
 
-    /// Ends a deleted user's part in a conversation: revokes its messages if `sent` says so, then ends the friendship or leaves the
-    /// room. A founder cannot leave.
+    /// Ends a deleted user's part in a conversation: revokes its messages if `sent` says so, then ends the
+    /// friendship or leaves the room. A founder cannot leave.
     #[crate::boxed]
     pub async fn withdraw(&self, host: &Host, scope: Scope, sent: SentMessages) -> Result<(), Error> {
         if sent == SentMessages::Erased {
             self.revoke_all(host, scope).await?;
         }
         if let Scope::Direct(peer) = scope {
-            // A block has ended the friendship already, and the removal would be stored again at every attempt.
+            // A block has ended the friendship already, and the removal would be stored again at every
+            // attempt.
             let account = host.record.address.account();
             let databases = &self.runtime.databases;
             if !databases

@@ -10,8 +10,8 @@ use tim_store::hosting_task::{Kind, Work};
 use tim_store::{Host, Hosting, HostingState};
 
 impl Addresses {
-    /// Begins to host an address that has or had other hosts, or applies a newer record to one that is hosted already. The caller
-    /// has verified the record and the proof, and has claimed the address for `owner`.
+    /// Begins to host an address that has or had other hosts, or applies a newer record to one that is hosted
+    /// already. The caller has verified the record and the proof, and has claimed the address for `owner`.
     #[crate::boxed]
     pub(in crate::network) async fn join_as_new_host(
         &self,
@@ -70,8 +70,8 @@ impl Addresses {
         }
     }
 
-    /// Returns the work that copies the conversations that a device has named. If this cluster hosts the address already, it
-    /// goes on acting for it in those that it has.
+    /// Returns the work that copies the conversations that a device has named. If this cluster hosts the
+    /// address already, it goes on acting for it in those that it has.
     #[crate::boxed]
     async fn named_copies(
         &self,
@@ -108,7 +108,8 @@ impl Addresses {
         Ok(scopes.into_iter().map(copy).collect())
     }
 
-    /// Begins to hand the owner's address over to its other host. `record` takes effect once that host has everything.
+    /// Begins to hand the owner's address over to its other host. `record` takes effect once that host has
+    /// everything.
     #[crate::boxed]
     pub async fn leave_network(&self, owner: &AccountId, record: &[u8]) -> Result<(), Error> {
         let network = self.require_network()?;

@@ -1,6 +1,7 @@
 //! Conversations that an address had before a forced move, and that its device did not name.
 //!
-//! They must be copied like the named ones: an event of this cluster would make the former host's events void here.
+//! They must be copied like the named ones: an event of this cluster would make the former host's events void
+//! here.
 
 use crate::error::Error;
 use crate::network::Addresses;
@@ -15,15 +16,16 @@ use tim_proto::federation::v1::{CompareRequest, Comparison};
 use tim_store::hosting_task::Work;
 use tim_store::{Host, HostingState};
 
-/// How long a first contact waits for the contact's hosts. It then proceeds without their response, and its event stays
-/// queued for them.
+/// How long a first contact waits for the contact's hosts. It then proceeds without their response, and its
+/// event stays queued for them.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A request checks this often, and this many times, whether the copy has finished.
 const COPY_POLL: Duration = Duration::from_millis(100);
 const COPY_POLLS: u32 = 50;
 
 impl Addresses {
-    /// Runs before an operation that can begin a direct conversation. If only the contact's hosts have a log, it copies that.
+    /// Runs before an operation that can begin a direct conversation. If only the contact's hosts have a log,
+    /// it copies that.
     #[crate::boxed]
     pub(in crate::network) async fn copy_earlier_log(&self, host: &Host, peer: Address) -> Result<(), Error> {
         let databases = &self.runtime.databases;

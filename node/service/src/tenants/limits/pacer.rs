@@ -102,7 +102,8 @@ pub struct Turns {
     grants: VecDeque<Grant>,
     /// The frames that the current turn still allows.
     unused: u64,
-    /// The frames since the connection last had nothing to read, and before that. They predict what a turn needs.
+    /// The frames since the connection last had nothing to read, and before that. They predict what a turn
+    /// needs.
     burst: u64,
     last_burst: u64,
     is_waiting: bool,
@@ -129,7 +130,8 @@ impl Turns {
         self.grants.push_back(grant);
     }
 
-    /// Ends the turn of a connection that has nothing to do. It keeps a place for each message and for a running operation.
+    /// Ends the turn of a connection that has nothing to do. It keeps a place for each message and for a
+    /// running operation.
     pub fn pause(&mut self, messages: usize, has_operation: bool) {
         if !self.is_waiting && self.burst > 0 {
             self.last_burst = std::mem::take(&mut self.burst);

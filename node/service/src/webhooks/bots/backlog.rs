@@ -57,7 +57,8 @@ impl Backlog {
         });
     }
 
-    /// Returns how far a conversation's cursor may advance: over all entries that have been read, but not over a waiting event.
+    /// Returns how far a conversation's cursor may advance: over all entries that have been read, but not
+    /// over a waiting event.
     pub(super) fn settled(&self, conversation: &ConversationId) -> Seq {
         let read = self.read.get(conversation).copied().unwrap_or_default();
         let waiting = self.events.iter().filter(|one| one.place.0 == *conversation);
@@ -88,7 +89,8 @@ impl Backlog {
         self.events.retain(|one| !(first..=last).contains(&one.position));
     }
 
-    /// Notes that the events up to a position are deferred. Drops those that have been for too long, and returns their number.
+    /// Notes that the events up to a position are deferred. Drops those that have been for too long, and
+    /// returns their number.
     pub(super) fn expire(&mut self, deferred: u64, now: Moment) -> usize {
         let before = self.events.len();
         self.events.retain_mut(|one| {

@@ -251,7 +251,8 @@ impl Feed {
         );
     }
 
-    /// Advances the cursors over what has been accepted, and queues the entries that follow those already read.
+    /// Advances the cursors over what has been accepted, and queues the entries that follow those already
+    /// read.
     #[crate::boxed]
     async fn read_entries(&self, progress: &mut Progress) -> Result<(), Report> {
         let databases = &self.runtime.databases;
@@ -345,7 +346,8 @@ impl Feed {
         Ok(())
     }
 
-    /// Returns the events of a batch, or of its start, with the content that has been neither erased nor edited.
+    /// Returns the events of a batch, or of its start, with the content that has been neither erased nor
+    /// edited.
     #[crate::boxed]
     async fn with_content(&self, batch: &[Queued]) -> Result<Vec<Value>, Report> {
         if batch.is_empty() {
@@ -353,7 +355,8 @@ impl Feed {
         }
         let databases = &self.runtime.databases;
         let places: Vec<(ConversationId, Seq)> = batch.iter().map(|one| one.place).collect();
-        // The entries are read before the annotations, so that a concurrent edit cannot pass for the original.
+        // The entries are read before the annotations, so that a concurrent edit cannot pass for the
+        // original.
         let entries = databases.live_entries(&places).await?;
         let annotations = databases
             .annotations(&places, CONTENT_BYTES_PER_REQUEST_MAX)
@@ -372,7 +375,8 @@ impl Feed {
         Ok(events)
     }
 
-    /// Returns the request's size. An event that is too large for the endpoint is sent again without its content.
+    /// Returns the request's size. An event that is too large for the endpoint is sent again without its
+    /// content.
     #[crate::boxed]
     async fn send(&self, mut events: Vec<Value>) -> Result<usize, Refusal> {
         let result = self.post(&events).await;

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 /// Above this number of wrong keys, the result has only defaults.
 const MISTAKES_MAX: usize = 64;
 
-/// Merges TOML texts and variables as a node does. Skips each text that is not TOML, and each key that is unknown or has
-/// the wrong type. The result is not validated, and lacks the profile's defaults.
+/// Merges TOML texts and variables as a node does. Skips each text that is not TOML, and each key that is
+/// unknown or has the wrong type. The result is not validated, and lacks the profile's defaults.
 pub fn salvage(texts: &[String], environment: &BTreeMap<String, String>) -> NodeConfig {
     let mut figment = Figment::from(Serialized::defaults(NodeConfig::default()));
     let mut overrides = Dict::new();

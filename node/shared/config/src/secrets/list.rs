@@ -46,7 +46,8 @@ macro_rules! files {
 }
 
 impl NodeConfig {
-    /// Returns the secret files and directories that are set, by key. A tenant's keys begin with `tenants.DOMAIN.`.
+    /// Returns the secret files and directories that are set, by key. A tenant's keys begin with
+    /// `tenants.DOMAIN.`.
     pub fn secret_files(&mut self) -> Vec<(String, SecretFile<'_>)> {
         let mut files = Vec::from(files!(
             self,

@@ -1,5 +1,5 @@
-//! Access that a node's configuration grants, and that a newer configuration has revoked. The operator lists it for the
-//! nodes that it has not updated yet.
+//! Access that a node's configuration grants, and that a newer configuration has revoked. The operator lists
+//! it for the nodes that it has not updated yet.
 
 use crate::{Administrators, RequiredClaims};
 use std::collections::BTreeMap;
@@ -109,7 +109,8 @@ impl Revocations {
             .unwrap_or_else(|| configured.clone()))
     }
 
-    /// Returns the administrators of the newer configuration, or else those of `configured` that are not revoked.
+    /// Returns the administrators of the newer configuration, or else those of `configured` that are not
+    /// revoked.
     pub fn administrators(&self, mut configured: Administrators) -> Administrators {
         let Some(file) = &self.0 else {
             return configured;

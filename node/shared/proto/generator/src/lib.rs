@@ -1,5 +1,5 @@
-//! The code that `build.rs` generates from the `.proto` files. `tim-proto` has a committed copy, so that building the node
-//! compiles no protobuf compiler.
+//! The code that `build.rs` generates from the `.proto` files. `tim-proto` has a committed copy, so that
+//! building the node compiles no protobuf compiler.
 
 macro_rules! generated {
     ($name:literal) => {

@@ -1,4 +1,5 @@
-//! Writes the code of `tim-proto`: `cargo generate-proto`. Unlike `cargo generate`, it compiles no crate that uses that code.
+//! Writes the code of `tim-proto`: `cargo generate-proto`. Unlike `cargo generate`, it compiles no crate that
+//! uses that code.
 
 use std::path::Path;
 

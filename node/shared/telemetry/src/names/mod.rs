@@ -1,7 +1,7 @@
 //! All telemetry names, with their descriptions and stability.
 //!
-//! The project's own names begin with `tim.`. The others come from the OpenTelemetry semantic conventions, in the
-//! version that [`SCHEMA_URL`] identifies. A test fails if a name is emitted but not declared here.
+//! The project's own names begin with `tim.`. The others come from the OpenTelemetry semantic conventions, in
+//! the version that [`SCHEMA_URL`] identifies. A test fails if a name is emitted but not declared here.
 
 mod attributes;
 mod metrics;

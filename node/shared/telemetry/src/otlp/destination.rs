@@ -48,7 +48,8 @@ pub(crate) struct Destination {
 }
 
 impl Destination {
-    /// Returns `None` if the signal is not exported. `configured` is the endpoint from the configuration, or empty.
+    /// Returns `None` if the signal is not exported. `configured` is the endpoint from the configuration, or
+    /// empty.
     pub(crate) fn resolve(signal: Signal, configured: &str, environment: &Environment) -> Option<Self> {
         let options = Options { signal, environment };
         if !options.is_enabled() {
@@ -199,7 +200,8 @@ impl<'a> Options<'a> {
         }
     }
 
-    /// The exporter library skips malformed headers silently. Values are secrets, so only the position is reported.
+    /// The exporter library skips malformed headers silently. Values are secrets, so only the position is
+    /// reported.
     fn check_headers(&self) {
         let Some((name, headers)) = self.get("HEADERS") else {
             return;

@@ -1,5 +1,5 @@
-//! OTLP export to loopback collectors. Telemetry is set up once per process from its environment, so each case starts
-//! this binary again as the exporting process.
+//! OTLP export to loopback collectors. Telemetry is set up once per process from its environment, so each
+//! case starts this binary again as the exporting process.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 

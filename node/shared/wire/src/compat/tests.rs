@@ -1,4 +1,5 @@
-//! The older forms against the vectors that the TypeScript SDK shares, and the frozen structs against the complete ones.
+//! The older forms against the vectors that the TypeScript SDK shares, and the frozen structs against the
+//! complete ones.
 
 use serde_json::{Value, json};
 

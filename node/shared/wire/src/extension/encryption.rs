@@ -1,4 +1,5 @@
-//! The structs of command 98 that carry end-to-end encryption keys. Nodes store their bytes without reading them.
+//! The structs of command 98 that carry end-to-end encryption keys. Nodes store their bytes without reading
+//! them.
 
 use bytes::Bytes;
 

@@ -107,7 +107,8 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// Blind tokens, each of which allows the creation of one mailbox (RFC 9497, verifiable mode, ristretto255-SHA512).
+    /// Blind tokens, each of which allows the creation of one mailbox (RFC 9497, verifiable mode,
+    /// ristretto255-SHA512).
     #[derive(Debug)]
     pub struct TimMailboxTokens {
         /// The tokens are valid in this period and the next.

@@ -43,8 +43,8 @@ impl Needle {
         fold(text)
     }
 
-    /// Returns whether each word is part of the message's text or of its file's name, whatever its case, accents and width.
-    /// A search without words, such as one for a space, matches literally.
+    /// Returns whether each word is part of the message's text or of its file's name, whatever its case,
+    /// accents and width. A search without words, such as one for a space, matches literally.
     #[must_use]
     pub fn is_in(&self, message: &TimMessage) -> bool {
         let name = message.extend.as_ref().and_then(|keys| keys.get(ATTACHMENT_NAME));
@@ -78,7 +78,8 @@ fn fold(text: &str) -> String {
     folded
 }
 
-/// Handles what Unicode's compatibility decomposition leaves. Marks that are letters of their script, as in Hindi or Thai, stay.
+/// Handles what Unicode's compatibility decomposition leaves. Marks that are letters of their script, as in
+/// Hindi or Thai, stay.
 fn push_plain(lower: char, folded: &mut String) {
     match lower {
         // Accents, and the optional vowel points of Hebrew and Arabic.

@@ -55,6 +55,7 @@ pub mod hosting {
     pub const COPYING: &str = "copying";
     /// The cluster acts for the address.
     pub const ACTIVE: &str = "active";
-    /// The cluster accepts no new messages from the address, and is waiting for the remaining host to catch up.
+    /// The cluster accepts no new messages from the address, and is waiting for the remaining host to catch
+    /// up.
     pub const LEAVING: &str = "leaving";
 }

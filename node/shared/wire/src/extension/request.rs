@@ -10,7 +10,8 @@ use super::{TimKeyBox, TimSessionName};
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// A request of command 98. `op` selects the operation, and either `peer` or `room` names its conversation.
+    /// A request of command 98. `op` selects the operation, and either `peer` or `room` names its
+    /// conversation.
     pub struct TimRequest frozen in frozen_request {
         /// Chosen by the client and repeated in the response.
         required 1 "id" id: i64,
@@ -20,14 +21,16 @@ wire_struct! {
         optional 3 "peer" peer: String,
         /// A room.
         optional 4 "room" room: String,
-        /// `read`, `hide`, `clearHistory`: the newest message covered. `history`: only older messages are returned. Otherwise the message.
+        /// `read`, `hide`, `clearHistory`: the newest message covered. `history`: only older messages are
+        /// returned. Otherwise the message.
         optional 5 "mid" mid: i64,
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
-        /// `conversations`, `invitations`, `receipts` and searches: the token from the previous response. `putKeys`: the token from `keys`.
-        /// `joinByLink`, `previewLink`: the token from `createLink`.
+        /// `conversations`, `invitations`, `receipts` and searches: the token from the previous response.
+        /// `putKeys`: the token from `keys`. `joinByLink`, `previewLink`: the token from `createLink`.
         optional 7 "token" token: String,
-        /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is pinned.
+        /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is
+        /// pinned.
         optional 8 "pinned" pinned: bool,
         /// `preferences`: whether notifications are off.
         optional 9 "muted" muted: bool,
@@ -47,13 +50,15 @@ wire_struct! {
         optional 16 "size" size: i64,
         /// `removeDevice`: the device ID.
         optional 17 "device" device: String,
-        /// `records`: at most 256 accounts. `joinNetwork`: as many contacts, whose hosts restore conversations.
+        /// `records`: at most 256 accounts. `joinNetwork`: as many contacts, whose hosts restore
+        /// conversations.
         optional 18 "accounts" accounts: Vec<String>,
         /// `putKeys`: the signed key record. `joinNetwork`, `leaveNetwork`: the signed host record.
         optional 19 "record" record: Bytes,
         /// `putKeys`: the encrypted vault.
         optional 20 "vault" vault: Bytes,
-        /// `putKeys`: whether the record has a new reader, so that every encrypted conversation needs a new key epoch.
+        /// `putKeys`: whether the record has a new reader, so that every encrypted conversation needs a new
+        /// key epoch.
         optional 21 "rekey" rekey: bool,
         /// `putGrants`, `putMemberList`: the key epoch from `conversationKeys`.
         optional 22 "epoch" epoch: String,
@@ -89,9 +94,11 @@ wire_struct! {
         optional 37 "toPeer" to_peer: String,
         /// `copyAttachment`: the room that the copy is for.
         optional 38 "toRoom" to_room: String,
-        /// `startMessage`, `appendMessage`, `finishMessage`, `abortMessage`, `stopMessage`: the `id` of the streamed message, chosen by its writer.
+        /// `startMessage`, `appendMessage`, `finishMessage`, `abortMessage`, `stopMessage`: the `id` of the
+        /// streamed message, chosen by its writer.
         optional 39 "messageId" message_id: i64,
-        /// `appendMessage`: the length in UTF-8 bytes of the text before this piece. `finishMessage`: that of the whole text.
+        /// `appendMessage`: the length in UTF-8 bytes of the text before this piece. `finishMessage`: that of
+        /// the whole text.
         optional 40 "offset" offset: i64,
         /// `startMessage`: the message's `extend`. `configureRoom`: the older form of `mentionEveryone`.
         optional 41 "extend" extend: BTreeMap<String, String>,
@@ -115,9 +122,11 @@ wire_struct! {
         optional 49 "disclosedText" disclosed_text: String,
     }
     since "0.6.0" {
-        /// `conversations`: whether the response may have a `tokenHandle`, and a `tokenSuffix` in place of its `token`.
+        /// `conversations`: whether the response may have a `tokenHandle`, and a `tokenSuffix` in place of
+        /// its `token`.
         optional 50 "shortToken" short_token: bool,
-        /// `report`: the text of a plain message as the reporter saw it, at most 16,384 bytes. It is kept if the message has been edited or deleted.
+        /// `report`: the text of a plain message as the reporter saw it, at most 16,384 bytes. It is kept if
+        /// the message has been edited or deleted.
         optional 60 "seenText" seen_text: String,
         /// `setUnlisted`: whether searches of the directory omit the caller.
         optional 55 "unlisted" unlisted: bool,
@@ -151,7 +160,8 @@ pub mod op {
     operations! {
         /// Returns the server's `limits` and `push` providers.
         INFO = "info";
-        /// Returns the `conversations` that the `token` does not cover, pinned first and then by latest activity.
+        /// Returns the `conversations` that the `token` does not cover, pinned first and then by latest
+        /// activity.
         CONVERSATIONS = "conversations";
         /// Returns `messages`, newest first, with their edits and reactions.
         HISTORY = "history";
@@ -177,7 +187,8 @@ pub mod op {
         REMOVE_DEVICE = "removeDevice";
         /// Returns the caller's key record in `records`, its `vault`, and a `token` for `putKeys`.
         KEYS = "keys";
-        /// Replaces the caller's `record` and `vault` if they are unchanged since `token`, and returns the new `token`.
+        /// Replaces the caller's `record` and `vault` if they are unchanged since `token`, and returns the
+        /// new `token`.
         PUT_KEYS = "putKeys";
         /// Returns the key `records` of `accounts`.
         RECORDS = "records";
@@ -209,7 +220,8 @@ pub mod op {
         LEAVE_NETWORK = "leaveNetwork";
         /// Returns a single-use login `token` for the caller's address.
         ADDRESS_TOKEN = "addressToken";
-        /// Returns the `messages` that contain the words of `text`, newest first, from one conversation or from all of the caller's.
+        /// Returns the `messages` that contain the words of `text`, newest first, from one conversation or
+        /// from all of the caller's.
         SEARCH = "search";
         /// Removes a conversation from the caller's list until it has a message after `mid`.
         HIDE = "hide";
@@ -237,19 +249,24 @@ pub mod op {
         PREVIEW_LINK = "previewLink";
         /// Returns the `account` whose login name is exactly `name`.
         FIND_ACCOUNT = "findAccount";
-        /// Returns a `token` with which the caller's named device can log in until `expiresAt`, or until it is removed.
+        /// Returns a `token` with which the caller's named device can log in until `expiresAt`, or until it
+        /// is removed.
         DEVICE_CREDENTIAL = "deviceCredential";
-        /// Returns an `attachment` for `toPeer` or `toRoom` that has the content of the message `mid` and needs no upload.
+        /// Returns an `attachment` for `toPeer` or `toRoom` that has the content of the message `mid` and
+        /// needs no upload.
         COPY_ATTACHMENT = "copyAttachment";
         /// Starts the streamed message `messageId` in a conversation.
         START_MESSAGE = "startMessage";
-        /// Adds `text` at `offset` to the streamed message `messageId`. With the request `id` 0, only an error gets a response.
+        /// Adds `text` at `offset` to the streamed message `messageId`. With the request `id` 0, only an
+        /// error gets a response.
         APPEND_MESSAGE = "appendMessage";
         /// Stores the streamed message `messageId`, and returns its `mid`.
         FINISH_MESSAGE = "finishMessage";
-        /// Stores the text so far of the caller's streamed message `messageId` as incomplete, and returns its `mid` if there is any.
+        /// Stores the text so far of the caller's streamed message `messageId` as incomplete, and returns its
+        /// `mid` if there is any.
         ABORT_MESSAGE = "abortMessage";
-        /// Ends the streamed message `messageId` that an `account` is writing to a conversation of the caller.
+        /// Ends the streamed message `messageId` that an `account` is writing to a conversation of the
+        /// caller.
         STOP_MESSAGE = "stopMessage";
         /// Returns `mailboxTokens` for the `blinded` IDs. The only mailbox operation that needs a login.
         MAILBOX_TOKENS = "mailboxTokens";

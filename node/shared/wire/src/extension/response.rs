@@ -20,10 +20,11 @@ wire_struct! {
         optional 3 "event" event: TimEvent,
         /// Whether another page follows.
         optional 4 "more" more: bool,
-        /// The token for the next page, or for the next sync. `addressToken`, `deviceCredential`, `createLink`: the credential.
-        /// `iceServers`: the older form of `ice`.
+        /// The token for the next page, or for the next sync. `addressToken`, `deviceCredential`,
+        /// `createLink`: the credential. `iceServers`: the older form of `ice`.
         optional 5 "token" token: String,
-        /// `conversations`: those that are new or have changed. Otherwise the older form of `invitations` or `linkPreview`.
+        /// `conversations`: those that are new or have changed. Otherwise the older form of `invitations` or
+        /// `linkPreview`.
         optional 6 "conversations" conversations: Vec<TimConversation>,
         /// `conversations`: the `key`s of those that are no longer listed.
         optional 7 "removed" removed: Vec<String>,
@@ -84,7 +85,8 @@ wire_struct! {
         optional 33 "partial" partial: bool,
     }
     since "0.6.0" {
-        /// `conversations` with `shortToken`: stands for the new token in the next request, while this node has it cached.
+        /// `conversations` with `shortToken`: stands for the new token in the next request, while this node
+        /// has it cached.
         optional 34 "tokenHandle" token_handle: String,
         /// `conversations` with `shortToken`: the new token is the previous one, followed by this text.
         optional 35 "tokenSuffix" token_suffix: String,
@@ -123,7 +125,8 @@ wire_struct! {
         required 9 "pinned" pinned: bool,
         /// Whether the caller has turned its notifications off.
         required 10 "muted" muted: bool,
-        /// Direct conversations: `friend`, `incoming` or `outgoing` (an open request), `blocked` (by the caller), `self` or `none`.
+        /// Direct conversations: `friend`, `incoming` or `outgoing` (an open request), `blocked` (by the
+        /// caller), `self` or `none`.
         optional 11 "contact" contact: String,
         /// The room's topic.
         optional 12 "topic" topic: String,
@@ -336,7 +339,8 @@ wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
     pub struct TimEvent frozen in frozen_event {
-        /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `mailbox` or `rewind`.
+        /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `mailbox` or
+        /// `rewind`.
         required 1 "kind" kind: String,
         /// The other account of a direct conversation, from the receiver's point of view.
         optional 2 "peer" peer: String,
@@ -356,7 +360,8 @@ wire_struct! {
     since "0.5.0" {
         /// `rewind`: the new rewind epoch.
         optional 9 "rewindEpoch" rewind_epoch: i64,
-        /// `read`: several positions, in place of `account` and `mid`. Only after a login with `tim.batchedReads`.
+        /// `read`: several positions, in place of `account` and `mid`. Only after a login with
+        /// `tim.batchedReads`.
         optional 10 "receipts" receipts: Vec<TimReceipt>,
     }
 }

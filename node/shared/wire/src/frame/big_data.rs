@@ -1,9 +1,9 @@
-//! Big-data frames (`docs/clients/README.md#big-data`): `[command] [length]? [target] [separator] [data]`. timjs sends
-//! the long form, which has the length. timgo and atim send the short form.
+//! Big-data frames (`docs/clients/README.md#big-data`): `[command] [length]? [target] [separator] [data]`.
+//! timjs sends the long form, which has the length. timgo and atim send the short form.
 //!
-//! The content determines the form. If bytes 1 to 4 equal the message's length, it is the long form. If they exceed the
-//! maximum length and the first of them is a text character, the target begins there. Otherwise they announce a frame
-//! that continues in further messages.
+//! The content determines the form. If bytes 1 to 4 equal the message's length, it is the long form. If they
+//! exceed the maximum length and the first of them is a text character, the target begins there. Otherwise
+//! they announce a frame that continues in further messages.
 
 use bytes::{Bytes, BytesMut};
 
@@ -51,8 +51,8 @@ pub enum BigDataPiece {
         /// Length of the whole frame.
         length: usize,
     },
-    /// The beginning of a frame that exceeds the size limit. The response is error 4114 of type 96, and the rest of the
-    /// frame is skipped.
+    /// The beginning of a frame that exceeds the size limit. The response is error 4114 of type 96, and the
+    /// rest of the frame is skipped.
     TooLarge {
         /// Length of the whole frame.
         length: usize,
@@ -152,8 +152,8 @@ const fn separator(command: Command) -> u8 {
     }
 }
 
-/// Returns whether `byte` terminates the target. timjs sends a zero instead of `|`, because it stores the character in
-/// a numeric array. No ID contains a zero.
+/// Returns whether `byte` terminates the target. timjs sends a zero instead of `|`, because it stores the
+/// character in a numeric array. No ID contains a zero.
 fn ends_target(command: Command, byte: u8) -> bool {
     byte == separator(command) || (command == Command::BigString && byte == 0)
 }
@@ -224,8 +224,8 @@ impl BigDataAssembler {
     /// Adds a message. Returns `None` while a frame is incomplete. An oversized frame is skipped.
     ///
     /// # Errors
-    /// Returns the message if it exceeds the incomplete frame's announced length. As in upstream tim, that frame is
-    /// discarded, and the caller treats the message as a new frame.
+    /// Returns the message if it exceeds the incomplete frame's announced length. As in upstream tim, that
+    /// frame is discarded, and the caller treats the message as a new frame.
     pub fn push(&mut self, message: Bytes) -> Result<Option<BigDataPiece>, Bytes> {
         let Some(mut begun) = self.begun.take() else {
             return Ok(self.begin(&message));

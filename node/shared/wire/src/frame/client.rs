@@ -6,7 +6,8 @@ use super::{FLAG, SYNC_ID_LENGTH};
 use crate::thrift::{Kind, Reader};
 use crate::{Command, DecodeError, Encoding};
 
-/// A frame from a client, with its payload still encoded, so that the command alone decides whether it is allowed.
+/// A frame from a client, with its payload still encoded, so that the command alone decides whether it is
+/// allowed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct ClientFrame {
@@ -50,8 +51,8 @@ impl ClientFrame {
         self.number as i8
     }
 
-    /// Returns whether a Thrift payload has bytes after its struct. Java clients such as atim send their buffer's
-    /// trailing zeros, and those clients accept no large frames.
+    /// Returns whether a Thrift payload has bytes after its struct. Java clients such as atim send their
+    /// buffer's trailing zeros, and those clients accept no large frames.
     #[must_use]
     pub fn has_rest(&self) -> bool {
         if self.encoding != Encoding::Thrift {

@@ -16,8 +16,8 @@ pub use server::{ServerFrame, server_frame};
 /// Bit 7 of the first byte: from a client "the payload is JSON", from a server "a sync id follows".
 pub const FLAG: u8 = 0x80;
 
-/// The largest frame that every client accepts. atim reads into a buffer of this size, and closes the connection if a
-/// frame is larger.
+/// The largest frame that every client accepts. atim reads into a buffer of this size, and closes the
+/// connection if a frame is larger.
 pub const SMALL_FRAME_BYTES: usize = 8 << 10;
 
 /// Length of a sync id.

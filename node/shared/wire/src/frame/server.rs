@@ -50,8 +50,8 @@ impl ServerFrame {
     }
 }
 
-/// Builds a server frame: a header of one or five bytes, and a payload that can be encoded once for all sessions with
-/// the same encoding.
+/// Builds a server frame: a header of one or five bytes, and a payload that can be encoded once for all
+/// sessions with the same encoding.
 #[must_use]
 pub fn server_frame(command: Command, sync_id: Option<i32>, payload: &[u8]) -> Bytes {
     let mut frame = BytesMut::with_capacity(1 + SYNC_ID_LENGTH + payload.len());

@@ -1,7 +1,8 @@
-//! The JSON form of the structs (`docs/clients/frames.md#frame-layout`). Reading is lenient, and writing is strict.
+//! The JSON form of the structs (`docs/clients/frames.md#frame-layout`). Reading is lenient, and writing is
+//! strict.
 //!
-//! A member of the wrong type is skipped and the others are kept, which clients of upstream tim rely on. Text that is
-//! not JSON is an error.
+//! A member of the wrong type is skipped and the others are kept, which clients of upstream tim rely on. Text
+//! that is not JSON is an error.
 
 mod lenient;
 mod surrogates;

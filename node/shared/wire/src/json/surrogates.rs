@@ -1,6 +1,6 @@
-//! Lone UTF-16 surrogates. JavaScript strings consist of 16-bit units, so a truncated one may end in half a pair, which
-//! `JSON.stringify` writes as an escape. That is valid JSON. Upstream tim reads it as U+FFFD, but `serde_json` rejects
-//! it.
+//! Lone UTF-16 surrogates. JavaScript strings consist of 16-bit units, so a truncated one may end in half a
+//! pair, which `JSON.stringify` writes as an escape. That is valid JSON. Upstream tim reads it as U+FFFD, but
+//! `serde_json` rejects it.
 
 /// Length of one escape: `\uXXXX`.
 const ESCAPE_BYTES: usize = 6;
@@ -16,7 +16,8 @@ pub fn read_value(text: &[u8]) -> serde_json::Result<serde_json::Value> {
     })
 }
 
-/// Returns the text, of the same length, with each lone surrogate replaced by U+FFFD, or `None` if it has none.
+/// Returns the text, of the same length, with each lone surrogate replaced by U+FFFD, or `None` if it has
+/// none.
 pub(super) fn mended(text: &[u8]) -> Option<Vec<u8>> {
     let mut mended = None;
     let mut place = 0;

@@ -20,8 +20,8 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// A type that can be a JSON member. Each `from_…` method converts one kind of JSON value, and gives `None` if it does
-/// not fit this type. Elements of lists and objects are charged to the memory budget.
+/// A type that can be a JSON member. Each `from_…` method converts one kind of JSON value, and gives `None`
+/// if it does not fit this type. Elements of lists and objects are charged to the memory budget.
 pub(crate) trait JsonValue: Sized {
     fn write_json(&self, out: &mut Vec<u8>);
 

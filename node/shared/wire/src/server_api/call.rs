@@ -1,5 +1,5 @@
-//! The methods and their arguments. Arguments are numbered from 1 in upstream tim's order; methods whose arguments
-//! have the same types share a struct.
+//! The methods and their arguments. Arguments are numbered from 1 in upstream tim's order; methods whose
+//! arguments have the same types share a struct.
 
 use std::fmt;
 
@@ -72,8 +72,8 @@ wire_struct! {
 }
 
 wire_struct! {
-    /// A password change. The Thrift declaration names the positions fromnode, domain, oldpwd, newpwd, but upstream tim
-    /// and its client tssgo both pass them in the order below.
+    /// A password change. The Thrift declaration names the positions fromnode, domain, oldpwd, newpwd, but
+    /// upstream tim and its client tssgo both pass them in the order below.
     pub struct ModifyPwd {
         /// The account.
         optional 1 "fromnode" node: String,
@@ -154,8 +154,8 @@ wire_struct! {
     }
 }
 
-/// Generates [`Call`] from the list of methods. `none` have no arguments, `one` have a struct as their only argument,
-/// and `many` have their arguments described by a struct.
+/// Generates [`Call`] from the list of methods. `none` have no arguments, `one` have a struct as their only
+/// argument, and `many` have their arguments described by a struct.
 macro_rules! calls {
     (none: $($none:ident),*; one: $($one:ident($bean:ty)),*; many: $($many:ident($arguments:ty)),* $(;)?) => {
         /// A call with its arguments. The methods are named as in upstream tim.

@@ -5,8 +5,8 @@ use super::envelope::head;
 use crate::DecodeError;
 use crate::thrift::{DEPTH_MAX, Kind, Reader};
 
-/// The parsing position within a message, including the enclosing structs and lists. Each byte is examined once,
-/// however the input is split.
+/// The parsing position within a message, including the enclosing structs and lists. Each byte is examined
+/// once, however the input is split.
 #[derive(Debug)]
 pub struct Scanner {
     limit: usize,
@@ -68,8 +68,8 @@ impl Scanner {
         }
     }
 
-    /// Continues scanning. `bytes` is all input since the start of the current message. Returns the message's length
-    /// once it is complete, and then resets for the next message.
+    /// Continues scanning. `bytes` is all input since the start of the current message. Returns the message's
+    /// length once it is complete, and then resets for the next message.
     ///
     /// # Errors
     /// The input is not a message, or exceeds the size limit.

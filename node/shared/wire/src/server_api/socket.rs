@@ -1,5 +1,5 @@
-//! Frames of the admin WebSocket (`docs/how-to/administer.md#tim-21-admin-websocket`): a command byte, followed by a
-//! Thrift payload or by raw parts with separators.
+//! Frames of the admin WebSocket (`docs/how-to/administer.md#tim-21-admin-websocket`): a command byte,
+//! followed by a Thrift payload or by raw parts with separators.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

@@ -1,4 +1,5 @@
-//! Calls round-trip however their bytes are split, and the scanner finds the same message end as a full parse.
+//! Calls round-trip however their bytes are split, and the scanner finds the same message end as a full
+//! parse.
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -10,13 +10,13 @@ use crate::extension::message::BOT;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// A message, revoke, burn or notice. `docs/clients/README.md#fields-by-operation` lists the fields that a sender
-    /// can set.
+    /// A message, revoke, burn or notice. `docs/clients/README.md#fields-by-operation` lists the fields that
+    /// a sender can set.
     pub struct TimMessage {
         /// 1 from the system to an account, 2 between two accounts, 3 into a room.
         required 1 "msType" ms_type: i8,
-        /// 1 message, 2 revoke, 3 burn, 4 notice, 5 transient (online sessions only), 20 edit, 21 reaction, 31 to 127
-        /// application-defined.
+        /// 1 message, 2 revoke, 3 burn, 4 notice, 5 transient (online sessions only), 20 edit, 21 reaction,
+        /// 31 to 127 application-defined.
         required 2 "odType" od_type: i8,
         /// The same in every copy. It is the client's own ID if the client set one.
         optional 3 "id" id: i64,
@@ -78,7 +78,8 @@ pub mod operation {
     /// The first number that applications may use.
     pub const APPLICATION_FIRST: i8 = 31;
 
-    /// Returns whether a delivery of this operation needs a confirmation (`docs/clients/frames.md#frame-layout`).
+    /// Returns whether a delivery of this operation needs a confirmation
+    /// (`docs/clients/frames.md#frame-layout`).
     #[must_use]
     pub const fn is_confirmed(operation: i8) -> bool {
         matches!(operation, NORMAL | REVOKE | BURN | BUSINESS) || operation >= APPLICATION_FIRST

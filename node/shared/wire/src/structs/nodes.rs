@@ -9,8 +9,8 @@ wire_struct! {
     /// A query or update of profiles and rooms, or the response to a list request.
     #[derive(Debug)]
     pub struct TimNodes {
-        /// 1 friends, 2 own rooms, 3 room members, 4 profiles, 5 room details, 6 update own profile, 7 update a room, 8
-        /// blocked accounts, 9 blocked rooms, 10 accounts banned from a room.
+        /// 1 friends, 2 own rooms, 3 room members, 4 profiles, 5 room details, 6 update own profile, 7 update
+        /// a room, 8 blocked accounts, 9 blocked rooms, 10 accounts banned from a room.
         required 1 "ntype" ntype: i32,
         /// Accounts or rooms.
         optional 2 "nodelist" nodelist: Vec<String>,

@@ -1,5 +1,5 @@
-//! Round trips of every struct in both encodings. Also checks that unknown or mistyped fields leave the others intact,
-//! which mixed client generations rely on.
+//! Round trips of every struct in both encodings. Also checks that unknown or mistyped fields leave the
+//! others intact, which mixed client generations rely on.
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// The address of an account, device or room. A target needs only `node`. For a sender, the server fills in the
-    /// rest.
+    /// The address of an account, device or room. A target needs only `node`. For a sender, the server fills
+    /// in the rest.
     #[derive(Debug)]
     pub struct Tid {
         /// Account id, or room id.

@@ -6,8 +6,8 @@ use crate::json::{JsonValue, write_integer, write_text};
 use crate::thrift::{Kind, Reader, ThriftValue, Writer};
 use crate::{DecodeError, LoginToken};
 
-/// A token as a client sent it: a number from tim 2.0 clients, or text from tim 2.1 clients. The text may also be a
-/// decimal number.
+/// A token as a client sent it: a number from tim 2.0 clients, or text from tim 2.1 clients. The text may
+/// also be a decimal number.
 #[derive(Clone, PartialEq, Eq)]
 #[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Token {

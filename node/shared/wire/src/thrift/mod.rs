@@ -1,7 +1,8 @@
 //! The subset of Apache Thrift's compact protocol that tim uses: a bare struct in a buffer.
 //!
-//! It is written for hostile input: every length is checked against the remaining bytes, nesting is limited, and memory
-//! is limited by the payload's length. Unknown and mistyped fields are skipped, so that client generations can mix.
+//! It is written for hostile input: every length is checked against the remaining bytes, nesting is limited,
+//! and memory is limited by the payload's length. Unknown and mistyped fields are skipped, so that client
+//! generations can mix.
 
 mod kind;
 mod raw;

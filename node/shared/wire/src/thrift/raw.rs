@@ -1,5 +1,5 @@
-//! Iterates over the fields of an encoded struct without decoding their values, so that a stored struct can be
-//! completed by copying.
+//! Iterates over the fields of an encoded struct without decoding their values, so that a stored struct can
+//! be completed by copying.
 
 use super::{FieldHeader, Kind, Reader};
 use crate::DecodeError;

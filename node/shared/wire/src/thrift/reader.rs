@@ -16,8 +16,8 @@ pub struct FieldHeader {
     pub kind: Kind,
 }
 
-/// A cursor over a payload. Every method either consumes what it returns or fails. After a failure, the reader is
-/// unusable.
+/// A cursor over a payload. Every method either consumes what it returns or fails. After a failure, the
+/// reader is unusable.
 #[derive(Debug)]
 pub struct Reader<'a> {
     bytes: &'a [u8],
@@ -50,8 +50,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a shared buffer without a memory budget, because it was checked on arrival. It may have shrunk since, or
-    /// have arrived in the other encoding, so a budget from its current length could wrongly reject it.
+    /// Reads a shared buffer without a memory budget, because it was checked on arrival. It may have shrunk
+    /// since, or have arrived in the other encoding, so a budget from its current length could wrongly reject
+    /// it.
     pub(crate) fn of_measured(bytes: &'a Bytes) -> Self {
         Self {
             element_memory: ElementMemory::unlimited(),
@@ -152,7 +153,8 @@ impl<'a> Reader<'a> {
         T::try_from(self.i64()?).map_err(|_| DecodeError::Varint { position: begin })
     }
 
-    /// Reads a count of items that take at least `bytes_each` bytes, and checks it against the remaining input.
+    /// Reads a count of items that take at least `bytes_each` bytes, and checks it against the remaining
+    /// input.
     fn length(&mut self, bytes_each: usize) -> Result<usize, DecodeError> {
         let begin = self.position;
         let length = self.varint()?;
@@ -201,7 +203,8 @@ impl<'a> Reader<'a> {
         std::str::from_utf8(self.binary()?).map_err(|_| DecodeError::Text { position: begin })
     }
 
-    /// Reads the header of the field after the one numbered `previous`. Returns `None` at the end of the struct.
+    /// Reads the header of the field after the one numbered `previous`. Returns `None` at the end of the
+    /// struct.
     ///
     /// # Errors
     /// The header is truncated, has an unknown kind, or has a number beyond 16 bits.
@@ -240,7 +243,8 @@ impl<'a> Reader<'a> {
         Ok((kind, count))
     }
 
-    /// Reads a map's header: the kinds of its keys and values, and their number. Returns `None` for an empty map.
+    /// Reads a map's header: the kinds of its keys and values, and their number. Returns `None` for an empty
+    /// map.
     ///
     /// # Errors
     /// The announced count exceeds the remaining input.

@@ -22,8 +22,8 @@ pub(crate) trait ThriftValue: Sized {
     fn write(&self, writer: &mut Writer);
 }
 
-/// A type that can also be an element of a list or map. Bools are excluded: they are encoded differently there, and tim
-/// has no such collections.
+/// A type that can also be an element of a list or map. Bools are excluded: they are encoded differently
+/// there, and tim has no such collections.
 pub(crate) trait ThriftElement: ThriftValue {
     /// The kind of all its values.
     const KIND: Kind;

@@ -1,6 +1,6 @@
 //! The structs of the server API and of the admin WebSocket with all their fields. Like those
-//! of [`super::whole_structs`], the bytes are derived from upstream tim's field numbers and types, because every other
-//! test uses this crate's codec on both sides.
+//! of [`super::whole_structs`], the bytes are derived from upstream tim's field numbers and types, because
+//! every other test uses this crate's codec on both sides.
 
 use super::whole_structs::{binaries, list, texts};
 use super::*;

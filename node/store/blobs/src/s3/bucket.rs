@@ -104,7 +104,8 @@ impl HttpService for Bucket {
     }
 }
 
-/// Returns an error on one line. A refused key's error ends in a long response that differs with each request.
+/// Returns an error on one line. A refused key's error ends in a long response that differs with each
+/// request.
 pub fn error_summary(error: &str) -> String {
     let codes = [
         "InvalidAccessKeyId",

@@ -22,7 +22,8 @@ pub(super) fn provider(
     if let Some(keys) = keys::static_keys(config) {
         return Ok(Arc::new(keys::Provider(keys)));
     }
-    // STS is an external service. The other sources are local to the machine, and respond with secrets in plain HTTP.
+    // STS is an external service. The other sources are local to the machine, and respond with secrets in
+    // plain HTTP.
     let proxies = match config.credentials {
         S3Credentials::WebIdentity => Proxies::from_variables(variables),
         _ => Proxies::default(),
@@ -47,8 +48,8 @@ pub(super) fn provider(
     Ok(Arc::clone(builder.build()?.credentials()))
 }
 
-/// Returns the settings that select exactly `source`. With incomplete ones, `object_store` would query the instance
-/// metadata service.
+/// Returns the settings that select exactly `source`. With incomplete ones, `object_store` would query the
+/// instance metadata service.
 pub(super) fn settings(source: S3Credentials, variables: Variables<'_>) -> Result<Vec<(Key, String)>, Error> {
     let get = |key: Key, name: &str| Some((key, variables(name).filter(|value| !value.is_empty())?));
     match source {

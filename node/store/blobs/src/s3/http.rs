@@ -11,8 +11,8 @@ use tim_http::{Client, Options, Proxies, Roots};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest wait for a response, and for each piece of its body.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// The wait for a response includes sending the body, so a large one gets longer. If the server stops taking it,
-/// reqwest's `TCP_USER_TIMEOUT` ends the connection after 30 s on Linux.
+/// The wait for a response includes sending the body, so a large one gets longer. If the server stops taking
+/// it, reqwest's `TCP_USER_TIMEOUT` ends the connection after 30 s on Linux.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(300);
 const SMALL_BODY_BYTES_MAX: usize = 256 << 10;
 const IDLE_CONNECTIONS_MAX: usize = 32;

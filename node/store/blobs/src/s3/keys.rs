@@ -15,7 +15,8 @@ pub type StaticKeys = Reloaded<Arc<AwsCredential>>;
 /// Each backup builds its own clients, which must know the keys that worked before.
 static SHARED: Mutex<Vec<(S3, Weak<StaticKeys>)>> = Mutex::new(Vec::new());
 
-/// Returns the keys that all clients of this bucket share while the result is held. Other credentials have none.
+/// Returns the keys that all clients of this bucket share while the result is held. Other credentials have
+/// none.
 pub fn static_keys(config: &S3) -> Option<Arc<StaticKeys>> {
     if config.credentials != S3Credentials::Static {
         return None;

@@ -1,5 +1,5 @@
-//! Every request goes to a loopback server that the test started. Clients get their variables from the test, never from
-//! the process's environment.
+//! Every request goes to a loopback server that the test started. Clients get their variables from the test,
+//! never from the process's environment.
 
 use super::{Retries, client_over, client_with, credentials};
 use crate::{Backend, Blobs, Error, download};
@@ -302,7 +302,8 @@ async fn absent_file_that_is_denied_is_noticed() {
     }
 }
 
-/// A bucket without sockets. Until `end`, it breaks the connection of a deletion and responds to the rest with 503.
+/// A bucket without sockets. Until `end`, it breaks the connection of a deletion and responds to the rest
+/// with 503.
 #[derive(Debug)]
 struct Outage {
     end: Instant,

@@ -1,4 +1,5 @@
-//! Fits a restore to its servers. SQL does not show a server's memory, so `shared_buffers`, usually a quarter of it, is the measure.
+//! Fits a restore to its servers. SQL does not show a server's memory, so `shared_buffers`, usually a quarter
+//! of it, is the measure.
 
 use tokio::sync::Semaphore;
 
@@ -17,7 +18,8 @@ const SORT_KIB_MIN: usize = 1 << 10;
 /// What a restore may use in one database.
 #[derive(Debug)]
 pub(super) struct Capacity {
-    /// Limits the streams that write at once. Their number stays, so a restore can continue on a resized server.
+    /// Limits the streams that write at once. Their number stays, so a restore can continue on a resized
+    /// server.
     pub(super) writers: Semaphore,
     /// The memory for building an index, which also limits its parallel workers.
     pub(super) sort_kib: usize,

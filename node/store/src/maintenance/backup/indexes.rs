@@ -1,7 +1,9 @@
-//! Lets a restore into PostgreSQL build a table's indexes after its rows, which replaces random writes with a sort.
+//! Lets a restore into PostgreSQL build a table's indexes after its rows, which replaces random writes with a
+//! sort.
 //!
-//! An index is dropped in the transaction that saves its definition in `tim_copy`, and built in the one that deletes it there.
-//! So it survives any interruption. A constraint is added to its finished index, so that the table can be read during the build.
+//! An index is dropped in the transaction that saves its definition in `tim_copy`, and built in the one that
+//! deletes it there. So it survives any interruption. A constraint is added to its finished index, so that
+//! the table can be read during the build.
 
 use super::capacity::Capacity;
 use super::lease::hold_lease;

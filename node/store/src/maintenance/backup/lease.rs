@@ -1,9 +1,9 @@
 //! Decides whether databases may be restored into, and by which process.
 //!
-//! During a restore the databases are bound to a marker instead of the cluster's ID, so nodes of every version refuse them.
-//! One row of `tim_copy` in each database holds the lease: `rows_copied` is a fencing token, `slot` a heartbeat counter,
-//! `done` the stage, and `row_key` a hash of the backup's place. Binding the first database to the cluster commits the
-//! restore; any later attempt binds the others.
+//! During a restore the databases are bound to a marker instead of the cluster's ID, so nodes of every
+//! version refuse them. One row of `tim_copy` in each database holds the lease: `rows_copied` is a fencing
+//! token, `slot` a heartbeat counter, `done` the stage, and `row_key` a hash of the backup's place. Binding
+//! the first database to the cluster commits the restore; any later attempt binds the others.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use futures::future::try_join_all;
@@ -84,8 +84,8 @@ pub struct Restore {
 }
 
 impl Restore {
-    /// Prepares to restore the backup at `source` for the cluster of `config`, without connecting. `account_rule` is as for
-    /// [`Store::with_accounts`].
+    /// Prepares to restore the backup at `source` for the cluster of `config`, without connecting.
+    /// `account_rule` is as for [`Store::with_accounts`].
     ///
     /// # Errors
     /// [`StoreError::BadDsn`].
@@ -125,8 +125,8 @@ impl Restore {
         &self.store
     }
 
-    /// Returns the lease, or `None` if the databases have been restored from this place. It completes a restore that was
-    /// interrupted after its commit, and otherwise changes nothing.
+    /// Returns the lease, or `None` if the databases have been restored from this place. It completes a
+    /// restore that was interrupted after its commit, and otherwise changes nothing.
     ///
     /// # Errors
     /// A database holds other data, or is unusable.
@@ -157,7 +157,8 @@ impl Restore {
         Ok(first)
     }
 
-    /// Binds the remaining databases. Until a node has run, all must be restored: nodes would create a missing range empty.
+    /// Binds the remaining databases. Until a node has run, all must be restored: nodes would create a
+    /// missing range empty.
     #[tim_macros::boxed]
     async fn complete_committed(&self) -> Result<(), Report> {
         let failed = |error: StoreError| error.report();

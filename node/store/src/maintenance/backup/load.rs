@@ -21,7 +21,8 @@ use crate::sql::statement::Row;
 /// A table with this many rows gets its indexes afterwards.
 const LARGE_TABLE_ROWS: u64 = 10_000;
 
-/// A sequence of batches, which is the same in every attempt. Each has a position: the number of its chunk, and its number in that.
+/// A sequence of batches, which is the same in every attempt. Each has a position: the number of its chunk,
+/// and its number in that.
 #[derive(Debug)]
 pub struct Stream {
     index: usize,
@@ -51,8 +52,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Continues an attempt with the same backup ID and layout, and deletes the rows of any other. `sizes` has the number of rows
-    /// by table, if they do not come in key order. Returns at least one stream.
+    /// Continues an attempt with the same backup ID and layout, and deletes the rows of any other. `sizes`
+    /// has the number of rows by table, if they do not come in key order. Returns at least one stream.
     #[tim_macros::boxed]
     pub async fn begin(&self, backup: &str, sizes: &BTreeMap<i16, u64>) -> Result<Vec<Stream>, Report> {
         let layout = Vec::from_iter(
@@ -111,7 +112,8 @@ impl Writer<'_> {
         Ok(streams)
     }
 
-    /// Writes each row to the database of its slot, unless that has it already. A stream's positions must ascend.
+    /// Writes each row to the database of its slot, unless that has it already. A stream's positions must
+    /// ascend.
     ///
     /// # Errors
     /// The rows do not fit the schema, any error of a database, or the lease was lost.

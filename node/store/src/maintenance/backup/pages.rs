@@ -1,7 +1,8 @@
 //! Reads PostgreSQL's tables in physical order.
 //!
-//! PostgreSQL never changes a row version, so its file, its address (`ctid`) and its transaction (`xmin`) identify its content
-//! within one [history](super::Witness). The stamp is a hash of these. The server computes it, so for an unchanged chunk it sends only a sum.
+//! PostgreSQL never changes a row version, so its file, its address (`ctid`) and its transaction (`xmin`)
+//! identify its content within one [history](super::Witness). The stamp is a hash of these. The server
+//! computes it, so for an unchanged chunk it sends only a sum.
 
 use std::collections::BTreeMap;
 
@@ -101,7 +102,8 @@ impl View {
         format!("({})", Vec::from_iter(terms).join(" OR "))
     }
 
-    /// Returns a statement that selects `aggregates` of the columns `ctid` and `stamp` in the chunk that begins at a page.
+    /// Returns a statement that selects `aggregates` of the columns `ctid` and `stamp` in the chunk that
+    /// begins at a page.
     fn over_stamps(
         &self,
         table: &Table,
@@ -109,7 +111,8 @@ impl View {
         chunk_bytes: u64,
         aggregates: &str,
     ) -> (String, Vec<Value>) {
-        // The difference of the ages is `xmin` - 3. A cast would go through text, which takes longer than the rest of the scan.
+        // The difference of the ages is `xmin` - 3. A cast would go through text, which takes longer than the
+        // rest of the scan.
         let text = format!(
             "SELECT {aggregates} FROM (SELECT ctid, hashtidextended(ctid, \
              (((SELECT age('3'::xid)::bigint) - age(xmin)) & 4294967295) # \
@@ -168,7 +171,8 @@ impl View {
         ))
     }
 
-    /// Reads the first of the wanted rows. The server returns none if they exceed a batch's bytes, and fewer are requested.
+    /// Reads the first of the wanted rows. The server returns none if they exceed a batch's bytes, and fewer
+    /// are requested.
     pub(super) async fn read_pages(
         &self,
         table: &'static Table,

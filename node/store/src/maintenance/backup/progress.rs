@@ -1,5 +1,6 @@
-//! The rows of `tim_copy` from which a restore continues. Each database records its own progress, in the transaction that makes it.
-//! So a database that is replaced, or loses its last commits, loses the record together with the rows.
+//! The rows of `tim_copy` from which a restore continues. Each database records its own progress, in the
+//! transaction that makes it. So a database that is replaced, or loses its last commits, loses the record
+//! together with the rows.
 
 use std::collections::BTreeMap;
 

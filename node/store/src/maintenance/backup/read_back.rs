@@ -37,10 +37,12 @@ async fn unverified_tables(database: &Database) -> Result<Option<i64>, Report> {
 }
 
 impl Writer<'_> {
-    /// Builds the indexes, and reads back the backup's `rows`. An interruption repeats about `interval` of the reading.
+    /// Builds the indexes, and reads back the backup's `rows`. An interruption repeats about `interval` of
+    /// the reading.
     ///
     /// # Errors
-    /// The rows differ, so the next attempt writes them again; any error of a database; or the lease was lost.
+    /// The rows differ, so the next attempt writes them again; any error of a database; or the lease was
+    /// lost.
     #[tim_macros::boxed]
     pub async fn verify(&self, rows: u64, interval: Duration) -> Result<(), Report> {
         let databases = &self.restore.databases;
@@ -75,7 +77,8 @@ impl Writer<'_> {
         Ok(written)
     }
 
-    /// Fails if a table was emptied or replaced after it was read back. The next attempt reads all of them again.
+    /// Fails if a table was emptied or replaced after it was read back. The next attempt reads all of them
+    /// again.
     #[tim_macros::boxed]
     pub(super) async fn check_unchanged(&self, database: &Database) -> Result<(), Report> {
         let written = self.written(database).await?;

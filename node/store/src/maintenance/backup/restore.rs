@@ -52,7 +52,8 @@ pub(super) enum Change<'a> {
     Complete,
 }
 
-/// The holder of a restore's lease. Call [`Self::begin`], [`Self::write`] for each batch, [`Self::verify`] and [`Self::commit`].
+/// The holder of a restore's lease. Call [`Self::begin`], [`Self::write`] for each batch, [`Self::verify`]
+/// and [`Self::commit`].
 #[derive(Debug)]
 pub struct Writer<'a> {
     pub(super) restore: &'a Restore,
@@ -66,8 +67,8 @@ pub struct Writer<'a> {
 }
 
 impl Restore {
-    /// Takes the lease, unless another process has changed it since it was `seen`. The databases will have the ranges
-    /// of `map`, and the first data centre record of `settings`.
+    /// Takes the lease, unless another process has changed it since it was `seen`. The databases will have
+    /// the ranges of `map`, and the first data centre record of `settings`.
     pub async fn claim<'a>(
         &'a self,
         seen: Lease,
@@ -155,7 +156,8 @@ impl Writer<'_> {
     /// Makes the verified databases usable.
     ///
     /// # Errors
-    /// A table was emptied or replaced after its verification, any error of a database, or the lease was lost.
+    /// A table was emptied or replaced after its verification, any error of a database, or the lease was
+    /// lost.
     #[tim_macros::boxed]
     pub async fn commit(&self) -> Result<(), Report> {
         for database in &self.restore.databases {
@@ -199,7 +201,8 @@ impl Writer<'_> {
             .await
     }
 
-    /// Removes an earlier attempt's settings, and records which keys the rows have. Nodes finish a rotation by themselves.
+    /// Removes an earlier attempt's settings, and records which keys the rows have. Nodes finish a rotation
+    /// by themselves.
     #[tim_macros::boxed]
     async fn reset(&self, transaction: &Transaction) -> Result<(), StoreError> {
         for table in ["tim_fence", "tim_data_center", "tim_storage_key"] {

@@ -1,7 +1,8 @@
 //! One consistent point across all databases.
 //!
-//! Each database is read in one snapshot transaction. While these begin, the fences of all databases but one are held
-//! exclusively. Those databases cannot change, so every snapshot shows the moment at which the remaining one began.
+//! Each database is read in one snapshot transaction. While these begin, the fences of all databases but one
+//! are held exclusively. Those databases cannot change, so every snapshot shows the moment at which the
+//! remaining one began.
 
 use std::time::Duration;
 
@@ -25,8 +26,8 @@ use crate::sql::transaction::{Backoff, Transaction, summary};
 use crate::system::table_checks::{self, Tables};
 use crate::system::{level, migration};
 
-/// The limit on the write pause in each attempt, in milliseconds. It grows, so that distant databases can be backed up too,
-/// and stays below the 2 s for which a writer waits for a lock.
+/// The limit on the write pause in each attempt, in milliseconds. It grows, so that distant databases can be
+/// backed up too, and stays below the 2 s for which a writer waits for a lock.
 const PAUSE_LIMITS_MS: [u64; 16] = [
     80, 80, 80, 80, 80, 80, 80, 80, 160, 160, 320, 320, 640, 640, 1_280, 1_280,
 ];
@@ -117,7 +118,8 @@ async fn attempt(
     let paused = &sources[..sources.len() - 1];
     try_join_all(paused.iter().map(Source::connect)).await?;
     let mut locks = Vec::new();
-    // Waiting for a SQLite file blocks none of its writers, so the pause starts only once the first is locked.
+    // Waiting for a SQLite file blocks none of its writers, so the pause starts only once the first is
+    // locked.
     if let Some(first) = paused
         .first()
         .filter(|first| first.database.engine() == Engine::Sqlite)
@@ -250,7 +252,8 @@ fn served(fences: &[Fence]) -> Vec<SlotRange> {
         .collect()
 }
 
-/// Lifts the pool's short limit on idle transactions. On MySQL this changes the session, which nothing else uses.
+/// Lifts the pool's short limit on idle transactions. On MySQL this changes the session, which nothing else
+/// uses.
 pub(super) async fn allow_idling(transaction: &Transaction) -> Result<(), StoreError> {
     let seconds = IDLE_LIMIT.as_secs();
     let text = match transaction.engine() {

@@ -1,7 +1,7 @@
 //! One database's part of a snapshot, divided into *chunks* that a backup compares and copies separately.
 //!
-//! Each row has a *stamp*, and equal stamps mean equal rows. On PostgreSQL, a chunk is a range of [pages](super::pages).
-//! Otherwise it is a range of keys, and the stamp is a hash of the row.
+//! Each row has a *stamp*, and equal stamps mean equal rows. On PostgreSQL, a chunk is a range of
+//! [pages](super::pages). Otherwise it is a range of keys, and the stamp is a hash of the row.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,7 +30,8 @@ const BATCH_ROWS: usize = 2_048;
 const BY_KEY: u8 = 0;
 const BY_PAGE: u8 = 1;
 
-/// Identifies a chunk by its table's code and the position at which it begins. Chunks of attachments sort by slot.
+/// Identifies a chunk by its table's code and the position at which it begins. Chunks of attachments sort by
+/// slot.
 pub type ChunkId = (i16, Vec<u8>);
 
 /// The rows of a chunk.
@@ -56,7 +57,8 @@ struct ReadAhead {
     is_last: bool,
 }
 
-/// A snapshot transaction on a connection of its own. It must not be idle for ten minutes, and is unusable after an error.
+/// A snapshot transaction on a connection of its own. It must not be idle for ten minutes, and is unusable
+/// after an error.
 pub struct View {
     pub(super) transaction: Transaction,
     pub(super) ranges: Vec<SlotRange>,
@@ -98,7 +100,8 @@ impl View {
         &self.transaction.database
     }
 
-    /// Returns chunks of about `chunk_bytes`. Together with their [`Listing::next`], they hold every served row once.
+    /// Returns chunks of about `chunk_bytes`. Together with their [`Listing::next`], they hold every served
+    /// row once.
     #[tim_macros::boxed]
     pub async fn chunks(&mut self, chunk_bytes: u64) -> Result<Vec<ChunkId>, StoreError> {
         let mut heaps = self.heap_sizes().await?;
@@ -123,7 +126,8 @@ impl View {
         Ok(chunks)
     }
 
-    /// Opens the same snapshot on another connection, if the [chunks](Self::chunks) are worth it and the server allows it.
+    /// Opens the same snapshot on another connection, if the [chunks](Self::chunks) are worth it and the
+    /// server allows it.
     #[tim_macros::boxed]
     pub async fn fork(&self) -> Result<Option<Self>, StoreError> {
         if !self.is_large {
@@ -153,7 +157,8 @@ impl View {
         Ok(opened.ok())
     }
 
-    /// Returns the number and the wrapping sum of a chunk's stamps, if that is cheaper than [listing](Self::list) them.
+    /// Returns the number and the wrapping sum of a chunk's stamps, if that is cheaper than
+    /// [listing](Self::list) them.
     #[tim_macros::boxed]
     pub async fn sum(&self, chunk: &ChunkId, chunk_bytes: u64) -> Result<Option<(u64, u64)>, StoreError> {
         let (Some(table), Some(&[BY_PAGE, page @ ..])) =
@@ -195,7 +200,8 @@ impl View {
         })
     }
 
-    /// Reads up to the next row that ends a chunk. That depends on the row alone, so a change moves no other boundary.
+    /// Reads up to the next row that ends a chunk. That depends on the row alone, so a change moves no other
+    /// boundary.
     async fn read_by_key(
         &mut self,
         table: &'static Table,
@@ -233,8 +239,8 @@ impl View {
         }
     }
 
-    /// Returns the first of the `wanted` rows: at least one, and as many as fit in a batch. `wanted` holds ascending indexes
-    /// of the listing's stamps. Each row can be taken once.
+    /// Returns the first of the `wanted` rows: at least one, and as many as fit in a batch. `wanted` holds
+    /// ascending indexes of the listing's stamps. Each row can be taken once.
     #[tim_macros::boxed]
     pub async fn take(&self, listing: &mut Listing, wanted: &[usize]) -> Result<Batch, StoreError> {
         let table = listing.table;

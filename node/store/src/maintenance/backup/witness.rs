@@ -1,8 +1,9 @@
 //! Proves that a PostgreSQL database continues the history that an earlier backup has read.
 //!
-//! After a failover or a restore, a server may give the same address and transaction ID to another row. So a backup commits a row
-//! with a random name after its snapshot has begun. A database that still has this row has every commit of that snapshot. The row
-//! repeats its own transaction ID, which no longer matches once a dump has been loaded.
+//! After a failover or a restore, a server may give the same address and transaction ID to another row. So a
+//! backup commits a row with a random name after its snapshot has begun. A database that still has this row
+//! has every commit of that snapshot. The row repeats its own transaction ID, which no longer matches once a
+//! dump has been loaded.
 
 use super::view::View;
 use crate::sql::dsn::Engine;
@@ -26,8 +27,9 @@ fn operation(name: u64) -> String {
 }
 
 impl View {
-    /// Makes this view's stamps comparable with those of `previous`, if the database continues its history. Returns the witness
-    /// for the next view, or `None` if the engine needs none or the database takes no writes.
+    /// Makes this view's stamps comparable with those of `previous`, if the database continues its history.
+    /// Returns the witness for the next view, or `None` if the engine needs none or the database takes no
+    /// writes.
     #[tim_macros::boxed]
     pub async fn continue_history(
         &mut self,

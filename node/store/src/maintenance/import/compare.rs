@@ -1,4 +1,5 @@
-//! The reads that compare a conversation's stored messages with a source, and those that an export needs beside history.
+//! The reads that compare a conversation's stored messages with a source, and those that an export needs
+//! beside history.
 
 use bytes::Bytes;
 use tim_core::conversation::import::{Change, Found, Runs};
@@ -172,7 +173,8 @@ pub(super) async fn sent_here_ns(
     Ok(0)
 }
 
-/// Returns a numeric column of a gap's entries of some kinds. `rest` ends the statement, and may have one parameter.
+/// Returns a numeric column of a gap's entries of some kinds. `rest` ends the statement, and may have one
+/// parameter.
 async fn entries_in(
     transaction: &Transaction,
     gap: Gap,

@@ -84,7 +84,8 @@ fn read_states(engine: Engine, rows: &[QueryResult], loaded: &mut [Loaded]) -> R
     Ok(rooms)
 }
 
-/// Reads the rows of `imports`, which are in key order. For writing, it locks the conversations and the member states.
+/// Reads the rows of `imports`, which are in key order. For writing, it locks the conversations and the
+/// member states.
 #[tim_macros::boxed]
 pub(super) async fn load_imports(
     transaction: &Transaction,

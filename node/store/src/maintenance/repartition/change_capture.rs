@@ -7,8 +7,8 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Fence, FenceState, Moving};
 
 impl Move<'_> {
-    /// Source: makes all writers record their changes. The fence is taken exclusively, so no earlier writer is still
-    /// running.
+    /// Source: makes all writers record their changes. The fence is taken exclusively, so no earlier writer
+    /// is still running.
     pub(super) async fn mark_source(&self) -> Result<Done, StoreError> {
         self.check_compatible().await?;
         // A leftover record with a high version would hide later changes of its row.
@@ -49,8 +49,8 @@ impl Move<'_> {
         Err(refuse(&plan.source, reason))
     }
 
-    /// Source: stops recording changes, resumes writes and empties the change table. On a reversed plan this closes the
-    /// rollback window. Does not need the target.
+    /// Source: stops recording changes, resumes writes and empties the change table. On a reversed plan this
+    /// closes the rollback window. Does not need the target.
     pub(super) async fn unmark_source(&self) -> Result<Done, StoreError> {
         self.note_losses_in_window().await?;
         let done = self

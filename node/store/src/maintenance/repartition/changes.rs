@@ -26,7 +26,8 @@ use crate::system::table_checks;
 
 /// Most change records in a batch that writers do not wait for.
 const BATCH_RECORDS: usize = 4 * MAX_PIECE_ROWS;
-/// The change records with which a drain begins while writers wait. It doubles them for as long as that is fast.
+/// The change records with which a drain begins while writers wait. It doubles them for as long as that is
+/// fast.
 const FIRST_EXCLUSIVE_RECORDS: usize = 128;
 /// Most change records that one statement counts.
 const COUNTED_AT_ONCE: u64 = 50_000;
@@ -46,11 +47,11 @@ struct Changes {
 }
 
 impl Move<'_> {
-    /// Copies one batch of changed rows, removes their change records, and returns how many records remain. With
-    /// `exclusive`, it blocks the source's writers and continues for that long.
+    /// Copies one batch of changed rows, removes their change records, and returns how many records remain.
+    /// With `exclusive`, it blocks the source's writers and continues for that long.
     ///
-    /// Fails if the target could not take over the range, also when there is nothing to copy. Returns an unfinished
-    /// [`Done::Cleaned`] while it verifies a replaced table again.
+    /// Fails if the target could not take over the range, also when there is nothing to copy. Returns an
+    /// unfinished [`Done::Cleaned`] while it verifies a replaced table again.
     #[tim_macros::boxed]
     pub(super) async fn drain_changes(&self, exclusive: Option<Duration>) -> Result<Done, StoreError> {
         let source = self.source()?;
@@ -68,7 +69,8 @@ impl Move<'_> {
             return Ok(Done::Drained { left });
         }
         let changes = if self.plan.is_reverse() {
-            // After a rewind, the target may serve the reverse copy as it is, so each slot gets the rows of one moment.
+            // After a rewind, the target may serve the reverse copy as it is, so each slot gets the rows of
+            // one moment.
             let transaction = source.begin_isolated(Access::Read, Isolation::Snapshot).await?;
             table_checks::pin(
                 &transaction,
@@ -97,7 +99,8 @@ impl Move<'_> {
         Ok(Done::Drained { left })
     }
 
-    /// Writers queue at the fence meanwhile. The lock ends with the transaction, so a coordinator that fails cannot keep it.
+    /// Writers queue at the fence meanwhile. The lock ends with the transaction, so a coordinator that fails
+    /// cannot keep it.
     async fn drain_exclusively(&self, duration: Duration) -> Result<u64, StoreError> {
         let source = self.source()?;
         let target = self.target()?;
@@ -191,7 +194,8 @@ async fn change_backlog(transaction: &Transaction, range: SlotRange) -> Result<u
     Ok(counted)
 }
 
-/// Counts the change records of a range. It omits the rest of each slot in which a statement has reached its limit.
+/// Counts the change records of a range. It omits the rest of each slot in which a statement has reached its
+/// limit.
 pub(super) async fn changes_left(transaction: &Transaction, mut range: SlotRange) -> Result<u64, StoreError> {
     let text = format!(
         "SELECT COUNT(*), {} FROM \
@@ -259,15 +263,15 @@ async fn changed_bytes(transaction: &Transaction, records: &[Row]) -> Result<u64
     Ok(bytes)
 }
 
-/// Keeps at most `count` of a greater number of records, and whole slots if those are more than half of that. Otherwise a small, busy slot
-/// would keep a large one behind it from being copied.
+/// Keeps at most `count` of a greater number of records, and whole slots if those are more than half of that.
+/// Otherwise a small, busy slot would keep a large one behind it from being copied.
 fn cut(records: &mut Vec<Row>, count: usize) {
     let whole = records.partition_point(|record| record[0] < records[count][0]);
     records.truncate(if whole > count / 2 { whole } else { count });
 }
 
-/// Returns the primary keys that change records refer to, in pieces for one statement each. Fails on an unknown table,
-/// whose row could not be copied.
+/// Returns the primary keys that change records refer to, in pieces for one statement each. Fails on an
+/// unknown table, whose row could not be copied.
 fn keys_by_table(source: &Database, records: &[Row]) -> Result<Vec<Batch>, StoreError> {
     let mut tables: BTreeMap<i16, Batch> = BTreeMap::new();
     for record in records {

@@ -42,8 +42,8 @@ impl Move<'_> {
             .await
     }
 
-    /// Stops the source from accepting the reverse copy. The target's fence must show the rollback window as closed, and a
-    /// closed window never reopens.
+    /// Stops the source from accepting the reverse copy. The target's fence must show the rollback window as
+    /// closed, and a closed window never reopens.
     async fn release_retained_rows(&self) -> Result<(), StoreError> {
         let target = fence_at(self.target()?, self.plan.from).await?;
         let is_closed = target.is_some_and(|fence| {
@@ -65,8 +65,8 @@ impl Move<'_> {
             .await
     }
 
-    /// Target: deletes a batch of the copied rows, and with the last one the fence row and the checkpoints. Deletes
-    /// nothing unless the range is `incoming` for this operation.
+    /// Target: deletes a batch of the copied rows, and with the last one the fence row and the checkpoints.
+    /// Deletes nothing unless the range is `incoming` for this operation.
     pub(super) async fn clean_target(&self) -> Result<Done, StoreError> {
         if self.moved_fence().await?.is_some() {
             let reason = "the range has moved, the target's rows are in use";
@@ -96,7 +96,8 @@ impl Move<'_> {
             .await
     }
 
-    /// Returns whether the target was prepared for this operation. It may have no schema, or belong to another cluster.
+    /// Returns whether the target was prepared for this operation. It may have no schema, or belong to
+    /// another cluster.
     async fn target_has_copy(&self) -> Result<bool, StoreError> {
         let found = self
             .target()?

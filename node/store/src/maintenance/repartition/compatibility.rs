@@ -1,8 +1,8 @@
 //! Refuses a repartition that would leave data behind.
 //!
-//! Copying, verification and cleanup use the tables and columns compiled into this version. Anything else that belongs to a
-//! slot would stay in the source or be deleted with it. A table counts as the cluster's data if its name starts with `tim_`
-//! and it has a `slot` column; other tables in the database are ignored.
+//! Copying, verification and cleanup use the tables and columns compiled into this version. Anything else
+//! that belongs to a slot would stay in the source or be deleted with it. A table counts as the cluster's
+//! data if its name starts with `tim_` and it has a `slot` column; other tables in the database are ignored.
 
 use super::Move;
 use super::checkpoint::CHECKPOINTS;
@@ -57,7 +57,8 @@ pub(super) fn unknown_change(database: &Database, code: i16) -> StoreError {
     unknown_schema(database, format!("a change record for table code {code}"))
 }
 
-/// Fails if the database has a migration, table or column that this version lacks, or such a change record in `range`.
+/// Fails if the database has a migration, table or column that this version lacks, or such a change record in
+/// `range`.
 pub(crate) async fn check_known_schema(
     transaction: &Transaction,
     range: SlotRange,

@@ -1,7 +1,7 @@
 //! Copies a range in the order in which the source stores it. Each step ends with a checkpoint in the target.
 //!
-//! The scan may miss a row that is written meanwhile, or return it twice. Such a row has a change record, and a copy never replaces
-//! a newer version.
+//! The scan may miss a row that is written meanwhile, or return it twice. Such a row has a change record, and
+//! a copy never replaces a newer version.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -78,7 +78,8 @@ impl Move<'_> {
         Ok(swept.rows)
     }
 
-    /// Inserts until the target has one of the rows already, from a drain or from a step without a checkpoint.
+    /// Inserts until the target has one of the rows already, from a drain or from a step without a
+    /// checkpoint.
     async fn copy_batch(
         &self,
         table: &'static Table,
@@ -131,7 +132,8 @@ impl Move<'_> {
             .await
     }
 
-    /// Holds the target's fence until the transaction ends, and fails unless it accepts this operation's copies.
+    /// Holds the target's fence until the transaction ends, and fails unless it accepts this operation's
+    /// copies.
     pub(super) async fn hold_target(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
         self.check_target(hold_at(transaction, self.plan.from).await?)?;
         // A step that outlasts a cancellation may write behind the position of the cleanup.

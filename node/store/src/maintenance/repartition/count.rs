@@ -14,8 +14,8 @@ use crate::sql::schema::Table;
 use crate::sql::store::Store;
 use crate::sql::transaction::Transaction;
 
-/// Most rows counted per table. A larger table is sampled on PostgreSQL, and otherwise extrapolated from the slots that these
-/// rows span.
+/// Most rows counted per table. A larger table is sampled on PostgreSQL, and otherwise extrapolated from the
+/// slots that these rows span.
 const COUNTED_MAX: u64 = 100_000;
 
 /// The approximate size of a range.

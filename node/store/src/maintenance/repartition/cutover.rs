@@ -25,8 +25,8 @@ impl Move<'_> {
                     return Ok(Done::WindowClosed);
                 }
                 self.check_marked(&fence)?;
-                // Another node or a later step has aborted this attempt. Its `Move` step will fail, and the next
-                // attempt has a new number.
+                // Another node or a later step has aborted this attempt. Its `Move` step will fail, and the
+                // next attempt has a new number.
                 if attempt < fence.closings {
                     return Ok(Done::Ok);
                 }
@@ -133,8 +133,8 @@ impl Move<'_> {
     }
 }
 
-/// Aborts a cutover that has blocked writes for too long. Any node may call it, so a failed coordinator cannot
-/// block them for good. Returns whether it aborted the attempt `number`.
+/// Aborts a cutover that has blocked writes for too long. Any node may call it, so a failed coordinator
+/// cannot block them for good. Returns whether it aborted the attempt `number`.
 pub async fn reopen_closing(database: &Database, slot: Slot, number: u64) -> Result<bool, StoreError> {
     database
         .transact(Access::Write, async |transaction| {

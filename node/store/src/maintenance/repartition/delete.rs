@@ -1,7 +1,8 @@
 //! Deletes the rows of a range that is not served, from a position that is stored in the same transaction.
 //!
-//! Only a copy can add rows to such a range, and each copy discards the stored positions. A key rotation moves rows to other
-//! pages, so the deletion then starts again, and follows the primary key while the rotation lasts.
+//! Only a copy can add rows to such a range, and each copy discards the stored positions. A key rotation
+//! moves rows to other pages, so the deletion then starts again, and follows the primary key while the
+//! rotation lasts.
 
 use tim_core::id::Epoch;
 

@@ -1,4 +1,5 @@
-//! Checks that the target still has the copy that was verified: while a cutover waits, at the cutover, and during the cleanup.
+//! Checks that the target still has the copy that was verified: while a cutover waits, at the cutover, and
+//! during the cleanup.
 
 use std::time::Duration;
 
@@ -103,8 +104,9 @@ impl Move<'_> {
         Ok(true)
     }
 
-    /// Checks a cutover whose source is closed and drained, so that the target must have each of its rows. Returns the record
-    /// for a rollback, or `None` if the cutover must not happen. The next drain then reports or repairs the cause.
+    /// Checks a cutover whose source is closed and drained, so that the target must have each of its rows.
+    /// Returns the record for a rollback, or `None` if the cutover must not happen. The next drain then
+    /// reports or repairs the cause.
     #[tim_macros::boxed]
     pub(super) async fn check_cutover(&self, attempt: u64) -> Result<Option<Verified>, StoreError> {
         let range = self.range();
@@ -140,8 +142,9 @@ impl Move<'_> {
         Ok(is_whole.then(|| Verified::new(self.plan.reversed().target_epoch, &source, &target)))
     }
 
-    /// On a reverse plan, records for the cleanup which of the serving tables lack retained rows. Nodes delete no row until the
-    /// window closes. It must be able to close without the old source, so that database's errors are ignored.
+    /// On a reverse plan, records for the cleanup which of the serving tables lack retained rows. Nodes
+    /// delete no row until the window closes. It must be able to close without the old source, so that
+    /// database's errors are ignored.
     #[tim_macros::boxed]
     pub(super) async fn note_losses_in_window(&self) -> Result<(), StoreError> {
         let Some(old) = self.target.as_ref().filter(|_| self.plan.is_reverse()) else {
@@ -198,7 +201,8 @@ impl Move<'_> {
             .await
     }
 
-    /// Tells a rebuilt table from an emptied one. Nodes have been deleting rows since the cutover, so some may be missing.
+    /// Tells a rebuilt table from an emptied one. Nodes have been deleting rows since the cutover, so some
+    /// may be missing.
     async fn check_mostly_present(&self, table: &'static Table) -> Result<(), StoreError> {
         let read = self.source()?.transact(Access::Read, async |transaction| {
             transaction

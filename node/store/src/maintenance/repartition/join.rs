@@ -1,7 +1,7 @@
 //! Joins two adjacent fences of one database. No row moves.
 //!
-//! The new epoch is higher than both, so a node with an older map is refused and reads the fences again. A transaction that
-//! waited for the upper fence finds it gone, reloads the layout and takes the joined one.
+//! The new epoch is higher than both, so a node with an older map is refused and reads the fences again. A
+//! transaction that waited for the upper fence finds it gone, reloads the layout and takes the joined one.
 
 use tim_core::id::Slot;
 use tim_core::repartition::Done;

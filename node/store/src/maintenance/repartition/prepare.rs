@@ -16,8 +16,8 @@ use crate::sql::transaction::Transaction;
 use crate::system::migration;
 
 impl Move<'_> {
-    /// Migrates and binds the target, and creates its `incoming` fence. Returns an unfinished [`Done::Cleaned`] while
-    /// it deletes an abandoned copy.
+    /// Migrates and binds the target, and creates its `incoming` fence. Returns an unfinished
+    /// [`Done::Cleaned`] while it deletes an abandoned copy.
     pub(super) async fn prepare_target(&self) -> Result<Done, StoreError> {
         let target = self.target()?;
         if self.plan.operation.0.len() > MAX_OPERATION_BYTES {
@@ -98,10 +98,12 @@ impl Move<'_> {
         Ok(Done::Ok)
     }
 
-    /// Deletes a batch of the plan's range under another repartition's `incoming` fence; true when no row is left.
+    /// Deletes a batch of the plan's range under another repartition's `incoming` fence; true when no row is
+    /// left.
     ///
-    /// This step may be the late one, and the other repartition the running one. Its source is therefore checked while the
-    /// fence is held exclusively: without a mark there, it has either ended or copied nothing.
+    /// This step may be the late one, and the other repartition the running one. Its source is therefore
+    /// checked while the fence is held exclusively: without a mark there, it has either ended or copied
+    /// nothing.
     async fn delete_abandoned_copy(
         &self,
         transaction: &Transaction,
@@ -160,8 +162,8 @@ impl Move<'_> {
     }
 }
 
-/// Cuts `[from, until)` out of a fence that is held exclusively. The remainders on both sides keep pointing to
-/// their slots' new database.
+/// Cuts `[from, until)` out of a fence that is held exclusively. The remainders on both sides keep pointing
+/// to their slots' new database.
 async fn carve(
     transaction: &mut Transaction,
     fence: Fence,

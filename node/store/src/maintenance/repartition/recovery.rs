@@ -1,5 +1,5 @@
-//! The databases' part in recovering the control group: fencing off its old coordinators, and rebuilding the running
-//! repartition from the fences, because the surviving Raft state may be stale or missing.
+//! The databases' part in recovering the control group: fencing off its old coordinators, and rebuilding the
+//! running repartition from the fences, because the surviving Raft state may be stale or missing.
 
 mod record;
 
@@ -27,8 +27,8 @@ struct Snapshot {
     unavailable: Vec<DatabaseName>,
 }
 
-/// Returns the highest coordinator term in the fences. Fails if a database of the map fails; other databases are
-/// skipped.
+/// Returns the highest coordinator term in the fences. Fails if a database of the map fails; other databases
+/// are skipped.
 pub async fn highest_term(store: &Store, map: &PartitionMap) -> Result<Term, StoreError> {
     let fences = snapshot(store, map).await?.fences;
     Ok(fences
@@ -41,8 +41,8 @@ pub async fn highest_term(store: &Store, map: &PartitionMap) -> Result<Term, Sto
 /// Raises every fence to `term`. They then refuse all steps with a lower one. Safe to repeat.
 ///
 /// # Errors
-/// A database of the map has failed; their fences decide every cutover. Other databases are skipped. Some fences
-/// may have been raised.
+/// A database of the map has failed; their fences decide every cutover. Other databases are skipped. Some
+/// fences may have been raised.
 pub async fn raise_terms(store: &Store, map: &PartitionMap, term: Term) -> Result<(), StoreError> {
     for name in map.databases() {
         raise_terms_of(&store.database(name)?, term).await?;
@@ -55,8 +55,8 @@ pub async fn raise_terms(store: &Store, map: &PartitionMap, term: Term) -> Resul
     Ok(())
 }
 
-/// Updates `state` so that a coordinator resumes from what the fences record. `map` is the map of the fences; it
-/// replaces the state's map only if it is newer. Fails if a database of the map fails.
+/// Updates `state` so that a coordinator resumes from what the fences record. `map` is the map of the fences;
+/// it replaces the state's map only if it is newer. Fails if a database of the map fails.
 pub async fn reconcile(
     store: &Store,
     mut state: ControlState,
@@ -170,7 +170,8 @@ impl Snapshot {
         };
     }
 
-    /// Returns the phase of a repartition that no source's fence records. `superseded` means that a later one has run.
+    /// Returns the phase of a repartition that no source's fence records. `superseded` means that a later one
+    /// has run.
     fn unrecorded_phase(&self, known: &Progress, superseded: bool) -> Phase {
         let plan = &known.plan;
         let ending = match &known.phase {

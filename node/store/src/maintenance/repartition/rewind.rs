@@ -1,7 +1,8 @@
 //! Makes the fences agree again after a rewind, and deletes the rows that no fence serves.
 //!
-//! A rewind of its source or target ends a repartition, because the copy may lack rows, or hold rows that the source has lost. A source
-//! records that its rows are still whole from its cutover until its cleanup begins, so that it can take the range back.
+//! A rewind of its source or target ends a repartition, because the copy may lack rows, or hold rows that the
+//! source has lost. A source records that its rows are still whole from its cutover until its cleanup begins,
+//! so that it can take the range back.
 
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::rewind::{Cause, Ledger};
@@ -19,7 +20,8 @@ use crate::sql::store::Database;
 use crate::sql::timeline::TABLE;
 use crate::sql::transaction::{Transaction, summary};
 
-/// Replaces the operation in an `incoming` fence, so that no step fills or opens it. No repartition can have this name.
+/// Replaces the operation in an `incoming` fence, so that no step fills or opens it. No repartition can have
+/// this name.
 const DISCARDED: &str = "/rewind";
 
 /// A change to a fence. Each applies only if the fence is still as it was seen.
@@ -134,8 +136,8 @@ pub async fn leftovers(database: &Database) -> Result<Vec<Fence>, StoreError> {
         .await
 }
 
-/// Deletes a batch of the rows under one of [`leftovers`]. Another database must serve its slots. Returns whether
-/// none is left, or the fence has changed.
+/// Deletes a batch of the rows under one of [`leftovers`]. Another database must serve its slots. Returns
+/// whether none is left, or the fence has changed.
 ///
 /// # Errors
 /// [`StoreError::RewindUnconfirmed`] while the rows may be the only copy of some commits.

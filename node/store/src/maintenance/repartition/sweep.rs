@@ -1,4 +1,5 @@
-//! One step's part of a table: a single reader keeps the disk sequential, and several streams process its batches.
+//! One step's part of a table: a single reader keeps the disk sequential, and several streams process its
+//! batches.
 
 use std::time::Duration;
 

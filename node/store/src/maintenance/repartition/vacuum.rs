@@ -1,4 +1,5 @@
-//! Updates PostgreSQL's visibility maps while a verification compares a table's rows, so that its check of the keys reads only the indexes.
+//! Updates PostgreSQL's visibility maps while a verification compares a table's rows, so that its check of
+//! the keys reads only the indexes.
 //!
 //! Nothing waits for a vacuum. If it fails or is late, that check reads more pages, with the same result.
 

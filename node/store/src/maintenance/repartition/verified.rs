@@ -1,4 +1,5 @@
-//! The rows of `tim_copy` that record which tables a verification has seen. They are in the database that holds the copy.
+//! The rows of `tim_copy` that record which tables a verification has seen. They are in the database that
+//! holds the copy.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,8 @@ pub(super) enum Stage {
     Done,
 }
 
-/// The identity and stage of each table, by its code. The entry of the change table describes the one in the other database.
+/// The identity and stage of each table, by its code. The entry of the change table describes the one in the
+/// other database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Verified {
     name: String,
@@ -95,7 +97,8 @@ impl Verified {
         std::mem::replace(identity, current) != current
     }
 
-    /// Withdraws the verification of each table that has been replaced. A replaced change table may have lost changes to any.
+    /// Withdraws the verification of each table that has been replaced. A replaced change table may have lost
+    /// changes to any.
     pub(super) fn compare(&mut self, copy: &Tables, original: Option<&Tables>) {
         let may_lack_changes = original.is_some_and(|original| self.adopt(original, &CHANGE));
         for table in MOVING {

@@ -1,11 +1,13 @@
 //! Compares source and target row by row, and repairs the target where they differ.
 //!
-//! Each table takes two passes. The first scans the target in its stored order, and compares the rows with the source. The copy has
-//! kept the source's order, so those lookups are nearly sequential too. The second checks that the target has each key of the source.
-//! It follows the primary key, because a scan of pages can miss a row that another program moves.
+//! Each table takes two passes. The first scans the target in its stored order, and compares the rows with
+//! the source. The copy has kept the source's order, so those lookups are nearly sequential too. The second
+//! checks that the target has each key of the source. It follows the primary key, because a scan of pages can
+//! miss a row that another program moves.
 //!
-//! Writes may run concurrently, so a row that differs is read again, first in the target. No row is deleted while a range is being
-//! copied. A correct copy is therefore either identical or, if the source has a change record for it, older or missing.
+//! Writes may run concurrently, so a row that differs is read again, first in the target. No row is deleted
+//! while a range is being copied. A correct copy is therefore either identical or, if the source has a change
+//! record for it, older or missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -31,8 +33,8 @@ use crate::system::table_checks;
 /// The position of a verification.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Cursor {
-    /// The number of complete passes. An even pass compares the target's rows, and an odd one looks for missing rows. In this order,
-    /// a wrong row is deleted before the right one needs its unique keys.
+    /// The number of complete passes. An even pass compares the target's rows, and an odd one looks for
+    /// missing rows. In this order, a wrong row is deleted before the right one needs its unique keys.
     pass: u16,
     position: Position,
 }
@@ -67,7 +69,8 @@ impl Cursor {
 struct Findings {
     identical: AtomicU64,
     repaired: AtomicBool,
-    /// The copy was correct once, so a row that only it has, or has in a newer version, is one that the source has lost.
+    /// The copy was correct once, so a row that only it has, or has in a newer version, is one that the
+    /// source has lost.
     keeps_surplus: bool,
 }
 
@@ -173,7 +176,8 @@ impl Move<'_> {
         }
     }
 
-    /// Continues to repair a table whose verification was withdrawn. Both passes read the source, and the target loses no row.
+    /// Continues to repair a table whose verification was withdrawn. Both passes read the source, and the
+    /// target loses no row.
     #[tim_macros::boxed]
     pub(super) async fn verify_again(
         &self,
@@ -202,7 +206,8 @@ impl Move<'_> {
         Ok(stage)
     }
 
-    /// Compares rows of one side with the `other`. Only equal versions are read, which are no larger than the batch.
+    /// Compares rows of one side with the `other`. Only equal versions are read, which are no larger than the
+    /// batch.
     async fn check_rows(
         &self,
         other: &Database,

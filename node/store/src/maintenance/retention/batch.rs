@@ -39,8 +39,8 @@ impl Candidate {
             timestamp_ns,
         } in headers
         {
-            // An import can have appended old messages, which must not displace a newer one. That does not hold for events, which are
-            // stored as they arrive, with times that another cluster chooses.
+            // An import can have appended old messages, which must not displace a newer one. That does not
+            // hold for events, which are stored as they arrive, with times that another cluster chooses.
             let is_newer = self.kept_since_ns.is_some_and(|kept_ns| timestamp_ns > kept_ns);
             if is_newer
                 && !self.is_replicated
@@ -60,7 +60,8 @@ impl Candidate {
     }
 }
 
-/// Deletes some expired entries of each conversation. Returns the conversations that may have more, and the number of entries.
+/// Deletes some expired entries of each conversation. Returns the conversations that may have more, and the
+/// number of entries.
 pub(super) async fn trim(
     transaction: &mut Transaction,
     batch: &[Candidate],
@@ -143,7 +144,8 @@ async fn raise_floors(transaction: &mut Transaction, mut floors: Vec<Bound>) -> 
     Ok(())
 }
 
-/// Deletes the events and the segments of the deleted entries from `first` to `up_to`. Most conversations have neither.
+/// Deletes the events and the segments of the deleted entries from `first` to `up_to`. Most conversations
+/// have neither.
 #[tim_macros::boxed]
 async fn trim_references(
     transaction: &mut Transaction,

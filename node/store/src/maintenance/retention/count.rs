@@ -1,4 +1,5 @@
-//! Finds the oldest entry that [`Keep::entries_max`](super::Keep::entries_max) keeps, by counting back from the head in pages.
+//! Finds the oldest entry that [`Keep::entries_max`](super::Keep::entries_max) keeps, by counting back from
+//! the head in pages.
 
 use std::cmp::Reverse;
 
@@ -14,7 +15,8 @@ const TOTAL_FACTOR: u64 = 10;
 /// The lowest value of that total.
 const TOTAL_MIN: u64 = 10_000;
 
-/// The entries by participants after `next`. Notices do not count, or any account could push a conversation's messages out with them.
+/// The entries by participants after `next`. Notices do not count, or any account could push a conversation's
+/// messages out with them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Count {
     next: u64,

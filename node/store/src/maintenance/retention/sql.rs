@@ -28,8 +28,8 @@ result_columns! {
     }
 }
 
-/// Returns the number of subqueries in the statement for a batch, and the rows that each reads. Three sizes keep the prepared
-/// statements few.
+/// Returns the number of subqueries in the statement for a batch, and the rows that each reads. Three sizes
+/// keep the prepared statements few.
 pub(super) fn shape(conversations: usize) -> (usize, usize) {
     match conversations {
         0..=1 => (1, 500),
@@ -48,7 +48,8 @@ pub(super) async fn headers(
     ranges(transaction, &MESSAGE, "seq, kind, timestamp_ns", &range, bounds).await
 }
 
-/// Reads the first rows of a range of each conversation, in no order. `range` has the position as its parameter.
+/// Reads the first rows of a range of each conversation, in no order. `range` has the position as its
+/// parameter.
 ///
 /// MySQL would read the whole conversation for a join on a range, so each has a subquery.
 pub(super) async fn ranges<T: FromColumns>(
@@ -87,7 +88,8 @@ pub(super) async fn ranges<T: FromColumns>(
 /// Deletes `count` rows by their primary keys.
 ///
 /// # Errors
-/// [`StoreError::Contention`] if one was changed or deleted meanwhile, because PostgreSQL then passes over it.
+/// [`StoreError::Contention`] if one was changed or deleted meanwhile, because PostgreSQL then passes over
+/// it.
 pub(super) async fn delete_exactly(
     transaction: &Transaction,
     table: &'static Table,

@@ -25,7 +25,8 @@ pub struct Ancestry {
 }
 
 impl Ancestry {
-    /// Names what it has that a cluster has never had, whose database has the ancestry `own`, and whose nodes know `epoch`.
+    /// Names what it has that a cluster has never had, whose database has the ancestry `own`, and whose nodes
+    /// know `epoch`.
     #[must_use]
     pub fn foreign_part(&self, own: &Self, epoch: u64) -> Option<&'static str> {
         let is_later = self.epoch > own.epoch.max(epoch);
@@ -67,7 +68,8 @@ pub fn decrypt_dsn(database: &Database, encrypted: Vec<u8>) -> Option<String> {
     (cluster == database.inner.shared.cluster.as_str()).then_some(dsn)
 }
 
-/// Returns `None` unless the database is bound to this cluster ID and name. It adopts nothing, not even the feature level.
+/// Returns `None` unless the database is bound to this cluster ID and name. It adopts nothing, not even the
+/// feature level.
 #[tim_macros::boxed]
 pub async fn ancestry(database: &Database) -> Result<Option<Ancestry>, StoreError> {
     if migration::is_missing_file(database) {
@@ -104,7 +106,8 @@ pub async fn ancestry(database: &Database) -> Result<Option<Ancestry>, StoreErro
         .await
 }
 
-/// Returns whether the database is on another server than the one that wrote it, or its restore has been declared.
+/// Returns whether the database is on another server than the one that wrote it, or its restore has been
+/// declared.
 pub async fn is_copy(database: &Database) -> Result<bool, StoreError> {
     database
         .transact(Access::Read, async |transaction| {
@@ -114,7 +117,8 @@ pub async fn is_copy(database: &Database) -> Result<bool, StoreError> {
         .await
 }
 
-/// Binds the database to another cluster, which will found its own control group and treat the data as restored.
+/// Binds the database to another cluster, which will found its own control group and treat the data as
+/// restored.
 pub async fn bind_clone(database: &Database, cluster: &str) -> Result<(), StoreError> {
     database
         .transact(Access::Write, async |transaction| {

@@ -21,8 +21,8 @@ use crate::sql::transaction::{Transaction, summary};
 /// A high-water mark replaces a receipt of this age, so that its row stays near the journal's end.
 const RECEIPT_AGE_MAX_MS: u64 = 4_000;
 
-/// Returns what this process requires of a database, unless a commit is in flight. Read the high-water mark afterwards, because it
-/// replaces receipts.
+/// Returns what this process requires of a database, unless a commit is in flight. Read the high-water mark
+/// afterwards, because it replaces receipts.
 #[must_use]
 pub fn claim(store: &Store, name: &DatabaseName) -> Option<Claim> {
     let (_, process) = store.shared.timelines.writer.get()?;
@@ -36,7 +36,8 @@ pub fn claim(store: &Store, name: &DatabaseName) -> Option<Claim> {
 #[tim_macros::boxed]
 pub async fn continuity(database: &Database, claims: &Claims) -> Result<Continuity, StoreError> {
     if database.engine() == Engine::MySql {
-        // A member of a Galera cluster applies the previous writer's commits before it completes one of its own.
+        // A member of a Galera cluster applies the previous writer's commits before it completes one of its
+        // own.
         database
             .transact(Access::Write, async |transaction| {
                 transaction.written.resets_readers = true;
@@ -87,7 +88,8 @@ pub async fn check_earlier_receipts(database: &Database) -> Result<(), StoreErro
     Ok(())
 }
 
-/// Returns whether an intact database has all receipts that this process holds. If not, it is no longer intact.
+/// Returns whether an intact database has all receipts that this process holds. If not, it is no longer
+/// intact.
 #[tim_macros::boxed]
 pub async fn check_all_receipts(database: &Database) -> Result<bool, StoreError> {
     let connections = &database.inner.connections;
@@ -248,7 +250,8 @@ pub(super) async fn branch_floor(transaction: &Transaction) -> Result<HighWaterM
 
 /// Makes all nodes refuse the database until one has declared a rewind, unless one just has.
 ///
-/// Peers may have raised the high-water mark after the loss, so its time goes back to `since_ms`, where the repair starts.
+/// Peers may have raised the high-water mark after the loss, so its time goes back to `since_ms`, where the
+/// repair starts.
 pub(super) async fn declare_incomplete(transaction: &Transaction, since_ms: i64) -> Result<(), StoreError> {
     let text = "UPDATE tim_timeline SET server = ?, marked_ms = CASE WHEN marked_ms > ? THEN ? ELSE marked_ms END \
                 WHERE id = 1 AND rewind_epoch <= ?";

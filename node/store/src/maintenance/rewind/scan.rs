@@ -1,4 +1,5 @@
-//! Finds the conversations that changed since a time, and their accounts. The repair after a rewind checks those.
+//! Finds the conversations that changed since a time, and their accounts. The repair after a rewind checks
+//! those.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +25,8 @@ use crate::tables::roster::{Listed, ListedConversation};
 const CHANGED_MAX: usize = 64;
 /// A page also ends once it has this many accounts.
 const ACCOUNTS_MAX: usize = 4_096;
-/// A direct conversation's row does not name its accounts. This many of its oldest entries are searched for them.
+/// A direct conversation's row does not name its accounts. This many of its oldest entries are searched for
+/// them.
 const ENTRIES_MAX: usize = 64;
 const ENTRIES_PER_QUERY: usize = 2;
 

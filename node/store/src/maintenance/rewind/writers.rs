@@ -1,4 +1,5 @@
-//! The table `tim_writer`, which lists the processes whose receipts a proof needs; see [`tim_core::rewind::continuity`].
+//! The table `tim_writer`, which lists the processes whose receipts a proof needs; see
+//! [`tim_core::rewind::continuity`].
 
 use std::sync::atomic::Ordering;
 
@@ -20,7 +21,8 @@ use crate::sql::store::{Database, Store};
 use crate::sql::transaction::{Transaction, summary};
 
 const TABLE: &str = "tim_writer";
-/// A closed row is deleted once the high-water mark has risen by this much, which takes about a month of writes.
+/// A closed row is deleted once the high-water mark has risen by this much, which takes about a month of
+/// writes.
 const CLOSED_TICKS: i64 = 1 << 20;
 
 from_columns! {
@@ -63,8 +65,8 @@ pub fn adopt_stopped_writers(store: &Store, name: &DatabaseName, stopped: &Stopp
     }
 }
 
-/// Refuses this process's further commits, and adds it to [`stopped_writers`] if it has used the database. The caller must
-/// not acknowledge a commit that is still in flight.
+/// Refuses this process's further commits, and adds it to [`stopped_writers`] if it has used the database.
+/// The caller must not acknowledge a commit that is still in flight.
 pub fn stop_writing(store: &Store, name: &DatabaseName) {
     let seen = store.shared.timelines.of(name);
     seen.is_closed.store(true, Ordering::SeqCst);
@@ -89,7 +91,8 @@ pub async fn writers(database: &Database) -> Result<Vec<Writer>, StoreError> {
         .await
 }
 
-/// Lists this process as active, unless `writers` show that it is. Returns the high-water mark for [`expect_writer`].
+/// Lists this process as active, unless `writers` show that it is. Returns the high-water mark for
+/// [`expect_writer`].
 ///
 /// # Errors
 /// [`StoreError::ServerChanged`] also if the database lacks this node's last change of its row.
@@ -113,7 +116,8 @@ pub async fn register_writer(
     write_own_row(database, WriterState::Active).await
 }
 
-/// Refuses this process's further commits, and records that it has stopped. Returns the high-water mark for [`expect_writer`].
+/// Refuses this process's further commits, and records that it has stopped. Returns the high-water mark for
+/// [`expect_writer`].
 ///
 /// # Errors
 /// [`StoreError::Contention`] while a commit is in flight.

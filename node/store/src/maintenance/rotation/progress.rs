@@ -1,7 +1,7 @@
 //! The position of a rotation's scan.
 //!
-//! Another program's update can move a row out of the way of a scan of pages. Such a scan is therefore repeated until it finds
-//! nothing to re-encrypt.
+//! Another program's update can move a row out of the way of a scan of pages. Such a scan is therefore
+//! repeated until it finds nothing to re-encrypt.
 
 use crate::sql::entity::MOVING;
 use crate::sql::scan::Position;
@@ -60,7 +60,8 @@ impl Progress {
         }
     }
 
-    /// Returns `last_slot` and `last_key`. The flag takes two bytes, so that a page's position keeps its odd length.
+    /// Returns `last_slot` and `last_key`. The flag takes two bytes, so that a page's position keeps its odd
+    /// length.
     pub(super) fn to_columns(&self) -> (i64, Vec<u8>) {
         let (slot, mut bytes) = self.position.to_columns(self.table);
         if self.is_at_page() {

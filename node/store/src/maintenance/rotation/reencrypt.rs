@@ -1,6 +1,7 @@
 //! The scan that re-encrypts rows, one table after another. A batch commits together with its position.
 //!
-//! It changes no version and leaves no change record, so chat does not notice it, and it must pause during a repartition.
+//! It changes no version and leaves no change record, so chat does not notice it, and it must pause during a
+//! repartition.
 
 use tim_catalogue::storage;
 use tim_core::id::Slot;
@@ -27,8 +28,8 @@ const ALL_SLOTS: SlotRange = SlotRange {
     until: Slot(SLOT_COUNT),
 };
 
-/// The tables that grow with the history, which are scanned in stored order. That can miss a row that is updated meanwhile, so
-/// every update of them must write the whole row, which gives it the active key.
+/// The tables that grow with the history, which are scanned in stored order. That can miss a row that is
+/// updated meanwhile, so every update of them must write the whole row, which gives it the active key.
 static IN_STORED_ORDER: [&Table; 3] = [&MESSAGE, &EVENT, &ANNOTATION];
 
 /// Pages in a batch that rewrites rows.
@@ -79,7 +80,8 @@ async fn try_batch(
         .await
 }
 
-/// Locks the row of `tim_storage_key`. Returns the active generation, and the position unless the scan is at its start.
+/// Locks the row of `tim_storage_key`. Returns the active generation, and the position unless the scan is at
+/// its start.
 async fn lock_scan_position(transaction: &Transaction) -> Result<(i64, Option<Progress>), StoreError> {
     let lock = transaction.row_lock();
     let text = format!("SELECT active, table_code, last_slot, last_key FROM {TABLE} WHERE id = 1{lock}");

@@ -1,7 +1,8 @@
 //! Samples by key, for the engines that cannot sample pages.
 //!
-//! Slots are hashes, so the first rows of a stratum of slots stand for all of it. Messages cluster in few conversations.
-//! They are counted from the conversations' heads, and evenly spaced ones are read for their size and age.
+//! Slots are hashes, so the first rows of a stratum of slots stand for all of it. Messages cluster in few
+//! conversations. They are counted from the conversations' heads, and evenly spaced ones are read for their
+//! size and age.
 
 use sea_orm::Value;
 use tim_core::id::Slot;

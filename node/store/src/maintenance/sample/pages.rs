@@ -96,7 +96,8 @@ pub(crate) async fn rows(
     Ok(stride * transaction.number(table, &text, values).await?)
 }
 
-/// Returns the distance between sampled pages. It is odd, so that it does not follow a pattern of concurrent writers.
+/// Returns the distance between sampled pages. It is odd, so that it does not follow a pattern of concurrent
+/// writers.
 fn stride(pages: u64) -> u64 {
     let usual = (pages / ROUND_PAGES).min(USUAL_STRIDE);
     usual.max(pages.div_ceil(SAMPLED_PAGES_MAX)) | 1

@@ -1,5 +1,5 @@
-//! Distinguishes the accounts of addresses from local accounts that took such a name before the cluster joined a
-//! network.
+//! Distinguishes the accounts of addresses from local accounts that took such a name before the cluster
+//! joined a network.
 
 use tim_federation::Address;
 

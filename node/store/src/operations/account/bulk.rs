@@ -78,7 +78,8 @@ pub async fn block_new(
         .await
 }
 
-/// Creates those of the distinct `accounts` that have no row. Other data centres are not notified. Safe to repeat.
+/// Creates those of the distinct `accounts` that have no row. Other data centres are not notified. Safe to
+/// repeat.
 ///
 /// # Errors
 /// As [`crate::account::create`].

@@ -15,8 +15,9 @@ use crate::tables::deletion::{self, Deletion};
 
 /// Begins to delete an account: removes its credential and profile, and stores the task. Safe to repeat.
 ///
-/// If a task exists, it is returned; a request to erase sent messages overrides one to keep them. Returns `None` if
-/// the account does not exist, unless `unknown_too` is set, which is for external users, who have no account row.
+/// If a task exists, it is returned; a request to erase sent messages overrides one to keep them. Returns
+/// `None` if the account does not exist, unless `unknown_too` is set, which is for external users, who have
+/// no account row.
 pub async fn begin_deletion(
     database: &Database,
     epoch: Epoch,

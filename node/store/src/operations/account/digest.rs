@@ -33,7 +33,8 @@ pub struct AccountDigest {
     pub stamps: [u64; 4],
 }
 
-/// Returns the digests of the accounts in the slots `[from, to)`, ordered by slot and key. The caller checks the fences.
+/// Returns the digests of the accounts in the slots `[from, to)`, ordered by slot and key. The caller checks
+/// the fences.
 pub(crate) async fn digests(
     transaction: &Transaction,
     from: Slot,

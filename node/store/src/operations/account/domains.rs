@@ -27,7 +27,8 @@ pub struct ScannedAccount {
     pub domain: Option<String>,
 }
 
-/// Returns the tenant that each account's domain names, in one query. A deleted account keeps it, and a missing one has none.
+/// Returns the tenant that each account's domain names, in one query. A deleted account keeps it, and a
+/// missing one has none.
 pub async fn tenants(
     database: &Database,
     accounts: &[(AccountId, Epoch)],
@@ -37,7 +38,8 @@ pub async fn tenants(
         .await
 }
 
-/// Returns up to `limit` rows that follow `after`, in the slots below `until`. Those must belong to one range.
+/// Returns up to `limit` rows that follow `after`, in the slots below `until`. Those must belong to one
+/// range.
 pub async fn scan(
     database: &Database,
     epoch: Epoch,

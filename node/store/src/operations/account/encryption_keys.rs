@@ -161,8 +161,8 @@ pub async fn pending_rekeys(
         .await
 }
 
-/// Records that an account's conversations have new key epochs, unless its keys have another generation by now.
-/// Safe to repeat.
+/// Records that an account's conversations have new key epochs, unless its keys have another generation by
+/// now. Safe to repeat.
 pub async fn finish_rekey(
     database: &Database,
     epoch: Epoch,
@@ -212,8 +212,8 @@ pub(super) async fn keys_in(
     Ok(keys.filter(|keys| keys.version != KeysVersion::CACHED))
 }
 
-/// Stores keys from another data centre. A new generation needs new key epochs here too, because local senders may have started
-/// sessions with the old record after the other data centre's epochs arrived.
+/// Stores keys from another data centre. A new generation needs new key epochs here too, because local
+/// senders may have started sessions with the old record after the other data centre's epochs arrived.
 pub(super) async fn write_merged_keys(
     transaction: &mut Transaction,
     id: &AccountId,

@@ -1,7 +1,7 @@
 //! The index from providers' identities to accounts.
 //!
-//! Each data centre derives its own from the accounts' links. An account is listed before its link is stored, so the index may list
-//! too many accounts but never too few.
+//! Each data centre derives its own from the accounts' links. An account is listed before its link is stored,
+//! so the index may list too many accounts but never too few.
 
 use serde::{Deserialize, Serialize};
 use tim_core::device::sign_on::Key;

@@ -1,7 +1,8 @@
 //! Accounts in a cluster that replicates: stamping local changes, and reading and merging [`AccountRecord`]s.
 //!
-//! A record is spread over the account's row, its block row, its keys and the devices in its list. Writers lock the account's
-//! row first. The row of a deleted account holds an encrypted tombstone in place of the profile, followed by its domain.
+//! A record is spread over the account's row, its block row, its keys and the devices in its list. Writers
+//! lock the account's row first. The row of a deleted account holds an encrypted tombstone in place of the
+//! profile, followed by its domain.
 
 use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, LiveAccount, Stamps, Writer};
 use tim_core::conversation::SentMessages;
@@ -74,8 +75,8 @@ pub async fn record(
         .await
 }
 
-/// Returns the record in each row, or `None` if there is nothing to replicate. A row that is damaged, or that its fence
-/// refuses, fails by itself. If the vaults are large, the result covers only the first rows.
+/// Returns the record in each row, or `None` if there is nothing to replicate. A row that is damaged, or that
+/// its fence refuses, fails by itself. If the vaults are large, the result covers only the first rows.
 pub async fn records(
     database: &Database,
     rows: &[(Slot, [u8; 16], Epoch)],
@@ -114,8 +115,9 @@ pub async fn records(
         .await
 }
 
-/// Merges a record from the data centre `from`. A change is owed to the other data centres, and anything that `from` lacks
-/// is owed to it. A deletion begins here as it does for [`crate::account::begin_deletion`]. Safe to repeat.
+/// Merges a record from the data centre `from`. A change is owed to the other data centres, and anything that
+/// `from` lacks is owed to it. A deletion begins here as it does for [`crate::account::begin_deletion`]. Safe
+/// to repeat.
 pub async fn merge(
     database: &Database,
     epoch: Epoch,
@@ -184,7 +186,8 @@ pub(super) fn local_writer(database: &Database) -> Option<Writer> {
     Some(Writer { data_center, now_ms })
 }
 
-/// Decrypts the profile column of a deleted account. It has no tombstone if the deletion is older than replication.
+/// Decrypts the profile column of a deleted account. It has no tombstone if the deletion is older than
+/// replication.
 pub(super) fn decode_tombstone(
     database: &Database,
     key: &RowKey,
@@ -247,7 +250,8 @@ pub(super) async fn owe(
     owed::mark_changed(transaction, &[subject], except).await
 }
 
-/// Replaces an account's row with that of a deleted account. `informed` is a data centre that already has the deletion.
+/// Replaces an account's row with that of a deleted account. `informed` is a data centre that already has the
+/// deletion.
 pub(crate) async fn write_tombstone(
     transaction: &mut Transaction,
     deletion: &Deletion,
@@ -278,7 +282,8 @@ pub(super) async fn writer_of(
     transaction: &Transaction,
     id: &AccountId,
 ) -> Result<Option<Writer>, StoreError> {
-    // An address's two hosts merge its profile like data centres. Equal stamps are ordered by value, so any number will do.
+    // An address's two hosts merge its profile like data centres. Equal stamps are ordered by value, so any
+    // number will do.
     let between_hosts = host::hosted_address(transaction, id).await?.map(|_| Writer {
         data_center: DataCenterNumber(0),
         now_ms: hosting_task::now_ms().cast_unsigned(),
@@ -321,7 +326,8 @@ pub(super) async fn write_change(
     owe(transaction, &after.id, None).await
 }
 
-/// Writes a local block with its stamp. Returns false, having written nothing, unless the account exists and is replicated.
+/// Writes a local block with its stamp. Returns false, having written nothing, unless the account exists and
+/// is replicated.
 pub(super) async fn replicate_block(
     transaction: &mut Transaction,
     block: &Block,

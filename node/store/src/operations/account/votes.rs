@@ -33,7 +33,8 @@ pub async fn vote(
             let (mut vote, version) = read_vote(transaction, id, transaction.row_lock()).await?;
             let reply = vote.handle(request);
             write_vote(transaction, id, &vote, version + 1).await?;
-            // Read after the write: until then, a new account could have erased a vote that this transaction never saw.
+            // Read after the write: until then, a new account could have erased a vote that this transaction
+            // never saw.
             let Some((record, _)) = record_in(transaction, id, "").await? else {
                 return Ok(reply);
             };
@@ -53,7 +54,8 @@ pub async fn is_claimed(database: &Database, epoch: Epoch, id: &AccountId) -> Re
         .await
 }
 
-/// Erases the vote on an ID that has an account or a tombstone, because a claim holds a password hash and a profile.
+/// Erases the vote on an ID that has an account or a tombstone, because a claim holds a password hash and a
+/// profile.
 #[tim_macros::boxed]
 pub(super) async fn erase_vote(transaction: &mut Transaction, id: &AccountId) -> Result<(), StoreError> {
     if local_writer(&transaction.database).is_none()

@@ -1,4 +1,5 @@
-//! The edits and reactions of a group commit. A batch without any, and without erasures, runs no statement for them.
+//! The edits and reactions of a group commit. A batch without any, and without erasures, runs no statement
+//! for them.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,8 @@ pub(super) struct AnnotationWrites {
     /// The messages with the content of their latest edit.
     edited: Vec<entity::Message>,
     large_edits: Vec<LargeEdit>,
-    /// The stored edits and reactions to erase by conversation index and `seq`, with the conversation's new version.
+    /// The stored edits and reactions to erase by conversation index and `seq`, with the conversation's new
+    /// version.
     erased_edits: BTreeMap<(usize, Seq), Version>,
 }
 

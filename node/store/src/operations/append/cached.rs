@@ -1,7 +1,8 @@
 //! Commits ordinary messages to PostgreSQL without reading their conversations first.
 //!
-//! The decision is made on the cached state. One statement then moves each head, if the row still equals that state and no
-//! message is stored already. Every other conversation is loaded and decided again in the same transaction.
+//! The decision is made on the cached state. One statement then moves each head, if the row still equals that
+//! state and no message is stored already. Every other conversation is loaded and decided again in the same
+//! transaction.
 //!
 //! That row also confirms a room and its members, because whatever changes them raises its version.
 
@@ -61,8 +62,8 @@ columns! {
     }
 }
 
-/// A duplicate that commits after the statement's snapshot has raised the version. The subqueries are scalar, because
-/// PostgreSQL may run `EXISTS` by hashing the whole table.
+/// A duplicate that commits after the statement's snapshot has raised the version. The subqueries are scalar,
+/// because PostgreSQL may run `EXISTS` by hashing the whole table.
 static TEXT: LazyLock<String> = LazyLock::new(|| {
     let stored = |column: &str, more: &str| {
         format!(
@@ -219,8 +220,8 @@ pub(super) async fn commit_cached(
     })
 }
 
-/// Returns the cached state of each batch of ordinary messages, and reads the rows of a room's new senders. They need no lock: if they
-/// are newer than the state, the head does not move.
+/// Returns the cached state of each batch of ordinary messages, and reads the rows of a room's new senders.
+/// They need no lock: if they are newer than the state, the head does not move.
 async fn cached_states(
     transaction: &mut Transaction,
     prepared: &[Prepared<'_>],

@@ -7,14 +7,15 @@ use super::commit;
 use crate::sql::error::StoreError;
 use crate::sql::store::Database;
 
-/// No conversation has it, so an append that expects it writes nothing and returns the entries that are stored.
+/// No conversation has it, so an append that expects it writes nothing and returns the entries that are
+/// stored.
 const NO_VERSION: Version = Version(u64::MAX);
 
-/// Refuses every submission of batches that failed with [`StoreError::DiskFull`], except those that an earlier
-/// attempt has stored. It stores nothing.
+/// Refuses every submission of batches that failed with [`StoreError::DiskFull`], except those that an
+/// earlier attempt has stored. It stores nothing.
 ///
-/// The version cannot be raised, so an earlier attempt that is still under way on another node may commit once
-/// there is space.
+/// The version cannot be raised, so an earlier attempt that is still under way on another node may commit
+/// once there is space.
 #[tim_macros::boxed]
 pub async fn refuse_for_full_disk(
     database: &Database,

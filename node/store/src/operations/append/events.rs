@@ -1,7 +1,7 @@
 //! The additional reads and writes of a group commit in a cluster that replicates.
 //!
-//! It reads replicas and, for foreign events and erasures, stored events. It writes events, replicas and owed rows. Each of these
-//! is one statement for the whole batch.
+//! It reads replicas and, for foreign events and erasures, stored events. It writes events, replicas and owed
+//! rows. Each of these is one statement for the whole batch.
 
 use std::collections::{BTreeSet, HashMap};
 

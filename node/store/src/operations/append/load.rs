@@ -134,7 +134,8 @@ impl Loaded {
     }
 }
 
-/// Takes the fences, locks the conversation rows in key order, and reads the rows that nearly every decision needs.
+/// Takes the fences, locks the conversation rows in key order, and reads the rows that nearly every decision
+/// needs.
 pub(super) async fn load(
     transaction: &mut Transaction,
     prepared: &[Prepared<'_>],
@@ -148,7 +149,8 @@ pub(super) async fn load(
             let heads = conversation_query(transaction, prepared, is_read);
             let cursors = cursor_query(transaction, prepared, is_read);
             let may_have_events = |place: usize| {
-                // A claim has no submission that would show a signed conversation, whose row must keep its flags.
+                // A claim has no submission that would show a signed conversation, whose row must keep its
+                // flags.
                 let may_be_signed = prepared[place].is_signed || prepared[place].batch.is_claim();
                 (replicates || may_be_signed) && is_read(place)
             };
@@ -336,8 +338,8 @@ fn named_member_query(
     room::member_rows(transaction, keys)
 }
 
-/// Returns the queries for stored duplicates of the submissions: by message key, and by client key for those that
-/// have one.
+/// Returns the queries for stored duplicates of the submissions: by message key, and by client key for those
+/// that have one.
 fn known_queries(
     transaction: &Transaction,
     prepared: &[Prepared<'_>],
@@ -365,7 +367,8 @@ fn known_queries(
     )
 }
 
-/// Omits the slot, so that the planner can use only the index on `column` (see [`crate::sql::entity::MESSAGE`]).
+/// Omits the slot, so that the planner can use only the index on `column` (see
+/// [`crate::sql::entity::MESSAGE`]).
 pub(super) fn entries_by(transaction: &Transaction, column: &'static str, keys: KeyRows) -> Option<Query> {
     let engine = transaction.engine();
     let columns = [
@@ -491,8 +494,8 @@ fn decode_target(
     })
 }
 
-/// Returns the query for the cursors in direct conversations. Rooms are skipped, because they may have any number
-/// of cursors.
+/// Returns the query for the cursors in direct conversations. Rooms are skipped, because they may have any
+/// number of cursors.
 fn cursor_query(
     transaction: &Transaction,
     prepared: &[Prepared<'_>],

@@ -1,7 +1,8 @@
 //! The additional reads and writes of a group commit in conversations between addresses.
 //!
-//! It reads the senders' logged host records, the headers of targets and the erasures of twins, and writes signed events,
-//! records and usage. Each of these is one statement for the whole batch. A batch without such a conversation runs none.
+//! It reads the senders' logged host records, the headers of targets and the erasures of twins, and writes
+//! signed events, records and usage. Each of these is one statement for the whole batch. A batch without such
+//! a conversation runs none.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -112,7 +113,8 @@ fn targets(submission: &Submission, known: &[KnownEvent]) -> Vec<MessageKey> {
     candidates.map(|known| known.event.id).collect()
 }
 
-/// Reads the state that admission needs of the stored conversations between addresses, by their index in the batch.
+/// Reads the state that admission needs of the stored conversations between addresses, by their index in the
+/// batch.
 #[tim_macros::boxed]
 pub(super) async fn logged(
     transaction: &Transaction,

@@ -83,8 +83,8 @@ impl Writes {
             let Verdict::Store { entry, .. } = verdict else {
                 continue;
             };
-            // An edit is erased at once if its message is revoked in the same batch, and an unannounced friend request
-            // loses its text.
+            // An edit is erased at once if its message is revoked in the same batch, and an unannounced
+            // friend request loses its text.
             let is_as_submitted = entry.kind != EntryKind::Tombstone
                 && entry.body.len() == one.batch.submissions[place].body.len();
             let sealed = match &message.sealed {
@@ -181,7 +181,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Adds the tombstones of erased entries. Each row is rewritten whole, so that a repartition records the change.
+    /// Adds the tombstones of erased entries. Each row is rewritten whole, so that a repartition records the
+    /// change.
     pub(super) fn erase(
         &mut self,
         database: &Database,
@@ -243,7 +244,8 @@ pub(super) fn rewritten_row(
     })
 }
 
-/// Writes the rest of a commit whose conversations are updated already, and whose entries are known to be new.
+/// Writes the rest of a commit whose conversations are updated already, and whose entries are known to be
+/// new.
 pub(super) async fn write_behind_heads(
     transaction: &mut Transaction,
     mut writes: Writes,
@@ -259,8 +261,8 @@ pub(super) async fn write_appended(transaction: &mut Transaction, writes: Writes
         .written
         .report(CONVERSATION_KINDS)
         .append(writes.journal);
-    // If a row exists anyway, a concurrent writer has inserted it or a unique index has caught a duplicate. The
-    // transaction is then retried.
+    // If a row exists anyway, a concurrent writer has inserted it or a unique index has caught a duplicate.
+    // The transaction is then retried.
     if !writes.first.is_empty() {
         transaction.insert_new(writes.first).await?;
     }

@@ -13,8 +13,8 @@ use crate::sql::queries::Query;
 use crate::sql::statement::{KeyRows, join, key_rows};
 use crate::sql::store::Database;
 
-/// Deletes an account's cursors of the `removed` classes. Its furthest cursor in each conversation stays, because a new device
-/// starts there. Safe to repeat.
+/// Deletes an account's cursors of the `removed` classes. Its furthest cursor in each conversation stays,
+/// because a new device starts there. Safe to repeat.
 pub async fn remove_cursors(
     database: &Database,
     conversations: &[(ConversationId, Epoch)],

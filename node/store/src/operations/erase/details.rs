@@ -16,8 +16,8 @@ use crate::tables::{conversation, room};
 /// The events that one step scans.
 const PAGE_EVENTS: u64 = 256;
 
-/// Erases a cancelled room's details from the next page of its events, and at the end from its row. Returns the last position
-/// scanned, or `None` at the end. Safe to repeat.
+/// Erases a cancelled room's details from the next page of its events, and at the end from its row. Returns
+/// the last position scanned, or `None` at the end. Safe to repeat.
 pub async fn room_details(
     database: &Database,
     epoch: Epoch,

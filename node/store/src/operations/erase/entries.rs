@@ -31,8 +31,8 @@ enum Next {
     Erase(Seq),
 }
 
-/// Erases an account from the next page of entries after `behind` that may name it. Returns the position to continue
-/// at, which may be the same, or `None` at the end. Safe to repeat.
+/// Erases an account from the next page of entries after `behind` that may name it. Returns the position to
+/// continue at, which may be the same, or `None` at the end. Safe to repeat.
 pub async fn entries(
     database: &Database,
     epoch: Epoch,

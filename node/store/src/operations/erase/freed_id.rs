@@ -1,7 +1,7 @@
 //! Hides a direct conversation's past from the next owner of a deleted ID.
 //!
-//! The messages that the account received stay, for their sender. The ID gets a member row like that of a room, whose only window
-//! opens after the newest entry. Direct conversations have no other such rows.
+//! The messages that the account received stay, for their sender. The ID gets a member row like that of a
+//! room, whose only window opens after the newest entry. Direct conversations have no other such rows.
 
 use tim_core::conversation::RoomMember;
 use tim_core::id::{AccountId, ConversationId, Epoch};
@@ -12,8 +12,8 @@ use crate::sql::fence::Access;
 use crate::sql::store::Database;
 use crate::tables::{conversation, room};
 
-/// Hides the present entries of a conversation with another account from `account`. It follows [`crate::erase::remove_traces`].
-/// Safe to repeat.
+/// Hides the present entries of a conversation with another account from `account`. It follows
+/// [`crate::erase::remove_traces`]. Safe to repeat.
 pub async fn hide_history(
     database: &Database,
     epoch: Epoch,

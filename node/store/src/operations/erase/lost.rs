@@ -1,7 +1,8 @@
 //! Reserves the IDs of accounts that a rewind has lost, until the rewind is confirmed.
 //!
 //! A *reservation* is a deletion task that is at [`Stage::Reserved`]. It is in the database that
-//! went back, so it vanishes if the newer one returns. The account has no tombstone, which other data centres would take as final.
+//! went back, so it vanishes if the newer one returns. The account has no tombstone, which other data centres
+//! would take as final.
 
 use sea_orm::QueryResult;
 use tim_core::feature::Feature;
@@ -50,7 +51,8 @@ pub async fn reserve_lost(database: &Database, epoch: Epoch, account: &AccountId
         .await
 }
 
-/// Turns a reservation into a deletion, and returns whether it did. That of an account which is back is only removed.
+/// Turns a reservation into a deletion, and returns whether it did. That of an account which is back is only
+/// removed.
 ///
 /// # Errors
 /// [`StoreError::RewindUnconfirmed`] while the newer database may return.
@@ -75,7 +77,8 @@ pub async fn delete_lost(
                 }
                 Some(true) => return Ok(false),
                 Some(false) => {}
-                // This conflicts with a concurrent creation, which `begin_deletion` alone could find and delete.
+                // This conflicts with a concurrent creation, which `begin_deletion` alone could find and
+                // delete.
                 None => account::write_tombstone(transaction, &deletion, 1, None).await?,
             }
             Ok(account::begin_deletion_in(transaction, &deletion, true, None)
@@ -96,7 +99,8 @@ pub async fn lost_accounts(database: &Database, limit: usize) -> Result<Vec<Acco
     reserved(database, IS_ABSENT, limit).await
 }
 
-/// Returns up to `limit` IDs that were reserved up to a rewind epoch. A later one was copied from another data centre.
+/// Returns up to `limit` IDs that were reserved up to a rewind epoch. A later one was copied from another
+/// data centre.
 pub async fn reserved_accounts(
     database: &Database,
     rewind_epoch: u64,

@@ -24,7 +24,8 @@ use crate::tables::{
 /// Most entries that one step removes.
 const PAGE_ENTRIES: u32 = 500;
 
-/// Removes the cursors, member state and room membership that an account has in a conversation. Safe to repeat.
+/// Removes the cursors, member state and room membership that an account has in a conversation. Safe to
+/// repeat.
 pub async fn remove_traces(
     database: &Database,
     epoch: Epoch,

@@ -36,9 +36,9 @@ pub enum Detached {
 
 /// Removes an account from a room, whatever its standing. Safe to repeat.
 ///
-/// If it is the founder, the room passes to the longest-standing manager or else member, preferring those who are
-/// not muted. Without a successor the room is cancelled. With `announce`, the webhook events are stored in the same
-/// transaction. `now_ns` is the wall clock in Unix nanoseconds.
+/// If it is the founder, the room passes to the longest-standing manager or else member, preferring those who
+/// are not muted. Without a successor the room is cancelled. With `announce`, the webhook events are stored
+/// in the same transaction. `now_ns` is the wall clock in Unix nanoseconds.
 pub async fn detach_from_room(
     database: &Database,
     epoch: Epoch,
@@ -66,8 +66,8 @@ pub async fn detach_from_room(
     .await
 }
 
-/// Like [`detach_from_room`], with a successor that the caller has chosen among the [heirs](Self::heirs). `suspended`
-/// is the number of members of other tenants, which do not keep the room open.
+/// Like [`detach_from_room`], with a successor that the caller has chosen among the [heirs](Self::heirs).
+/// `suspended` is the number of members of other tenants, which do not keep the room open.
 pub async fn detach_with_successor(
     database: &Database,
     epoch: Epoch,
@@ -95,8 +95,8 @@ pub async fn detach_with_successor(
         .await
 }
 
-/// Returns the other members of a room that `account` has founded: managers before members, each in the order of joining.
-/// Muted ones come last.
+/// Returns the other members of a room that `account` has founded: managers before members, each in the order
+/// of joining. Muted ones come last.
 pub async fn heirs(
     database: &Database,
     epoch: Epoch,

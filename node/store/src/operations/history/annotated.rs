@@ -29,7 +29,8 @@ use crate::tables::annotation::{self, Annotated, Prefetched};
 /// A page ends once its edits and reactions exceed this size.
 const ANNOTATION_BYTES_MAX: usize = 1 << 20;
 
-/// Edits, reactions and notices take positions too. Annotations are prefetched for this many positions per message of a page.
+/// Edits, reactions and notices take positions too. Annotations are prefetched for this many positions per
+/// message of a page.
 const POSITIONS_PER_MESSAGE: u64 = 4;
 
 /// The parts of a page that its reader uses.
@@ -144,7 +145,8 @@ pub async fn messages_by_mid(
         .await
 }
 
-/// Returns those of `mids` whose messages are visible and neither erased nor expired, without reading their content.
+/// Returns those of `mids` whose messages are visible and neither erased nor expired, without reading their
+/// content.
 pub async fn existing_messages(
     database: &Database,
     epoch: Epoch,

@@ -17,8 +17,8 @@ use crate::sql::transaction::Transaction;
 use crate::tables::message;
 use crate::tables::replica::{self, KNOWN_COLUMNS};
 
-/// The number of events after the start of a member's windows among which its lowest `mid` is sought. An event that arrives
-/// later with an even lower `mid` was sent before the member joined, and stays hidden.
+/// The number of events after the start of a member's windows among which its lowest `mid` is sought. An
+/// event that arrives later with an even lower `mid` was sent before the member joined, and stays hidden.
 const FIRST_EVENTS: usize = 1_000;
 
 /// Further conditions on the events of a page.

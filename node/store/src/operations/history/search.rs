@@ -1,5 +1,5 @@
-//! Finds the position of a timestamp in a conversation by an n-ary search. Timestamps rise from entry to entry,
-//! except that imported messages can follow newer entries.
+//! Finds the position of a timestamp in a conversation by an n-ary search. Timestamps rise from entry to
+//! entry, except that imported messages can follow newer entries.
 
 use tim_core::id::Seq;
 
@@ -26,8 +26,8 @@ impl MomentSearch {
         }
     }
 
-    /// Returns the positions whose timestamps are needed next, in order, or none once the entry is found. They include
-    /// the upper bound, so a search for a recent time ends after one round.
+    /// Returns the positions whose timestamps are needed next, in order, or none once the entry is found.
+    /// They include the upper bound, so a search for a recent time ends after one round.
     pub(super) fn places(&self) -> Vec<Seq> {
         let width = self.to - self.from;
         let count = width.min(PLACES_AT_ONCE);
@@ -35,8 +35,8 @@ impl MomentSearch {
         (1..=count).map(|number| Seq(self.from + part(number))).collect()
     }
 
-    /// Narrows the bounds by the timestamps found. A missing entry was removed by retention, so it is older than all
-    /// others.
+    /// Narrows the bounds by the timestamps found. A missing entry was removed by retention, so it is older
+    /// than all others.
     pub(super) fn narrow(&mut self, places: &[Seq], times: &[(Seq, i64)]) {
         let too_new = times.iter().filter(|(_, time_ns)| *time_ns > self.moment_ns);
         let too_new: Vec<Seq> = too_new.map(|(place, _)| *place).collect();
@@ -56,7 +56,8 @@ impl MomentSearch {
 mod tests {
     use super::*;
 
-    /// Searches a conversation that is trimmed up to `trimmed`. Returns the position and the number of rounds.
+    /// Searches a conversation that is trimmed up to `trimmed`. Returns the position and the number of
+    /// rounds.
     fn search(times: &[i64], trimmed: u64, moment_ns: i64) -> (u64, usize) {
         let mut search = MomentSearch::new(Seq(times.len() as u64), moment_ns);
         let mut rounds = 0;

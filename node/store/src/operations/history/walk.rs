@@ -1,7 +1,7 @@
 //! Chooses the ranges of positions to scan for a history page: backwards from the newest, in growing pieces.
 //!
-//! Nearly every page lies in the first piece. Before it there may be a hundred thousand joins and leaves, or the
-//! retention boundary. Those are queried only if the first piece is not enough.
+//! Nearly every page lies in the first piece. Before it there may be a hundred thousand joins and leaves, or
+//! the retention boundary. Those are queried only if the first piece is not enough.
 
 use tim_core::conversation::{QuietRuns, Window, Windows};
 use tim_core::id::Seq;

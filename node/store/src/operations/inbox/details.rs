@@ -80,7 +80,8 @@ pub struct InboxDetails<P> {
     pub inviter: Option<AccountId>,
     /// The preview, if there is one.
     pub preview: Option<Preview<P>>,
-    /// The time of the preview. Without one, that of the account's join or invitation, or of the conversation's first entry.
+    /// The time of the preview. Without one, that of the account's join or invitation, or of the
+    /// conversation's first entry.
     pub timestamp_ns: i64,
     /// Set if the query has requested them.
     pub markers: Option<InboxMarkers>,
@@ -149,8 +150,9 @@ fn with_imported<P>(recent: &Recent<'_, P>, [own, peer]: [MemberState; 2]) -> [M
     [recent.scan.with_imported(own), peer]
 }
 
-/// Loads the details of one or more pages. `reduce` turns each preview into a small value as soon as it is read, so that large
-/// messages do not accumulate. Once too many bytes have been read, the remaining results are `None`; the first never is.
+/// Loads the details of one or more pages. `reduce` turns each preview into a small value as soon as it is
+/// read, so that large messages do not accumulate. Once too many bytes have been read, the remaining results
+/// are `None`; the first never is.
 pub async fn details<P: Send + Sync>(
     database: &Database,
     queries: &[(InboxQuery, Epoch)],
@@ -205,7 +207,8 @@ async fn details_in<P: Send + Sync>(
     );
     let ((rows, mut newest), erasures) =
         Box::pin(transaction.together(members, inbox_erasures(transaction, &targets))).await?;
-    // Messages to an earlier owner of the account's ID count as expired, so that they are no previews and not unread.
+    // Messages to an earlier owner of the account's ID count as expired, so that they are no previews and not
+    // unread.
     for (target, hidden) in targets.iter_mut().zip(rows.hidden_until) {
         if hidden > target.query.summary.trimmed {
             target.query.to_mut().summary.trimmed = hidden;

@@ -1,4 +1,5 @@
-//! Reads the events of a replicated conversation for the list. The results do not depend on the order in which they arrived.
+//! Reads the events of a replicated conversation for the list. The results do not depend on the order in
+//! which they arrived.
 
 use sea_orm::{QueryResult, Value};
 use tim_core::conversation::{Entry, EntryKind, KnownEvent, Side};
@@ -18,7 +19,8 @@ use crate::sql::transaction::Transaction;
 use crate::tables::message;
 use crate::tables::replica::{self, KNOWN_COLUMNS, RECORD_COLUMNS};
 
-/// Visits events until the scan needs no more or a limit is reached. Returns the bytes read, and whether it has visited them all.
+/// Visits events until the scan needs no more or a limit is reached. Returns the bytes read, and whether it
+/// has visited them all.
 pub(super) async fn count_events<P: Send + Sync>(
     transaction: &Transaction,
     recent: &mut Recent<'_, P>,
@@ -58,8 +60,8 @@ pub(super) async fn count_events<P: Send + Sync>(
     Ok((bytes, false))
 }
 
-/// Returns the open friend request, if it is among the events with the highest `mid`s. Its entry has another kind where a
-/// concurrent change had arrived before it.
+/// Returns the open friend request, if it is among the events with the highest `mid`s. Its entry has another
+/// kind where a concurrent change had arrived before it.
 #[tim_macros::boxed]
 pub(super) async fn open_request(
     transaction: &Transaction,

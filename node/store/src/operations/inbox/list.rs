@@ -1,4 +1,5 @@
-//! An account's conversations, in a form that a caller can cache. Each use compares the cached keys with the stored ones.
+//! An account's conversations, in a form that a caller can cache. Each use compares the cached keys with the
+//! stored ones.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +20,8 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::roster::{CONVERSATION, Listed, ListedConversation};
 
-/// A cached list up to this length is read whole, which costs less than a second round trip if it has changed.
+/// A cached list up to this length is read whole, which costs less than a second round trip if it has
+/// changed.
 const SHORT_ROWS_MAX: usize = 256;
 
 /// The index alone answers this, because it includes the rows that are not conversations.
@@ -173,8 +175,8 @@ pub fn to_list(database: &Database, conversations: &[ListedConversation]) -> Inb
     InboxList::new(None, conversations.iter().map(keyed).collect())
 }
 
-/// Returns an account's current list. `known` is an earlier result for that account, from any database. It is returned if
-/// it is still current, and otherwise only the new rows are decrypted.
+/// Returns an account's current list. `known` is an earlier result for that account, from any database. It is
+/// returned if it is still current, and otherwise only the new rows are decrypted.
 pub async fn list(
     database: &Database,
     epoch: Epoch,

@@ -13,7 +13,8 @@ use crate::sql::transaction::Transaction;
 use crate::tables::erasure_marker;
 use crate::tables::replica::{self, RECORD_COLUMNS};
 
-/// Returns the erasure markers of the targets that request them, with their indexes. Without any it runs no statement.
+/// Returns the erasure markers of the targets that request them, with their indexes. Without any it runs no
+/// statement.
 pub(super) async fn inbox_erasures(
     transaction: &Transaction,
     targets: &[Target<'_>],

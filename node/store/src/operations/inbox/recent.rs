@@ -1,7 +1,7 @@
 //! Reads the newest messages of a page's conversations, for their previews and unread counts.
 //!
-//! Most scans end within a few batched lookups by primary key. A scan continues alone, with the queries of history, if it meets a
-//! large message or a long run of other entries, or if the conversation is replicated.
+//! Most scans end within a few batched lookups by primary key. A scan continues alone, with the queries of
+//! history, if it meets a large message or a long run of other entries, or if the conversation is replicated.
 
 use std::collections::BTreeMap;
 
@@ -193,7 +193,8 @@ fn newest_range(target: &Target<'_>) -> (Seq, Seq) {
     (Seq(head.0.saturating_sub(ROUND_WIDTHS[0])), head)
 }
 
-/// Prefetches the newest entries of the first targets, with which most scans end. The scans decide what is visible.
+/// Prefetches the newest entries of the first targets, with which most scans end. The scans decide what is
+/// visible.
 pub(super) async fn newest_entries(
     transaction: &Transaction,
     targets: &[Target<'_>],
@@ -280,7 +281,8 @@ async fn find_requests<P: Send + Sync>(
     Ok(())
 }
 
-/// Returns the timestamps of single entries, each with the index of its conversation. Large entries are left out.
+/// Returns the timestamps of single entries, each with the index of its conversation. Large entries are left
+/// out.
 pub(super) async fn timestamps_at<P: Send + Sync>(
     transaction: &Transaction,
     recents: &[Recent<'_, P>],

@@ -27,7 +27,8 @@ const PAGE_KEY_ENTRIES: usize = 4;
 /// Where the next page of a baseline starts.
 #[derive(Debug, Clone)]
 pub struct BaselineCursor {
-    /// The replica as of the first page. A floor that rose later would cover writes that earlier pages left out.
+    /// The replica as of the first page. A floor that rose later would cover writes that earlier pages left
+    /// out.
     replica: Box<Replica>,
     is_room: bool,
     is_encrypted: bool,
@@ -55,14 +56,15 @@ pub struct BaselinePage {
 pub struct RegisterPage {
     /// Parts of a baseline. In an encrypted conversation, the first page also enables encryption.
     pub parts: Vec<Submission>,
-    /// The heads after the parts were read. A peer that lacks one must not get the parts, or its members would join and leave
-    /// at the wrong entries.
+    /// The heads after the parts were read. A peer that lacks one must not get the parts, or its members
+    /// would join and leave at the wrong entries.
     pub heads: Vec<EventRef>,
     /// The key of the last member, if more may follow.
     pub next: Option<[u8; 16]>,
 }
 
-/// Returns the conversation's own registers and those of its first members, or those of the members after a page.
+/// Returns the conversation's own registers and those of its first members, or those of the members after a
+/// page.
 pub async fn registers(
     database: &Database,
     epoch: Epoch,

@@ -21,8 +21,9 @@ use crate::tables::cursor::{self, CursorAdvance, Rule};
 use crate::tables::ids::CursorId;
 use crate::tables::replica::{self, RECORD_COLUMNS};
 
-/// The sizes of the pages of one scan. A longer scan is abandoned and the cursor stays, so its device may see messages
-/// again. That happens only behind a long run of concurrent events, and ends when the device has confirmed both runs.
+/// The sizes of the pages of one scan. A longer scan is abandoned and the cursor stays, so its device may see
+/// messages again. That happens only behind a long run of concurrent events, and ends when the device has
+/// confirmed both runs.
 const WALK_PAGES: [usize; 6] = [16, 256, 1_024, 1_024, 1_024, 1_024];
 
 /// A cursor from another data centre.
@@ -58,8 +59,9 @@ pub async fn cursor_positions(
         .await
 }
 
-/// Advances cursors over the entries that the peer `from` has confirmed. Returns `false` for one that names an event that has
-/// yet to arrive. Only a cursor that moves becomes owed to the other peers, so relaying ends. Safe to repeat.
+/// Advances cursors over the entries that the peer `from` has confirmed. Returns `false` for one that names
+/// an event that has yet to arrive. Only a cursor that moves becomes owed to the other peers, so relaying
+/// ends. Safe to repeat.
 #[tim_macros::boxed]
 pub async fn merge_cursors(
     database: &Database,
@@ -234,8 +236,8 @@ async fn translate_cursors(
     Ok(translated)
 }
 
-/// Returns how far the local log consists of `heads`, their ancestors and entries up to `local`; `None` if a head has yet to arrive.
-/// `found` are the stored events with the `mid`s of the heads.
+/// Returns how far the local log consists of `heads`, their ancestors and entries up to `local`; `None` if a
+/// head has yet to arrive. `found` are the stored events with the `mid`s of the heads.
 async fn confirmed_prefix(
     transaction: &Transaction,
     log: &Log,

@@ -1,7 +1,7 @@
 //! Replaces the damaged rows of an event, so that the rest of its conversation is replicated.
 //!
-//! Without its entry, an event travels like an erased one and keeps its effects. Without its record, it keeps its identity and a
-//! message keeps its content; the sweep repairs the registers that it wrote.
+//! Without its entry, an event travels like an erased one and keeps its effects. Without its record, it keeps
+//! its identity and a message keeps its content; the sweep repairs the registers that it wrote.
 
 use bytes::Bytes;
 use tim_core::conversation::replica::MAX_DEPENDENCIES;

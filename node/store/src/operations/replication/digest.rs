@@ -55,7 +55,8 @@ impl DigestPage {
         digests.iter().filter_map(subject).collect()
     }
 
-    /// Returns the cursors behind some of this page's digests, for [`crate::replication::digest::cursor_subjects`].
+    /// Returns the cursors behind some of this page's digests, for
+    /// [`crate::replication::digest::cursor_subjects`].
     #[must_use]
     pub fn cursors(&self, digests: &[Digest]) -> Vec<KeyedCursor> {
         let cursor = |digest: &Digest| self.cursors.get(&digest.key).copied();
@@ -63,7 +64,8 @@ impl DigestPage {
     }
 }
 
-/// Reads the digests of whole slots from `from` on: about `limit` at most, and none beyond `until` or the partition.
+/// Reads the digests of whole slots from `from` on: about `limit` at most, and none beyond `until` or the
+/// partition.
 pub async fn page(
     database: &Database,
     epoch: Epoch,
@@ -91,7 +93,8 @@ pub async fn page(
         .await
 }
 
-/// Returns how many of a peer's digests, from the first on, have arrived here. Stops at the end of the first's partition.
+/// Returns how many of a peer's digests, from the first on, have arrived here. Stops at the end of the
+/// first's partition.
 pub async fn count_arrived(
     database: &Database,
     epoch: Epoch,

@@ -1,6 +1,7 @@
 //! Reads the event logs of many conversations at once.
 //!
-//! Logs are dense, so a range becomes one key row per entry. MySQL would scan a whole conversation for a range in a join.
+//! Logs are dense, so a range becomes one key row per entry. MySQL would scan a whole conversation for a
+//! range in a join.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -88,8 +89,8 @@ impl Log {
 /// An entry to read: the index of its range, its log, and its `seq`.
 type Selected<'a> = (usize, &'a Log, u64);
 
-/// Reads the first events of each range: at most 1,024 in all, and about `max_bytes`. The first event is always read.
-/// With federation, each submission's body is the event's encoded [`tim_federation::Transfer`].
+/// Reads the first events of each range: at most 1,024 in all, and about `max_bytes`. The first event is
+/// always read. With federation, each submission's body is the event's encoded [`tim_federation::Transfer`].
 pub async fn read_logs(
     database: &Database,
     ranges: &[(LogRange, Epoch)],
@@ -114,7 +115,8 @@ pub async fn has_events(
         .await
 }
 
-/// Decodes an event, and puts its grants or member list back into its body. A signed event's body is its encoded transfer.
+/// Decodes an event, and puts its grants or member list back into its body. A signed event's body is its
+/// encoded transfer.
 async fn log_event(
     transaction: &Transaction,
     id: ConversationId,
@@ -294,7 +296,8 @@ async fn within_bytes<'a>(
     Ok(kept)
 }
 
-/// Reads events with the entries that hold their content. Of an entry above `inline_bytes` it reads only the length.
+/// Reads events with the entries that hold their content. Of an entry above `inline_bytes` it reads only the
+/// length.
 async fn events_at<'a>(
     transaction: &Transaction,
     selected: &[Selected<'a>],
@@ -309,7 +312,8 @@ async fn events_at<'a>(
         let columns = [&BY_SEQ[..], &[KeyColumn::Number("trimmed")]].concat();
         let (table, selected, holds_content) = content_source(transaction, inline_bytes);
         let entry = match transaction.engine() {
-            // In a plain join, PostgreSQL reads the whole conversation for each event and then compares `seq`.
+            // In a plain join, PostgreSQL reads the whole conversation for each event and then compares
+            // `seq`.
             Engine::Postgres => {
                 format!("CROSS JOIN LATERAL (SELECT * FROM {table} m WHERE {holds_content} LIMIT 1) m")
             }
@@ -328,7 +332,8 @@ async fn events_at<'a>(
         .collect()
 }
 
-/// Returns the table `m` with the content of an event `e`, its columns of an [`EventRow`], and the join condition.
+/// Returns the table `m` with the content of an event `e`, its columns of an [`EventRow`], and the join
+/// condition.
 fn content_source(transaction: &Transaction, inline_bytes: usize) -> (&'static str, String, String) {
     let same_conversation = "m.slot = e.slot AND m.conversation = e.conversation";
     if transaction.database.is_federated() {

@@ -1,11 +1,12 @@
 //! The row-level copy that fills a joining data centre.
 //!
-//! The source keeps no state: it answers a [`Position`] with a [`Page`] that names the next position. Each page is read from one
-//! database snapshot and lies within one range of both partition maps. Encrypted values travel decrypted, because each data
-//! centre rotates its storage key on its own.
+//! The source keeps no state: it answers a [`Position`] with a [`Page`] that names the next position. Each
+//! page is read from one database snapshot and lies within one range of both partition maps. Encrypted values
+//! travel decrypted, because each data centre rotates its storage key on its own.
 //!
-//! Accounts are copied first, so the copy includes the task of every deletion that may not have reached all conversations.
-//! A page holds as many whole conversations as fit. A conversation that fits in no page is copied in the parts of `Part`.
+//! Accounts are copied first, so the copy includes the task of every deletion that may not have reached all
+//! conversations. A page holds as many whole conversations as fit. A conversation that fits in no page is
+//! copied in the parts of `Part`.
 
 mod checkpoint;
 mod read;
@@ -109,20 +110,24 @@ enum Within {
     Conversation(RowKey, Part),
 }
 
-/// The parts of a large conversation, in order. They yield the conversation at one version without a long transaction.
+/// The parts of a large conversation, in order. They yield the conversation at one version without a long
+/// transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Part {
     /// The cursors, from this account on. They are read before the head, so none lies beyond it.
     Cursors(RowKey),
-    /// The state rows and the members that changed after this version, if they fit in one page. This fixes the version.
+    /// The state rows and the members that changed after this version, if they fit in one page. This fixes
+    /// the version.
     State(i64),
-    /// The members that did not fit. Those that change after version `began_at` are left to the next [`Part::State`].
+    /// The members that did not fit. Those that change after version `began_at` are left to the next
+    /// [`Part::State`].
     Members {
         changed_after: i64,
         began_at: i64,
         after: RowKey,
     },
-    /// The entries, events, grants and annotations up to the head in `row`, which is the conversation's own row and is written last.
+    /// The entries, events, grants and annotations up to the head in `row`, which is the conversation's own
+    /// row and is written last.
     Log { row: Row, trimmed: i64, after: i64 },
     /// The member states after this account. They are copied between the cursors and the state.
     MemberStates(RowKey),
@@ -222,7 +227,8 @@ impl Page {
         encode(self)
     }
 
-    /// Decodes the result of [`Self::encode`]. Returns `None` if it is malformed or has rows that this version does not know.
+    /// Decodes the result of [`Self::encode`]. Returns `None` if it is malformed or has rows that this
+    /// version does not know.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let page: Self = postcard::from_bytes(bytes).ok()?;

@@ -1,8 +1,8 @@
 //! Server sessions whose connection the node has closed in the middle of a transaction.
 //!
-//! A server does not notice a closed socket while it waits for a lock or a synchronous standby, so such a session can live on
-//! without limit. It keeps its place in the pool until the server no longer lists it as busy. It is never cancelled: that would
-//! make a waiting commit visible without a copy on the standby.
+//! A server does not notice a closed socket while it waits for a lock or a synchronous standby, so such a
+//! session can live on without limit. It keeps its place in the pool until the server no longer lists it as
+//! busy. It is never cancelled: that would make a waiting commit visible without a copy on the standby.
 
 use std::time::Duration;
 
@@ -48,7 +48,8 @@ impl Abandoned {
         self.0.iter().map(|session| session.id).collect()
     }
 
-    /// Applies the result of checking the first `checked` sessions. Later ones were added while the check ran.
+    /// Applies the result of checking the first `checked` sessions. Later ones were added while the check
+    /// ran.
     pub(super) fn update(&mut self, checked: usize, busy: &[(u64, String)]) {
         let mut later = self.0.split_off(checked);
         self.0.retain_mut(|session| {
@@ -88,9 +89,11 @@ impl Abandoned {
     }
 }
 
-/// A query for the ID and the wait of each busy session among `ids`. Users may see their own sessions without a privilege.
+/// A query for the ID and the wait of each busy session among `ids`. Users may see their own sessions without
+/// a privilege.
 ///
-/// After a failover, an unrelated session can have one of the IDs. It counts only until a check finds it idle.
+/// After a failover, an unrelated session can have one of the IDs. It counts only until a check finds it
+/// idle.
 pub(super) fn query(is_mysql: bool, ids: &[u64]) -> String {
     let ids = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
     if is_mysql {

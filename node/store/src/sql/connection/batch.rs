@@ -1,7 +1,8 @@
-//! Turns several PostgreSQL statements into one simple query, because the driver sends a prepared statement only by itself.
+//! Turns several PostgreSQL statements into one simple query, because the driver sends a prepared statement
+//! only by itself.
 //!
-//! Each becomes an `EXECUTE` with its parameters as literals, so the server still parses and plans it once per connection. It runs
-//! them in order, each with its own snapshot, and skips the rest after an error.
+//! Each becomes an `EXECUTE` with its parameters as literals, so the server still parses and plans it once
+//! per connection. It runs them in order, each with its own snapshot, and skips the rest after an error.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -31,7 +32,8 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// Appends statements that [`fits`] accepts to `text`, each with a semicolon. Without `prepared`, they leave no state in the session.
+    /// Appends statements that [`fits`] accepts to `text`, each with a semicolon. Without `prepared`, they
+    /// leave no state in the session.
     pub(super) fn write(
         text: &mut String,
         statements: Vec<Statement>,

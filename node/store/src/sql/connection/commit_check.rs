@@ -1,7 +1,7 @@
 //! Looks up the process's receipts on each new connection, before a commit on it can cover them.
 //!
-//! A server that loses commits also loses its connections. A failed check only stops the pool's fenced transactions: the verdict
-//! needs the timeline, and is that of `rewind::check_all_receipts`.
+//! A server that loses commits also loses its connections. A failed check only stops the pool's fenced
+//! transactions: the verdict needs the timeline, and is that of `rewind::check_all_receipts`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -22,7 +22,8 @@ const UNSUPPORTED: [(&str, &str, &str); 3] = [
 const MULTI_PRIMARY: &str = "SHOW GLOBAL VARIABLES WHERE (Variable_name = 'wsrep_on' AND Value = 'ON') \
     OR (Variable_name = 'group_replication_single_primary_mode' AND Value = 'OFF')";
 
-/// Returns the server's version text. It runs first, because other statements fail obscurely on these servers.
+/// Returns the server's version text. It runs first, because other statements fail obscurely on these
+/// servers.
 pub(super) async fn check_product(driver: &mut Driver) -> Result<String, DriverError> {
     let response = driver
         .plain("SELECT version()")

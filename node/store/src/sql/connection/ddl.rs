@@ -24,8 +24,8 @@ pub(crate) enum Speed {
 
 /// Runs `text` without the pool's statement timeout, waiting at most `lock_wait` for each lock.
 ///
-/// Behind a PostgreSQL pooler nothing can be set for a statement outside a transaction. The role's defaults apply there, and
-/// the caller must cancel a statement that waits too long.
+/// Behind a PostgreSQL pooler nothing can be set for a statement outside a transaction. The role's defaults
+/// apply there, and the caller must cancel a statement that waits too long.
 #[tim_macros::boxed]
 pub(crate) async fn run_ddl(
     target: &Target,

@@ -8,7 +8,8 @@ const SLICES: u32 = 10;
 
 /// Runs `future` for at most `limit`, not counting time in which this process was stopped or starved of CPU.
 ///
-/// With a plain timeout, every pending request would expire at once after a stall, and all connections would be replaced.
+/// With a plain timeout, every pending request would expire at once after a stall, and all connections would
+/// be replaced.
 pub async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     for _ in 0..SLICES {

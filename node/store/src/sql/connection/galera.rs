@@ -2,7 +2,8 @@
 
 use super::Driver;
 
-/// Waits until a member has applied all commits of its cluster. A new writer would otherwise seem to have lost the last ones.
+/// Waits until a member has applied all commits of its cluster. A new writer would otherwise seem to have
+/// lost the last ones.
 pub(super) async fn catch_up(driver: &mut Driver) -> Result<(), sqlx::Error> {
     const IS_MEMBER: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'wsrep_on' AND Value = 'ON'";
     const CAUSAL_READ: &str =

@@ -1,4 +1,5 @@
-//! Opens a connection: picks a host, checks that it is suitable, detects a pooler and applies the session settings.
+//! Opens a connection: picks a host, checks that it is suitable, detects a pooler and applies the session
+//! settings.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,13 +25,15 @@ const IDLE_TRANSACTION_LIMIT: Duration = Duration::from_secs(3);
 /// MySQL's `wait_timeout` between transactions. The pool closes an idle connection well before that.
 const IDLE_CONNECTION_LIMIT: Duration = Duration::from_secs(120);
 
-/// For this long after all hosts were compared, the chosen one need not be current. A promoted standby is settled meanwhile.
+/// For this long after all hosts were compared, the chosen one need not be current. A promoted standby is
+/// settled meanwhile.
 const CHOICE_LIFETIME: Duration = Duration::from_secs(5);
 
 /// Returns: read-only, in recovery, direct connection, session ID.
 ///
-/// The driver sends three settings in its startup packet. A pooler shares server sessions, so it applies them with `SET` or
-/// not at all, and their source is not `client`. Statement pooling, which cannot work, fails at `BEGIN`.
+/// The driver sends three settings in its startup packet. A pooler shares server sessions, so it applies them
+/// with `SET` or not at all, and their source is not `client`. Statement pooling, which cannot work, fails at
+/// `BEGIN`.
 const POSTGRES_FACTS: &str = "BEGIN; SELECT current_setting('transaction_read_only'), pg_is_in_recovery()::text, \
     (count(*) = 3)::text, pg_backend_pid()::text FROM pg_catalog.pg_settings \
     WHERE name IN ('application_name', 'DateStyle', 'TimeZone') AND source = 'client'";
@@ -145,8 +148,8 @@ impl Connector {
         &self.server.hosts[self.preferred.load(Ordering::Relaxed)].place
     }
 
-    /// Connects to the host that has the highest mark or, without a lineage, to the first suitable one. A host in read-only
-    /// mode is used only if none accepts writes.
+    /// Connects to the host that has the highest mark or, without a lineage, to the first suitable one. A
+    /// host in read-only mode is used only if none accepts writes.
     #[tim_macros::boxed]
     pub(super) async fn connect(&self) -> Result<Connection, DriverError> {
         for file in &self.server.files {
@@ -201,7 +204,8 @@ impl Connector {
         self.choose(writable, failures).await
     }
 
-    /// Keeps the best connection. A superseded host is used only if all others have responded, and none is better.
+    /// Keeps the best connection. A superseded host is used only if all others have responded, and none is
+    /// better.
     #[tim_macros::boxed]
     async fn choose(
         &self,
@@ -269,7 +273,8 @@ impl Connector {
                     _ => Standing::default(),
                 };
                 if facts.is_read_only && !standing.is_current() {
-                    // It is a replica or a former primary. An open transaction makes a pooler drop its server connection too.
+                    // It is a replica or a former primary. An open transaction makes a pooler drop its server
+                    // connection too.
                     let _ = driver.plain("BEGIN").await;
                     driver.close().await;
                     return Err(DriverError::read_only(Fault::ReadOnly));
@@ -336,15 +341,17 @@ impl Connector {
         Ok(())
     }
 
-    /// Statements that apply the settings to the session or, if `local`, to the transaction. Each starts with a semicolon.
+    /// Statements that apply the settings to the session or, if `local`, to the transaction. Each starts with
+    /// a semicolon.
     ///
-    /// All our statements come with their keys, so a nested loop over an index is always the right plan. Without the
-    /// planner settings, PostgreSQL keeps the full scans that it planned while the tables were empty. On large tables
-    /// it overestimates key ranges, and with `jit` would spend 100 ms or more compiling each execution. Without
-    /// statistics it would read a whole key range with a bitmap scan, and sort it, for each page.
+    /// All our statements come with their keys, so a nested loop over an index is always the right plan.
+    /// Without the planner settings, PostgreSQL keeps the full scans that it planned while the tables were
+    /// empty. On large tables it overestimates key ranges, and with `jit` would spend 100 ms or more
+    /// compiling each execution. Without statistics it would read a whole key range with a bitmap scan, and
+    /// sort it, for each page.
     ///
-    /// Without `backend_flush_after`, the kernel collects the pages that a job evicts and writes them in bursts, behind which
-    /// every commit's flush waits.
+    /// Without `backend_flush_after`, the kernel collects the pages that a job evicts and writes them in
+    /// bursts, behind which every commit's flush waits.
     fn postgres_settings(&self, local: bool) -> String {
         let set = if local { "SET LOCAL" } else { "SET" };
         let mut text = String::new();

@@ -18,7 +18,8 @@ pub(crate) struct Lineage {
     pub(crate) receipts: Arc<Mutex<Receipts>>,
 }
 
-/// What a host holds. The greatest is the best, and the default stands for a database without a high-water mark.
+/// What a host holds. The greatest is the best, and the default stands for a database without a high-water
+/// mark.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Standing {
     mark: u64,

@@ -1,4 +1,5 @@
-//! One transaction on a pooled connection. The connection is reused only after the server has confirmed the end.
+//! One transaction on a pooled connection. The connection is reused only after the server has confirmed the
+//! end.
 
 use std::time::Duration;
 
@@ -30,7 +31,8 @@ pub(crate) struct Lease {
     /// When the pending request was sent.
     pending: Option<Instant>,
     remains: Remains,
-    /// The error with which PostgreSQL has aborted the transaction. It would answer `COMMIT` with a rollback, and report no error.
+    /// The error with which PostgreSQL has aborted the transaction. It would answer `COMMIT` with a rollback,
+    /// and report no error.
     aborted: Option<DriverError>,
 }
 
@@ -69,7 +71,8 @@ impl Lease {
         }
     }
 
-    /// Creates a lease whose statements commit by themselves. Until [`Self::end_unlocked`], it is cancelled like a transaction.
+    /// Creates a lease whose statements commit by themselves. Until [`Self::end_unlocked`], it is cancelled
+    /// like a transaction.
     pub(super) fn unlocked(pool: Pool, connection: Connection) -> Self {
         let session = connection.session;
         let mut lease = Self::new(pool, connection);
@@ -78,7 +81,8 @@ impl Lease {
         lease
     }
 
-    /// Releases the connection of [`Self::unlocked`], on which no statement is running. Returns whether it is still usable.
+    /// Releases the connection of [`Self::unlocked`], on which no statement is running. Returns whether it is
+    /// still usable.
     pub(crate) fn end_unlocked(mut self) -> bool {
         self.stage = Stage::Idle;
         self.connection.is_some()
@@ -132,8 +136,8 @@ impl Lease {
             .await
     }
 
-    /// Runs statements in order, and returns the result of each. Small ones share round trips, unless a result `is_large`.
-    /// Only PostgreSQL can take any.
+    /// Runs statements in order, and returns the result of each. Small ones share round trips, unless a
+    /// result `is_large`. Only PostgreSQL can take any.
     pub(crate) async fn run_all(
         &mut self,
         mut statements: Vec<Statement>,
@@ -176,8 +180,8 @@ impl Lease {
         Ok(batch.results(response, &mut self.connection()?.prepared))
     }
 
-    /// Sends the request that contains a deferred `BEGIN`. It is also the connection's liveness check, so it gets the full time of a
-    /// statement only while other connections work.
+    /// Sends the request that contains a deferred `BEGIN`. It is also the connection's liveness check, so it
+    /// gets the full time of a statement only while other connections work.
     async fn first_request(&mut self, text: String) -> Result<Response, DriverError> {
         let pool = self.pool.clone();
         let limits = pool.connector().limits;
@@ -193,7 +197,8 @@ impl Lease {
             if error.is_rejection() {
                 return error;
             }
-            // Nothing can have been committed, so even a timeout is a broken connection, which the caller replaces.
+            // Nothing can have been committed, so even a timeout is a broken connection, which the caller
+            // replaces.
             self.connection = None;
             pool.evict_idle(sent);
             DriverError::new(Fault::Connection, error.to_string())
@@ -232,15 +237,16 @@ impl Lease {
         self.commit_after(Vec::new(), String::new()).await
     }
 
-    /// Returns whether [`Self::commit_after`] may take writes. It may not begin the transaction, because a connection that broke
-    /// while it was idle would leave the outcome unknown.
+    /// Returns whether [`Self::commit_after`] may take writes. It may not begin the transaction, because a
+    /// connection that broke while it was idle would leave the outcome unknown.
     pub(crate) fn admit_writing_commit(&mut self) -> bool {
         let is_admitted = self.stage == Stage::Open && self.pool.admit_writing_commit();
         self.remains.commit_sent = is_admitted.then(Instant::now);
         is_admitted
     }
 
-    /// Commits in one round trip with small `writes` on PostgreSQL, or with `plain` statements that end in semicolons.
+    /// Commits in one round trip with small `writes` on PostgreSQL, or with `plain` statements that end in
+    /// semicolons.
     pub(crate) async fn commit_after(
         mut self,
         writes: Vec<Statement>,
@@ -359,7 +365,8 @@ impl Lease {
             self.pool.evict_idle(sent);
             return false;
         }
-        // The MySQL driver loses track of a response that it stops reading, and a pooler would inherit a prepared statement.
+        // The MySQL driver loses track of a response that it stops reading, and a pooler would inherit a
+        // prepared statement.
         matches!(connection.driver, Driver::Postgres(_)) && !connection.stateless
     }
 }

@@ -1,7 +1,7 @@
 //! The connection pool for one PostgreSQL or MySQL database.
 //!
-//! It opens one connection at a time, in a task of its own: a slow server sees no burst of handshakes, and a request that
-//! is cancelled never aborts one. MySQL blocks a host after 100 aborted handshakes in a row.
+//! It opens one connection at a time, in a task of its own: a slow server sees no burst of handshakes, and a
+//! request that is cancelled never aborts one. MySQL blocks a host after 100 aborted handshakes in a row.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -98,7 +98,8 @@ enum Use {
 }
 
 impl State {
-    /// How many more connections may be leased. If all places are abandoned, the check gets one connection beyond the limit.
+    /// How many more connections may be leased. If all places are abandoned, the check gets one connection
+    /// beyond the limit.
     fn room(&self, purpose: Use) -> u32 {
         let abandoned = match purpose {
             Use::Request => self.abandoned.count(),
@@ -194,7 +195,8 @@ impl Pool {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a transaction. `BEGIN` doubles as the liveness check of an idle connection, and is retried once.
+    /// Begins a transaction. `BEGIN` doubles as the liveness check of an idle connection, and is retried
+    /// once.
     pub(crate) async fn begin(&self, isolation: Isolation) -> Result<Lease, DriverError> {
         let mut lease = self.acquire().await?;
         if lease.begin(isolation).await.is_err() {
@@ -205,8 +207,8 @@ impl Pool {
         Ok(lease)
     }
 
-    /// Takes a recently used connection for statements outside a transaction, if one is idle and no request is waiting. Through a
-    /// pooler, such statements would lack the session's settings.
+    /// Takes a recently used connection for statements outside a transaction, if one is idle and no request
+    /// is waiting. Through a pooler, such statements would lack the session's settings.
     pub(crate) fn begin_unlocked(&self) -> Option<Lease> {
         let _first = self.0.queue.try_lock().ok()?;
         let mut state = self.state();
@@ -248,7 +250,8 @@ impl Pool {
         }
         if let Some(failure) = &state.failure {
             let remaining = failure.backoff.saturating_sub(failure.at.elapsed());
-            // While others are in use, as at the server's connection limit, waiting for one of them is enough.
+            // While others are in use, as at the server's connection limit, waiting for one of them is
+            // enough.
             if state.leased == 0 && (failure.at >= requested || remaining > BACKOFF.max) {
                 return Err(failure.error.clone());
             }
@@ -306,7 +309,8 @@ impl Pool {
         last.is_some_and(|(released, opened)| opened <= sent && released.elapsed() < sent.elapsed() / 2)
     }
 
-    /// Admits a `COMMIT` that follows writes, if a place stays free for a plain one. The writes may wait for that one's locks.
+    /// Admits a `COMMIT` that follows writes, if a place stays free for a plain one. The writes may wait for
+    /// that one's locks.
     pub(super) fn admit_writing_commit(&self) -> bool {
         let mut state = self.state();
         let has_room = state.committing + state.abandoned.commits() + 2 < state.limit;
@@ -314,7 +318,8 @@ impl Pool {
         has_room
     }
 
-    /// Waits until a `COMMIT` may be sent. Commits can hang, so they never take the last place, which then serves reads.
+    /// Waits until a `COMMIT` may be sent. Commits can hang, so they never take the last place, which then
+    /// serves reads.
     pub(super) async fn admit_commit(&self) -> Result<(), DriverError> {
         let wait = async {
             loop {
@@ -443,8 +448,8 @@ impl Pool {
 
     /// Closes the connections that have been idle since before `since`.
     ///
-    /// Called when a request sent at `since` got no response: these probably lead to the same dead server, and trying them
-    /// would cost one timeout each. Connections that have responded since then stay.
+    /// Called when a request sent at `since` got no response: these probably lead to the same dead server,
+    /// and trying them would cost one timeout each. Connections that have responded since then stay.
     pub(super) fn evict_idle(&self, since: Instant) {
         let mut state = self.state();
         let stale = state.idle.partition_point(|(_, released)| *released <= since);

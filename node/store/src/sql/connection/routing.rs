@@ -1,11 +1,13 @@
 //! Keeps reads on the primary behind a PostgreSQL proxy that balances them over standbys.
 //!
-//! Such a proxy sends a query of several statements to the primary, so a fence can be current while a lone read is outdated.
+//! Such a proxy sends a query of several statements to the primary, so a fence can be current while a lone
+//! read is outdated.
 
 use super::Driver;
 use crate::sql::error::{DriverError, Fault};
 
-/// Pgpool-II neither balances nor caches a statement that begins with a comment, unless `allow_sql_comments` is on.
+/// Pgpool-II neither balances nor caches a statement that begins with a comment, unless `allow_sql_comments`
+/// is on.
 const PRIMARY_HINT: &str = "/*NO LOAD BALANCE*/ ";
 
 /// A proxy takes this for an ordinary read, unlike `pg_is_in_recovery`, which is volatile.
@@ -20,7 +22,8 @@ pub(super) fn for_primary(mut text: String) -> String {
     text
 }
 
-/// Fails if a lone read reaches a standby despite the hint. The connection's transactions must have been found writable.
+/// Fails if a lone read reaches a standby despite the hint. The connection's transactions must have been
+/// found writable.
 pub(super) async fn check_reads_reach_primary(driver: &mut Driver) -> Result<(), DriverError> {
     if !is_on(driver, PROBE.to_owned()).await? {
         return Ok(());

@@ -24,18 +24,19 @@ const SQLITE_BUSY_WAIT: Duration = Duration::from_millis(2);
 /// Size to which SQLite truncates its write-ahead log after a checkpoint.
 const SQLITE_LOG_BYTES: &str = "67108864";
 
-/// Result rows that SQLite's thread buffers before it waits for the reader. Each wait costs two context switches.
+/// Result rows that SQLite's thread buffers before it waits for the reader. Each wait costs two context
+/// switches.
 const SQLITE_ROWS_BUFFERED: usize = 1_024;
 
-/// The writer's page cache, allocated on demand. A negative value is in KiB. With the default of 2 MiB, a busy file's
-/// index pages are read again for every batch.
+/// The writer's page cache, allocated on demand. A negative value is in KiB. With the default of 2 MiB, a
+/// busy file's index pages are read again for every batch.
 const SQLITE_WRITER_CACHE: &str = "-16384";
 
 /// Each reader's page cache. It is small, because the operating system caches the same pages.
 const SQLITE_READER_CACHE: &str = "-128";
 
-/// Pages in the write-ahead log that trigger a checkpoint. It is above the default of 1,000, because each checkpoint
-/// costs extra syncs under load.
+/// Pages in the write-ahead log that trigger a checkpoint. It is above the default of 1,000, because each
+/// checkpoint costs extra syncs under load.
 const SQLITE_CHECKPOINT_PAGES: &str = "4000";
 
 /// The pools of one file.
@@ -113,8 +114,8 @@ fn open(path: &Path, writes: bool) -> DatabaseConnection {
                 SQLITE_READER_CACHE
             },
         )
-        // Overwrites deleted data. Ciphertext would otherwise stay in free pages until they are reused, and the storage
-        // key decrypts it. It costs 4 % of the message throughput.
+        // Overwrites deleted data. Ciphertext would otherwise stay in free pages until they are reused, and
+        // the storage key decrypts it. It costs 4 % of the message throughput.
         .pragma("secure_delete", "ON")
         // Keeps statement journals in memory. Otherwise every commit writes a temporary file.
         .pragma("temp_store", "MEMORY")
@@ -125,9 +126,9 @@ fn open(path: &Path, writes: bool) -> DatabaseConnection {
     SqlxSqliteConnector::from_sqlx_sqlite_pool(limits(connections).connect_lazy_with(options))
 }
 
-/// Idle connections stay open. In sqlx 0.9.0, the task that closes them can miscount and then spin for ever, blocking a
-/// runtime thread (transact-rs/sqlx#3645, fixed after that version). Without an idle timeout and a maximum lifetime,
-/// that task is not started.
+/// Idle connections stay open. In sqlx 0.9.0, the task that closes them can miscount and then spin for ever,
+/// blocking a runtime thread (transact-rs/sqlx#3645, fixed after that version). Without an idle timeout and a
+/// maximum lifetime, that task is not started.
 fn limits(connections: u32) -> SqlitePoolOptions {
     SqlitePoolOptions::new()
         .max_connections(connections)

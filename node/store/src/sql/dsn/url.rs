@@ -1,6 +1,7 @@
 //! Splits `scheme://user:password@host:port,host:port/database?name=value` into its decoded parts.
 //!
-//! A general URL parser accepts neither several hosts nor libpq's literal `+` and `#`. Errors never quote a value.
+//! A general URL parser accepts neither several hosts nor libpq's literal `+` and `#`. Errors never quote a
+//! value.
 
 use percent_encoding::percent_decode_str;
 

@@ -41,7 +41,8 @@ pub(crate) enum Fault {
     Crowded,
     /// The server rejects all writes, and may lack commits, as a standby does.
     ReadOnly,
-    /// The server that the cluster uses has rejected a write because it is in read-only mode. It still serves reads.
+    /// The server that the cluster uses has rejected a write because it is in read-only mode. It still serves
+    /// reads.
     ReadOnlyMode,
     /// The only host that accepts writes is a former primary.
     Superseded,
@@ -234,7 +235,8 @@ impl From<DbErr> for DriverError {
     }
 }
 
-/// Classifies the primary result codes of <https://www.sqlite.org/rescode.html>, the low byte of an extended code.
+/// Classifies the primary result codes of <https://www.sqlite.org/rescode.html>, the low byte of an extended
+/// code.
 fn sqlite_fault(code: Option<&str>) -> Fault {
     let code: i32 = code.and_then(|code| code.parse().ok()).unwrap_or(0);
     match code & 0xff {

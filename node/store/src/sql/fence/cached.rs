@@ -1,7 +1,8 @@
-//! Lets a transaction on PostgreSQL start from the fences that an earlier one has read, instead of waiting for them.
+//! Lets a transaction on PostgreSQL start from the fences that an earlier one has read, instead of waiting
+//! for them.
 //!
-//! They are still locked and read ahead of its first statement, in the same round trip. If they differ, that statement fails,
-//! the transaction rolls back, and its next attempt waits for the fences.
+//! They are still locked and read ahead of its first statement, in the same round trip. If they differ, that
+//! statement fails, the transaction rolls back, and its next attempt waits for the fences.
 
 use std::sync::{MutexGuard, PoisonError};
 
@@ -31,7 +32,8 @@ impl Database {
 }
 
 impl Transaction {
-    /// Returns the cached fences over the slots that no held fence covers, in order. `None` unless all are served.
+    /// Returns the cached fences over the slots that no held fence covers, in order. `None` unless all are
+    /// served.
     pub(super) fn cached_fences(&self, slots: &[Slot]) -> Option<Vec<Fence>> {
         let cached = self.database.cached_fences();
         let mut found: Vec<Fence> = Vec::new();
@@ -77,8 +79,8 @@ impl Transaction {
         }
     }
 
-    /// Returns whether the rows of a fence query show what the transaction has assumed. If they show an error, such as a rewind,
-    /// the next attempt reports it.
+    /// Returns whether the rows of a fence query show what the transaction has assumed. If they show an
+    /// error, such as a rewind, the next attempt reports it.
     pub(crate) fn confirms(&self, assumed: &[Fence], rows: &[QueryResult]) -> bool {
         #[cfg(feature = "planted-bugs")]
         if self.database.skips_fence_check(self.is_unlocked) {

@@ -42,7 +42,8 @@ impl Transaction {
         fence.filter(|fence| fence.admits(slot, fence.epoch, Access::Write).is_ok())
     }
 
-    /// Whether a range is being copied from or to this database. A backfill leaves no change records, so it must pause.
+    /// Whether a range is being copied from or to this database. A backfill leaves no change records, so it
+    /// must pause.
     ///
     /// Holds all fences until the transaction ends, so no copy from this database can begin meanwhile.
     pub(crate) async fn is_being_repartitioned(&mut self) -> Result<bool, StoreError> {

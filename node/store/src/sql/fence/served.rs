@@ -12,8 +12,8 @@ use crate::sql::param::params;
 use crate::sql::transaction::Transaction;
 
 impl Transaction {
-    /// Returns an `AND` clause on the `slot` column and appends its parameters to `values`. The clause is empty if the
-    /// database serves every slot.
+    /// Returns an `AND` clause on the `slot` column and appends its parameters to `values`. The clause is
+    /// empty if the database serves every slot.
     pub(crate) async fn and_served(&self, values: &mut Vec<Value>) -> Result<String, StoreError> {
         let ranges = served_ranges(&self.all_fences().await?);
         if ranges.is_empty() {

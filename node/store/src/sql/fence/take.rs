@@ -23,8 +23,8 @@ use crate::sql::transaction::{Transaction, summary};
 /// How often the layout is reloaded after concurrent splits, before the caller is refused as stale.
 const MAX_LAYOUT_READS: u32 = 3;
 
-/// Longest wait for an exclusive fence lock, where the engine can limit it per transaction. MySQL uses its general lock
-/// timeout.
+/// Longest wait for an exclusive fence lock, where the engine can limit it per transaction. MySQL uses its
+/// general lock timeout.
 const RAISE_LIMIT: Duration = Duration::from_millis(500);
 
 const FENCE: &str = "tim_fence";
@@ -58,8 +58,8 @@ impl Transaction {
         Ok(admitted)
     }
 
-    /// Returns the query that [`Self::admit`] would run for these uses, so that it can be batched and its result passed
-    /// to [`Self::hold`]. Only for SQLite, where the transaction itself is the lock.
+    /// Returns the query that [`Self::admit`] would run for these uses, so that it can be batched and its
+    /// result passed to [`Self::hold`]. Only for SQLite, where the transaction itself is the lock.
     pub(crate) fn fences_ahead(&self, uses: &[(Slot, Epoch)]) -> Option<Query> {
         let slots: Vec<Slot> = uses.iter().map(|(slot, _)| *slot).collect();
         self.fence_query(&self.missing(&slots, &self.database.layout()))
@@ -100,7 +100,8 @@ impl Transaction {
         starts.into_iter().filter(|start| !is_held(start)).collect()
     }
 
-    /// Takes the fences over slots in shared mode until the transaction ends. Slots without a fence are skipped.
+    /// Takes the fences over slots in shared mode until the transaction ends. Slots without a fence are
+    /// skipped.
     #[tim_macros::boxed]
     pub(crate) async fn take(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
         if self.is_unlocked {
@@ -221,8 +222,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// Takes PostgreSQL's advisory locks ahead of the next query, whose snapshot is then newer than they are. The other engines
-    /// lock when they read the rows.
+    /// Takes PostgreSQL's advisory locks ahead of the next query, whose snapshot is then newer than they are.
+    /// The other engines lock when they read the rows.
     pub(super) async fn hold_shared(&self, starts: &[Slot]) -> Result<(), StoreError> {
         if self.engine() == Engine::Postgres {
             for start in starts {

@@ -1,4 +1,5 @@
-//! Keeps older keys out of new writes. Rows are often encrypted before their transaction learns which key is active.
+//! Keeps older keys out of new writes. Rows are often encrypted before their transaction learns which key is
+//! active.
 
 use std::convert::Infallible;
 
@@ -46,7 +47,8 @@ impl Transaction {
             .filter_map(move |(_, cell)| self.database.keys().seal.generation_of(cell.as_bytes()))
     }
 
-    /// Prepares for a repartition's copies, which must stay byte for byte. A copy with an older key restarts the scan.
+    /// Prepares for a repartition's copies, which must stay byte for byte. A copy with an older key restarts
+    /// the scan.
     ///
     /// # Errors
     /// [`StoreError::Contention`] until this database has activated the newest key among the copies.

@@ -12,7 +12,8 @@ use crate::sql::store::Database;
 /// Attempts of a transaction that meets contention on a server.
 const MAX_ATTEMPTS: u32 = 6;
 
-/// How long a transaction is retried while its SQLite file is busy. Other processes may write to the file too.
+/// How long a transaction is retried while its SQLite file is busy. Other processes may write to the file
+/// too.
 const MAX_BUSY: Duration = Duration::from_secs(5);
 
 /// The bounds of the backoff between attempts. Jitter is applied to it.

@@ -7,10 +7,12 @@ use crate::sql::schema::Table;
 use crate::sql::statement::{OnConflict, Row};
 
 impl Transaction {
-    /// Inserts rows as they are, without change records. It saves the search for an existing row that an upsert needs.
+    /// Inserts rows as they are, without change records. It saves the search for an existing row that an
+    /// upsert needs.
     ///
     /// # Errors
-    /// [`StoreError::Engine`] if a row exists, possibly only from the commit. The caller can then upsert in a new transaction.
+    /// [`StoreError::Engine`] if a row exists, possibly only from the commit. The caller can then upsert in a
+    /// new transaction.
     pub(crate) async fn insert_bulk(
         &self,
         table: &'static Table,

@@ -27,8 +27,8 @@ pub(crate) fn with_journal_place<T>(tag: u64, work: impl FnOnce(Place<'_>) -> T)
 }
 
 impl Transaction {
-    /// Returns the statements that MySQL must get in front of `COMMIT`. Their values are literals, because the driver sends
-    /// a prepared statement only by itself. On the other engines, they are deferred instead.
+    /// Returns the statements that MySQL must get in front of `COMMIT`. Their values are literals, because
+    /// the driver sends a prepared statement only by itself. On the other engines, they are deferred instead.
     pub(super) async fn write_journal(&mut self, receipt: Option<u64>) -> Result<String, StoreError> {
         let mut text = String::new();
         for (tag, sealed) in self.journal_rows(receipt)? {

@@ -1,7 +1,7 @@
 //! Sends the statements of a PostgreSQL transaction in as few round trips as their dependencies allow.
 //!
-//! A statement waits in a queue until someone needs a result. `BEGIN`, the locks and the check of the fences thus travel with the
-//! first query, and the last writes with `COMMIT`.
+//! A statement waits in a queue until someone needs a result. `BEGIN`, the locks and the check of the fences
+//! thus travel with the first query, and the last writes with `COMMIT`.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
@@ -18,8 +18,8 @@ use crate::sql::queries::Query;
 /// The most writes that wait for a round trip.
 const QUEUE_MAX: usize = 32;
 
-/// A read without a transaction checks its fences in its first round trips, one of which is usually its last. A longer one checks
-/// them once more at its end.
+/// A read without a transaction checks its fences in its first round trips, one of which is usually its last.
+/// A longer one checks them once more at its end.
 const CHECKED_TRIPS: u32 = 2;
 
 /// Who needs the result of a statement.
@@ -136,7 +136,8 @@ impl Transaction {
         Ok(all)
     }
 
-    /// Returns the result of a transaction's body once the database has confirmed the fences on which it is based.
+    /// Returns the result of a transaction's body once the database has confirmed the fences on which it is
+    /// based.
     pub(crate) async fn confirmed<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         // A read without a transaction is repeated after an error anyway.
         let has_failed = result.is_err() && (self.is_unlocked || self.pipeline.state().is_unconfirmed);

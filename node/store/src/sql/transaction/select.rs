@@ -125,8 +125,8 @@ impl Transaction {
     }
 }
 
-/// Returns a statement's SQL and parameters in the form of the handwritten ones, which suits all engines: with `?` as placeholders,
-/// and without quotes around names.
+/// Returns a statement's SQL and parameters in the form of the handwritten ones, which suits all engines:
+/// with `?` as placeholders, and without quotes around names.
 pub(super) fn build(statement: &impl QueryTrait) -> (String, Vec<Value>) {
     let built = statement.build(DbBackend::Sqlite);
     let values = built.values.map_or_else(Vec::new, |values| values.0);

@@ -1,13 +1,13 @@
 //! A SQLite transaction that needs only one round trip (*turn*) per query.
 //!
-//! Each connection runs in its own thread, so a statement costs two context switches. On a busy machine they dominate a
-//! small transaction, and the driver's transactions spend extra round trips on their start and end. Here `BEGIN` is
-//! sent with the first query, writes are deferred until the next one, and the last writes are sent with `COMMIT`. A
-//! group commit takes two round trips instead of six.
+//! Each connection runs in its own thread, so a statement costs two context switches. On a busy machine they
+//! dominate a small transaction, and the driver's transactions spend extra round trips on their start and
+//! end. Here `BEGIN` is sent with the first query, writes are deferred until the next one, and the last
+//! writes are sent with `COMMIT`. A group commit takes two round trips instead of six.
 //!
-//! The driver is unaware of such a transaction, so dropping an open one closes its connection, which ends it. After an
-//! error it is rolled back explicitly, to keep the connection: while another process writes to the file, `BEGIN` fails
-//! many times a second.
+//! The driver is unaware of such a transaction, so dropping an open one closes its connection, which ends it.
+//! After an error it is rolled back explicitly, to keep the connection: while another process writes to the
+//! file, `BEGIN` fails many times a second.
 
 use futures::TryStreamExt;
 use sea_orm::sea_query::Values;
@@ -48,8 +48,8 @@ enum Stage {
 }
 
 impl SqliteTransaction {
-    /// Acquires a connection from `pool`, which must be a SQLite pool. The transaction begins with the first round
-    /// trip.
+    /// Acquires a connection from `pool`, which must be a SQLite pool. The transaction begins with the first
+    /// round trip.
     pub(super) async fn begin(pool: DatabaseConnection, access: Access) -> Result<Self, DbErr> {
         let connection = pool.get_sqlite_connection_pool().acquire().await;
         let begin = match access {

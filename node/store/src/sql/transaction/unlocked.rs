@@ -1,7 +1,8 @@
 //! Reads on PostgreSQL without a transaction or a lock: the last round trip ends with a check of the fences.
 //!
-//! A range is served under one epoch for a single, unbroken period. If an earlier transaction has seen that, and the fence still shows
-//! it after the read, then it held throughout. Whenever this is not certain, the read is repeated in a transaction.
+//! A range is served under one epoch for a single, unbroken period. If an earlier transaction has seen that,
+//! and the fence still shows it after the read, then it held throughout. Whenever this is not certain, the
+//! read is repeated in a transaction.
 
 use std::sync::atomic::Ordering;
 
@@ -16,8 +17,8 @@ use crate::sql::fence::Access;
 use crate::sql::store::Database;
 
 impl Database {
-    /// [`Self::transact`] for a read that begins by taking its fences. `body` may see rows that a repartition has half removed, in
-    /// which case its result is discarded. It must therefore have no other effect.
+    /// [`Self::transact`] for a read that begins by taking its fences. `body` may see rows that a repartition
+    /// has half removed, in which case its result is discarded. It must therefore have no other effect.
     pub(crate) fn read<'a, T: Send + 'a, B>(&'a self, body: B) -> BoxFuture<'a, Result<T, StoreError>>
     where
         B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
@@ -26,7 +27,8 @@ impl Database {
         Box::pin(self.read_work(Box::new(body), false))
     }
 
-    /// [`Self::read`] for statements without fences or a common snapshot, which need no transaction on SQLite either.
+    /// [`Self::read`] for statements without fences or a common snapshot, which need no transaction on SQLite
+    /// either.
     pub(crate) fn read_once<'a, T: Send + 'a, B>(&'a self, body: B) -> BoxFuture<'a, Result<T, StoreError>>
     where
         B: AsyncFnOnce(&mut Transaction) -> Result<T, StoreError>,
@@ -55,7 +57,8 @@ impl Database {
         self.retry(Access::Read, work, Some(permit)).await
     }
 
-    /// Takes a connection for statements outside a transaction, if there is one. Unlike [`Self::read_once`], it repeats nothing.
+    /// Takes a connection for statements outside a transaction, if there is one. Unlike [`Self::read_once`],
+    /// it repeats nothing.
     #[tim_macros::boxed]
     pub(crate) async fn begin_unlocked(&self) -> Result<Option<Transaction>, StoreError> {
         let permit = self.connection_permit(Access::Read).await?;

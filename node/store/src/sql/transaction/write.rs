@@ -1,4 +1,5 @@
-//! Typed writes. Each insert and update records its rows in a range that is being copied, so that the repartition copies them again.
+//! Typed writes. Each insert and update records its rows in a range that is being copied, so that the
+//! repartition copies them again.
 //!
 //! A repartition does not copy deletions, so callers delete only where [`Transaction::is_quiet`] holds.
 
@@ -52,7 +53,8 @@ impl Transaction {
         Ok(())
     }
 
-    /// Writes back rows that this transaction has read under a lock, and raises their versions. An absent row has version 0.
+    /// Writes back rows that this transaction has read under a lock, and raises their versions. An absent row
+    /// has version 0.
     pub(crate) async fn update<M: Model>(&mut self, mut rows: Vec<M>) -> Result<(), StoreError> {
         rows.iter_mut().for_each(M::raise_version);
         self.upsert(rows).await
@@ -84,7 +86,8 @@ impl Transaction {
         self.update(rows).await.map(|()| count)
     }
 
-    /// Replaces a row if its stored version is `expected`, which must be lower than the new one. Returns whether it was.
+    /// Replaces a row if its stored version is `expected`, which must be lower than the new one. Returns
+    /// whether it was.
     pub(crate) async fn replace<M: Model>(&mut self, row: M, expected: i64) -> Result<bool, StoreError> {
         let table = M::table();
         let mut rows = [row.into_cells()];

@@ -1,7 +1,7 @@
 //! Values of an external database, decoded by their column type.
 //!
-//! Each engine has one table from type to [`Encoding`]. The startup check and the decoder both use it, so a type that
-//! passes the check is never decoded as another type.
+//! Each engine has one table from type to [`Encoding`]. The startup check and the decoder both use it, so a
+//! type that passes the check is never decoded as another type.
 
 use std::fmt::Write as _;
 
@@ -113,7 +113,8 @@ impl ForeignValue {
         }
     }
 
-    /// Printable text stays text. Other bytes become a UUID if there are 16 of them, and hexadecimal digits otherwise.
+    /// Printable text stays text. Other bytes become a UUID if there are 16 of them, and hexadecimal digits
+    /// otherwise.
     fn binary(bytes: &[u8], encoding: Encoding) -> Self {
         let text = std::str::from_utf8(bytes).ok().map(|text| match encoding {
             Encoding::PaddedBinary => text.trim_end_matches('\0'),
@@ -139,7 +140,8 @@ pub(super) trait Decoder: Database {
 
 impl Decoder for MySql {
     fn encoding(of: &MySqlTypeInfo) -> Option<Encoding> {
-        // The type's name does not distinguish signed from unsigned TINYINT(1), or a binary collation from binary data.
+        // The type's name does not distinguish signed from unsigned TINYINT(1), or a binary collation from
+        // binary data.
         Some(match of.name() {
             "YEAR" | "JSON" => return None,
             "DECIMAL" => Encoding::Decimal,
@@ -250,8 +252,8 @@ impl Decoder for Sqlite {
     }
 }
 
-/// Formats a binary PostgreSQL `NUMERIC` as the server would. The driver's own decimal type holds only 28 digits.
-/// Returns `None` for NaN and the infinities.
+/// Formats a binary PostgreSQL `NUMERIC` as the server would. The driver's own decimal type holds only 28
+/// digits. Returns `None` for NaN and the infinities.
 fn numeric(bytes: &[u8]) -> Option<String> {
     const POSITIVE: u16 = 0;
     const NEGATIVE: u16 = 0x4000;

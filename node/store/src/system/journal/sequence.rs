@@ -1,4 +1,5 @@
-//! Keeps new journal IDs above the stored ones. PostgreSQL's logical replication copies a table without its sequence.
+//! Keeps new journal IDs above the stored ones. PostgreSQL's logical replication copies a table without its
+//! sequence.
 
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
@@ -8,7 +9,8 @@ use crate::sql::store::Database;
 use crate::sql::timeline::IS_SEQUENCE_BEHIND;
 use crate::sql::transaction::Transaction;
 
-/// Tests a sequence that the role may not read, and that the fence query therefore skips, with an insert that is rolled back.
+/// Tests a sequence that the role may not read, and that the fence query therefore skips, with an insert that
+/// is rolled back.
 ///
 /// # Errors
 /// [`StoreError::SequenceBehind`].
@@ -41,7 +43,8 @@ fn sequence_behind(database: &Database) -> StoreError {
 
 /// Makes new IDs follow the stored ones, or fails with [`StoreError::SequenceBehind`].
 ///
-/// A sequence changes even if the transaction rolls back, so the caller must have recorded that the database is a copy.
+/// A sequence changes even if the transaction rolls back, so the caller must have recorded that the database
+/// is a copy.
 pub(crate) async fn continue_sequence(transaction: &Transaction) -> Result<(), StoreError> {
     if transaction.engine() != Engine::Postgres {
         return Ok(());

@@ -29,8 +29,8 @@ pub struct JournalTrimmer {
     newest: Option<RowId>,
 }
 
-/// Deletes the rows below the one that was the newest [`RETENTION_MS`] ago. That row stays, because an idle journal's readers
-/// are at it. Call it about once a minute. Several nodes may do so at once.
+/// Deletes the rows below the one that was the newest [`RETENTION_MS`] ago. That row stays, because an idle
+/// journal's readers are at it. Call it about once a minute. Several nodes may do so at once.
 pub async fn trim(database: &Database, trimmer: &mut JournalTrimmer, now: Moment) -> Result<(), StoreError> {
     let newest = database
         .read_once(async |transaction| newest_journal_row(transaction).await)

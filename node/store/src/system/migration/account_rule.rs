@@ -1,7 +1,8 @@
-//! Records the rule that derives account IDs from names. Under another rule, users would not find their accounts, and a
-//! name that is taken could be registered again.
+//! Records the rule that derives account IDs from names. Under another rule, users would not find their
+//! accounts, and a name that is taken could be registered again.
 //!
-//! The rule is row 1 of `tim_account_rule`. Released nodes read no other, so the table also holds the other recorded settings.
+//! The rule is row 1 of `tim_account_rule`. Released nodes read no other, so the table also holds the other
+//! recorded settings.
 
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;

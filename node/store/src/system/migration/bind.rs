@@ -1,4 +1,5 @@
-//! The binding of a database: one row with the cluster ID, the database's name and a check value of the storage key.
+//! The binding of a database: one row with the cluster ID, the database's name and a check value of the
+//! storage key.
 
 use tim_core::feature::upgrade::StoredLevel;
 

@@ -1,7 +1,9 @@
-//! The bootstrap record, which names the cluster's control group. Every database holds a copy, so any can be removed.
+//! The bootstrap record, which names the cluster's control group. Every database holds a copy, so any can be
+//! removed.
 //!
-//! Row 1 of `tim_bootstrap` names the group. Row 2 keeps the record's generation in `raft_id`. The highest generation wins,
-//! and among equals the first database. Release 0.1.0 uses only row 1 of the first database, so its writes win too.
+//! Row 1 of `tim_bootstrap` names the group. Row 2 keeps the record's generation in `raft_id`. The highest
+//! generation wins, and among equals the first database. Release 0.1.0 uses only row 1 of the first database,
+//! so its writes win too.
 
 use futures::future::join_all;
 use tim_core::id::NodeName;
@@ -57,13 +59,14 @@ pub struct BootstrapReplicas {
 type Copies<'a> = Vec<(&'a BootstrapReplica, Option<Record>)>;
 
 impl BootstrapReplicas {
-    /// Returns the newest record, after copying it to the databases that lack it. Fails if a required database does.
+    /// Returns the newest record, after copying it to the databases that lack it. Fails if a required
+    /// database does.
     pub async fn read(&self) -> Result<Option<Bootstrap>, StoreError> {
         Ok(newest(&self.replicate().await?).map(|record| record.holder))
     }
 
-    /// Replaces the record by `claim` if it names the group `expected`, or is absent for `None`. Returns the record
-    /// afterwards, which may be another node's.
+    /// Replaces the record by `claim` if it names the group `expected`, or is absent for `None`. Returns the
+    /// record afterwards, which may be another node's.
     ///
     /// # Errors
     /// A required database has failed. The claim may have succeeded; [`Self::read`] shows that.

@@ -25,7 +25,8 @@ pub enum Content {
     Current,
 }
 
-/// Makes a new handle refuse every fence until [`crate::migration::prepare`] has succeeded. The DSN may lead to another database.
+/// Makes a new handle refuse every fence until [`crate::migration::prepare`] has succeeded. The DSN may lead
+/// to another database.
 #[must_use]
 pub fn unchecked(database: Database) -> Database {
     database.inner.is_unchecked.store(true, Ordering::Relaxed);
@@ -93,8 +94,8 @@ async fn content_in(transaction: &Transaction) -> Result<Content, StoreError> {
     })
 }
 
-/// A PostgreSQL dump creates all tables first, and each one's indexes after its rows. The others load one table at a time.
-/// A subscription copies each table separately before it follows the commits.
+/// A PostgreSQL dump creates all tables first, and each one's indexes after its rows. The others load one
+/// table at a time. A subscription copies each table separately before it follows the commits.
 async fn loaded_tables(transaction: &Transaction) -> Result<BTreeSet<String>, StoreError> {
     let text = match transaction.engine() {
         Engine::Sqlite => "SELECT name FROM sqlite_master WHERE type = 'table'",

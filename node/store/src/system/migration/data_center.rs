@@ -1,4 +1,5 @@
-//! The record that binds a cluster's databases to a data centre. Every database holds a copy; its contents are opaque here.
+//! The record that binds a cluster's databases to a data centre. Every database holds a copy; its contents
+//! are opaque here.
 
 use super::account_rule::has_ids;
 use super::bind::check_binding;

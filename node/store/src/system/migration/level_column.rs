@@ -1,7 +1,8 @@
 //! Encodes the feature level in the binding, and adopts the level that a binding shows.
 //!
-//! The level shares the column `tim_binding.schema_minimum` with the minimum schema version, because nodes that predate feature levels
-//! check only that column. The value is `required * 1,000,000 + active * 1,000 + schema`, or just the schema at level 1.
+//! The level shares the column `tim_binding.schema_minimum` with the minimum schema version, because nodes
+//! that predate feature levels check only that column. The value is
+//! `required * 1,000,000 + active * 1,000 + schema`, or just the schema at level 1.
 
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;

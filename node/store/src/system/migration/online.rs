@@ -1,8 +1,8 @@
 //! Online migrations: index builds and backfills that run in the background while the node serves.
 //!
 //! Every node calls [`migrate`]. The steps run in order, each by the node that holds its lease. Lease and
-//! progress are one row of `tim_online_migration`, so any node continues where a crashed one stopped. The first step creates
-//! that table, and versions without online migrations ignore it.
+//! progress are one row of `tim_online_migration`, so any node continues where a crashed one stopped. The
+//! first step creates that table, and versions without online migrations ignore it.
 
 mod backfill;
 mod index;
@@ -54,7 +54,8 @@ pub const STEPS: &[Step] = &[
             columns: "expires_ms",
         },
     },
-    // A conversation's rows are scattered over PostgreSQL's table, so a scan of a gap would read a page for each.
+    // A conversation's rows are scattered over PostgreSQL's table, so a scan of a gap would read a page for
+    // each.
     Step {
         name: "o0004_index_notices",
         table: "tim_message",
@@ -77,7 +78,8 @@ pub struct Step {
     pub name: &'static str,
     /// The table to change. A backfill needs one that is described in `schema.rs`.
     pub table: &'static str,
-    /// The step waits until this level is active. For a backfill, it is the level from which all nodes write the value themselves.
+    /// The step waits until this level is active. For a backfill, it is the level from which all nodes write
+    /// the value themselves.
     pub level: FeatureLevel,
     pub change: Change,
 }
@@ -122,7 +124,8 @@ pub enum Change {
     Backfill {
         /// The assignments of an `UPDATE`.
         set: &'static str,
-        /// Selects the rows that need the update. It must be false afterwards: a row that a repartition moves can be visited twice.
+        /// Selects the rows that need the update. It must be false afterwards: a row that a repartition moves
+        /// can be visited twice.
         condition: &'static str,
     },
 }
@@ -134,7 +137,8 @@ pub struct Pace {
     pub lease: Duration,
     /// Wait after a lock wait or statement has timed out.
     pub retry: Duration,
-    /// Longest wait of a PostgreSQL index build for one lock or older transaction. Chat does not queue behind that wait.
+    /// Longest wait of a PostgreSQL index build for one lock or older transaction. Chat does not queue behind
+    /// that wait.
     pub postgres_lock_wait: Duration,
     /// Most rows in one backfill transaction.
     pub batch_rows_max: u32,

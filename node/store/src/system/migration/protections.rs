@@ -1,4 +1,5 @@
-//! Records the settings that protect the data: one empty row of `tim_account_rule` for the number of each, from 2.
+//! Records the settings that protect the data: one empty row of `tim_account_rule` for the number of each,
+//! from 2.
 
 use std::collections::BTreeSet;
 

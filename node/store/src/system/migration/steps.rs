@@ -1,5 +1,5 @@
-//! The migration steps, as SQL per engine. A released step never changes, because a database applies each step only
-//! once.
+//! The migration steps, as SQL per engine. A released step never changes, because a database applies each
+//! step only once.
 
 use crate::sql::dsn::Engine;
 

@@ -1,4 +1,5 @@
-//! Compares the result of the migration steps with the described schema, using the catalogues of real databases.
+//! Compares the result of the migration steps with the described schema, using the catalogues of real
+//! databases.
 
 use std::collections::BTreeSet;
 

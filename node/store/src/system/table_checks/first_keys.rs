@@ -1,4 +1,5 @@
-//! The first keys of a range in every table. One statement reads them, and they show an emptied table on any engine.
+//! The first keys of a range in every table. One statement reads them, and they show an emptied table on any
+//! engine.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,8 @@ use crate::sql::transaction::{Transaction, summary};
 
 const KEYS_PER_TABLE: usize = 32;
 
-/// Ascending keys by table code. Each column of a key takes two cells, a number and bytes, so that all tables fit in one result.
+/// Ascending keys by table code. Each column of a key takes two cells, a number and bytes, so that all tables
+/// fit in one result.
 #[derive(Debug, Default)]
 pub(crate) struct FirstKeys(BTreeMap<i64, Vec<Row>>);
 

@@ -1,7 +1,7 @@
 //! Indexes the rows that older releases have written, in one scan over all slots.
 //!
-//! Its progress is the version of one row in slot 0, so it moves and is restored with the data. A rewind may have lost a part of the
-//! scan, so each rewind epoch has its own.
+//! Its progress is the version of one row in slot 0, so it moves and is restored with the data. A rewind may
+//! have lost a part of the scan, so each rewind epoch has its own.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,8 @@ fn progress(rewind_epoch: u64, scanned: Slot) -> i64 {
     rewind_epoch.cast_signed() * (i64::from(SLOT_COUNT) + 1) + i64::from(scanned.0)
 }
 
-/// Returns the row that replaces `stored`, unless that is right. `wanted` is `None` if the subject is deleted or has no row.
+/// Returns the row that replaces `stored`, unless that is right. `wanted` is `None` if the subject is deleted
+/// or has no row.
 fn corrected(stored: Option<IndexRow>, wanted: Option<IndexRow>) -> Option<IndexRow> {
     let Some(stored) = stored else { return wanted };
     let mut row = match wanted {
@@ -137,7 +138,8 @@ async fn index_slots_in(transaction: &mut Transaction, epoch: Epoch, from: Slot)
     for (table, rows_max) in SOURCES {
         range = transaction.first_slots(table, range, rows_max).await?;
     }
-    // The index is read first, so that the row of a concurrent change has a higher version than any correction.
+    // The index is read first, so that the row of a concurrent change has a higher version than any
+    // correction.
     let rows: Vec<entity::AccountIndex> = transaction
         .find_where("slot >= ? AND slot < ?", range.values())
         .await?;

@@ -1,7 +1,8 @@
 //! The name index, which finds people and open rooms by keyed hashes of their [terms](tim_core::name_search).
 //!
-//! A subject's terms lie in its slot. The transaction that changes a subject only flags it, because a room's tenant may be in another
-//! database. A node then reads the subject and replaces its terms, unless its row in the account index has changed again.
+//! A subject's terms lie in its slot. The transaction that changes a subject only flags it, because a room's
+//! tenant may be in another database. A node then reads the subject and replaces its terms, unless its row in
+//! the account index has changed again.
 
 mod page;
 mod scan;

@@ -56,7 +56,8 @@ pub async fn count_in_range(
         .await
 }
 
-/// The primary key has the same order as the indexes, and a planner would choose it if it takes the tenant for a large one.
+/// The primary key has the same order as the indexes, and a planner would choose it if it takes the tenant
+/// for a large one.
 pub(super) fn page_query(
     database: &Database,
     columns: &str,

@@ -54,7 +54,8 @@ pub(crate) fn row_of(database: &Database, account: &Account, version: i64) -> Op
     ))
 }
 
-/// Completes pending rows of one range, each room with its tenant. A row that has changed since it was read stays pending.
+/// Completes pending rows of one range, each room with its tenant. A row that has changed since it was read
+/// stays pending.
 pub async fn settle(
     database: &Database,
     epoch: Epoch,
@@ -99,7 +100,8 @@ pub(crate) async fn write(transaction: &mut Transaction, rows: &[IndexRow]) -> R
 
 /// Writes the rows of accounts and rooms that this transaction has written.
 ///
-/// Each replaces the stored row whatever its version, because an older node leaves that behind when it frees an ID.
+/// Each replaces the stored row whatever its version, because an older node leaves that behind when it frees
+/// an ID.
 #[tim_macros::boxed]
 pub(crate) async fn write_subjects(
     transaction: &mut Transaction,

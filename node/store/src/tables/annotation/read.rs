@@ -78,8 +78,8 @@ impl Message {
     }
 }
 
-/// Returns the annotations of messages, in order. Once `max_bytes` are exceeded, the remaining results are `None`; the
-/// first two never are.
+/// Returns the annotations of messages, in order. Once `max_bytes` are exceeded, the remaining results are
+/// `None`; the first two never are.
 pub async fn read(
     database: &Database,
     messages: &[((ConversationId, Seq), Epoch)],
@@ -99,7 +99,8 @@ pub async fn read(
         .await
 }
 
-/// Reads at most `limit` annotations from the first position towards the second, before their messages are known.
+/// Reads at most `limit` annotations from the first position towards the second, before their messages are
+/// known.
 pub(crate) async fn prefetch(
     transaction: &Transaction,
     conversation: &ConversationId,

@@ -51,7 +51,8 @@ pub async fn live_carriers(
         .await
 }
 
-/// Except on MySQL, a message is indexed either by its key or by its client key, which begins with the client's ID.
+/// Except on MySQL, a message is indexed either by its key or by its client key, which begins with the
+/// client's ID.
 fn carrier_query(database: &Database, wanted: &[Wanted], by_client_key: bool) -> Option<Query> {
     let engine = database.engine();
     let mut keys = KeyRows::new();

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Attachment, AttachmentState};
 
-/// The objects that hold an unfinished file. Each is listed here before it is written, so a crash leaves none behind.
+/// The objects that hold an unfinished file. Each is listed here before it is written, so a crash leaves none
+/// behind.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Parts {
     /// The keys of the parts and of the assembled file derive from it.

@@ -55,8 +55,8 @@ impl Quota {
     }
 }
 
-/// Inserts a new record if it fits the quota. Reservations of one account are serialised. If the record is a copy
-/// that exists already, it does nothing.
+/// Inserts a new record if it fits the quota. Reservations of one account are serialised. If the record is a
+/// copy that exists already, it does nothing.
 pub async fn reserve(
     database: &Database,
     epoch: Epoch,
@@ -101,8 +101,8 @@ pub async fn usage(database: &Database, epoch: Epoch, owner: &AccountId) -> Resu
         .await
 }
 
-/// Users of an external system have no account row to lock. So this inserts and deletes a placeholder, whose primary key
-/// blocks other inserts of it until the transaction ends.
+/// Users of an external system have no account row to lock. So this inserts and deletes a placeholder, whose
+/// primary key blocks other inserts of it until the transaction ends.
 async fn lock_quota(transaction: &Transaction, key: Key) -> Result<(), StoreError> {
     if transaction.engine() == Engine::Sqlite {
         return Ok(());

@@ -77,8 +77,8 @@ pub enum MessageState {
     Live,
 }
 
-/// Returns a page of this database's records, and the cursor for the next one. It ignores fences, so it may return stale
-/// copies from a moving range; [`crate::attachment::replace`] rejects those.
+/// Returns a page of this database's records, and the cursor for the next one. It ignores fences, so it may
+/// return stale copies from a moving range; [`crate::attachment::replace`] rejects those.
 pub async fn scan(
     database: &Database,
     after: Option<ScanCursor>,
@@ -90,8 +90,8 @@ pub async fn scan(
         .await
 }
 
-/// Returns a page of the records in the cursor's range, and the cursor for the next one, which may be in the next range. It
-/// takes the fence, so a range that has moved away never appears empty.
+/// Returns a page of the records in the cursor's range, and the cursor for the next one, which may be in the
+/// next range. It takes the fence, so a range that has moved away never appears empty.
 pub async fn list(
     database: &Database,
     epoch: Epoch,
@@ -208,7 +208,8 @@ pub async fn find_carrier(
                 .await?;
             let key = database.keys().conversation(conversation);
             let mut values = params![key, carrier.key.0];
-            // Except on MySQL, a message is indexed either by its key or by its client key, which begins with the client's ID.
+            // Except on MySQL, a message is indexed either by its key or by its client key, which begins with
+            // the client's ID.
             let index = match (database.engine(), carrier.client_id) {
                 (Engine::MySql, _) => "",
                 (_, None) => " AND client_key IS NULL",

@@ -1,5 +1,5 @@
-//! Tickets: claims that a client holds and any node of the cluster can verify. They are encrypted like rows, under a key that
-//! derives from the storage key and a random salt, so they reveal nothing in a proxy's log.
+//! Tickets: claims that a client holds and any node of the cluster can verify. They are encrypted like rows,
+//! under a key that derives from the storage key and a random salt, so they reveal nothing in a proxy's log.
 
 use std::sync::atomic::Ordering;
 
@@ -31,8 +31,8 @@ pub fn issue_ticket(store: &Store, claims: &impl Serialize) -> Option<Vec<u8>> {
     Some([&salt[..], &sealed].concat())
 }
 
-/// Returns the claims of a ticket, or `None` unless it was issued with the active key or a newer one. A key that
-/// has been replaced may have leaked.
+/// Returns the claims of a ticket, or `None` unless it was issued with the active key or a newer one. A key
+/// that has been replaced may have leaked.
 #[must_use]
 pub fn open_ticket<T: DeserializeOwned>(store: &Store, ticket: &[u8]) -> Option<T> {
     let (salt, sealed) = ticket.split_first_chunk()?;

@@ -1,4 +1,5 @@
-//! Counts what one account has stored in a conversation. Senders are encrypted, so it reads everybody's rows. A damaged row is free.
+//! Counts what one account has stored in a conversation. Senders are encrypted, so it reads everybody's rows.
+//! A damaged row is free.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +36,8 @@ impl CountPosition {
 /// The bytes of a page, and the position of the next.
 type Counted = (u64, Option<CountPosition>);
 
-/// Returns the bytes that an account pays for in one page of a conversation, and the position of the next page.
+/// Returns the bytes that an account pays for in one page of a conversation, and the position of the next
+/// page.
 pub async fn count_storage(
     database: &Database,
     epoch: Epoch,
@@ -96,7 +98,8 @@ async fn count_entries(
             }
         }
     }
-    // The first entry of a room creates it. Its founder does not pay, because a member can become that without consent.
+    // The first entry of a room creates it. Its founder does not pay, because a member can become that
+    // without consent.
     if silent.contains(&1) {
         let length = transaction.as_integer("LENGTH(sealed)");
         let text = format!("SELECT {length} FROM tim_room WHERE slot = ? AND conversation = ?");
@@ -112,7 +115,8 @@ async fn count_entries(
     Ok((bytes, next))
 }
 
-/// Counts the rows that these entries have brought. The sender in a row may be another account, whose session was passed on.
+/// Counts the rows that these entries have brought. The sender in a row may be another account, whose session
+/// was passed on.
 async fn count_key_material(
     transaction: &Transaction,
     conversation: &RowKey,

@@ -35,10 +35,11 @@ static MOVE_CURSORS: ConditionalUpdate = ConditionalUpdate {
 
 static TEXT: LazyLock<String> = LazyLock::new(|| MOVE_CURSORS.text(""));
 
-/// Moves the cursors that are where their callers expect, and returns for each advance whether it was applied.
+/// Moves the cursors that are where their callers expect, and returns for each advance whether it was
+/// applied.
 ///
-/// Skips advances that share a cursor, which must be applied in order, and ranges that are being copied, whose change
-/// records need the row's version.
+/// Skips advances that share a cursor, which must be applied in order, and ranges that are being copied,
+/// whose change records need the row's version.
 pub(super) async fn move_expected_cursors(
     transaction: &mut Transaction,
     advances: &[CursorAdvance],

@@ -1,4 +1,5 @@
-//! The two kinds of rows in `tim_account_deletion`. Released nodes distinguish them by the sign of the column `begun_ms`.
+//! The two kinds of rows in `tim_account_deletion`. Released nodes distinguish them by the sign of the column
+//! `begun_ms`.
 
 /// How far the deletion of an account has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -49,8 +49,8 @@ pub(crate) async fn trim(database: &Database, retained: &Retained) -> Result<(),
     }
 }
 
-/// Deletes one page of a deleted account's key material: the boxes for it, its sessions unless its messages are
-/// kept, and the member list of a room that has no members left. Safe to repeat.
+/// Deletes one page of a deleted account's key material: the boxes for it, its sessions unless its messages
+/// are kept, and the member list of a room that has no members left. Safe to repeat.
 pub async fn remove(
     database: &Database,
     epoch: Epoch,

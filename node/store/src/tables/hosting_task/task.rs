@@ -29,7 +29,8 @@ pub enum Work {
     },
     /// Sends the newest host record to a cluster.
     Announce(ClusterId),
-    /// Fetches the account and its conversation list from the other host. Until then this cluster does not act for the address.
+    /// Fetches the account and its conversation list from the other host. Until then this cluster does not
+    /// act for the address.
     Join,
     /// Copies a conversation's log. Until then this cluster does not act for the address in it.
     Copy {
@@ -66,7 +67,8 @@ pub enum Work {
     Erase,
     /// Begins a new key epoch in a conversation that was restored without another host.
     Rekey(Scope),
-    /// Periodically offers the address's attachments to its other host. Needs `Feature::ReplicatedAttachments`.
+    /// Periodically offers the address's attachments to its other host. Needs
+    /// `Feature::ReplicatedAttachments`.
     Files(Box<FilesPass>),
 }
 

@@ -1,6 +1,7 @@
 //! Reads pages of many mailboxes in one transaction.
 //!
-//! A reader that keeps up needs two statements, which it shares with all others. One with a backlog needs a statement of its own.
+//! A reader that keeps up needs two statements, which it shares with all others. One with a backlog needs a
+//! statement of its own.
 
 use std::collections::BTreeMap;
 

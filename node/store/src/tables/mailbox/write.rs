@@ -43,8 +43,8 @@ impl Held {
     }
 }
 
-/// Applies operations in order, and returns each mailbox's heads after its operation. A changed mailbox becomes owed to all other
-/// data centres but `from`. Safe to repeat.
+/// Applies operations in order, and returns each mailbox's heads after its operation. A changed mailbox
+/// becomes owed to all other data centres but `from`. Safe to repeat.
 pub async fn change(
     database: &Database,
     changes: &[Change],

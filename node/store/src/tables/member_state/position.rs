@@ -12,13 +12,14 @@ use crate::sql::schema::LANE;
 use crate::sql::statement::signed;
 use crate::sql::transaction::Transaction;
 
-/// Returns where to look for a message that sorts before the read position and had not reached the reader, if there can be one.
+/// Returns where to look for a message that sorts before the read position and had not reached the reader, if
+/// there can be one.
 pub(super) fn gap(state: &MemberState, replica: &Replica) -> Option<Mid> {
     state.seen.first_gap(&replica.arrived.limited_to(state.read))
 }
 
-/// Returns [`MemberState::read`], or an earlier position if a message before it arrived later. Queries only if there is a
-/// [`gap`].
+/// Returns [`MemberState::read`], or an earlier position if a message before it arrived later. Queries only
+/// if there is a [`gap`].
 pub(crate) async fn read_position(
     transaction: &Transaction,
     conversation: &RowKey,

@@ -34,8 +34,8 @@ pub struct ReceiptPage {
     pub more: bool,
 }
 
-/// Returns 1 to [`MAX_RECEIPTS`] read positions that follow the account `after`. Accounts that have read nothing, and
-/// former members of a room, are left out.
+/// Returns 1 to [`MAX_RECEIPTS`] read positions that follow the account `after`. Accounts that have read
+/// nothing, and former members of a room, are left out.
 pub async fn receipts(
     database: &Database,
     epoch: Epoch,

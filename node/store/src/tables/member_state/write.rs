@@ -137,8 +137,8 @@ impl Item<'_> {
 /// A state and its stored version, which is 0 without a row.
 type Held = (MemberState, i64);
 
-/// Applies requested changes in order; `now_ms` is the wall clock in Unix milliseconds. The caller has authorised them.
-/// Safe to repeat.
+/// Applies requested changes in order; `now_ms` is the wall clock in Unix milliseconds. The caller has
+/// authorised them. Safe to repeat.
 pub async fn change(
     database: &Database,
     changes: &[((MemberStateId, MemberStateChange), Epoch)],
@@ -152,8 +152,8 @@ pub async fn change(
     apply(database, &items.collect::<Vec<_>>(), None).await
 }
 
-/// Merges states from the peer `from`. Only a state that changes becomes owed to the other peers, so relaying ends.
-/// Safe to repeat.
+/// Merges states from the peer `from`. Only a state that changes becomes owed to the other peers, so relaying
+/// ends. Safe to repeat.
 #[tim_macros::boxed]
 pub async fn merge(
     database: &Database,
@@ -287,8 +287,8 @@ async fn replicas_for(
     replica::find_many(transaction, &wanted.collect::<Vec<_>>()).await
 }
 
-/// Returns whether the states are further columns of the conversations. Only PostgreSQL can lock them alone in such a join, and a
-/// foreign state may precede its conversation.
+/// Returns whether the states are further columns of the conversations. Only PostgreSQL can lock them alone
+/// in such a join, and a foreign state may precede its conversation.
 fn reads_together(transaction: &Transaction, items: &[Item<'_>]) -> bool {
     transaction.engine() == Engine::Postgres
         && items.iter().all(|item| matches!(item.update, Update::Local(..)))

@@ -1,7 +1,8 @@
 //! Webhook events for accounts that are removed from rooms because they are deleted.
 //!
-//! The removal writes no entry from which an event could derive. The events are those that the account's own client
-//! would cause: it hands over a room that it founded and leaves, or cancels a room in which it is alone.
+//! The removal writes no entry from which an event could derive. The events are those that the account's own
+//! client would cause: it hands over a room that it founded and leaves, or cancels a room in which it is
+//! alone.
 
 use tim_core::conversation::Room;
 use tim_core::id::AccountId;

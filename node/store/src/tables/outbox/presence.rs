@@ -1,8 +1,8 @@
 //! Presence events.
 //!
-//! For each account that was last reported as online, the outbox keeps a marker row without a recipient. The marker
-//! changes in the transaction that stores the event. So each change is reported once, however many nodes notice it, and
-//! an account that no node tracks any more can still be found.
+//! For each account that was last reported as online, the outbox keeps a marker row without a recipient. The
+//! marker changes in the transaction that stores the event. So each change is reported once, however many
+//! nodes notice it, and an account that no node tracks any more can still be found.
 
 use std::collections::HashMap;
 

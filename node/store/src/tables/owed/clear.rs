@@ -26,8 +26,8 @@ fn is_cleared(row: &entity::Owed) -> bool {
     row.kind == CLEARED
 }
 
-/// Records what a peer has acknowledged of conversations; see [`Settled`]. Rows in a range that accepts no writes stay owed.
-/// Safe to repeat.
+/// Records what a peer has acknowledged of conversations; see [`Settled`]. Rows in a range that accepts no
+/// writes stay owed. Safe to repeat.
 pub async fn settle(
     database: &Database,
     peer: impl Into<OwedPeer>,
@@ -58,8 +58,9 @@ pub async fn settle(
     .await
 }
 
-/// Clears listed rows of cursors, member states or accounts, once the peer has acknowledged the state that was read after the listing.
-/// A row that was marked again stays, and counts as owed from now. Safe to repeat.
+/// Clears listed rows of cursors, member states or accounts, once the peer has acknowledged the state that
+/// was read after the listing. A row that was marked again stays, and counts as owed from now. Safe to
+/// repeat.
 pub async fn clear(database: &Database, owed: &[Owed]) -> Result<(), StoreError> {
     let keys: Vec<OwedKey> = owed.iter().map(|owed| owed.key).collect();
     let now_ns = wall_ns();

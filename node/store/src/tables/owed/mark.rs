@@ -125,7 +125,8 @@ pub async fn mark(
         .await
 }
 
-/// Makes cursors, member states or accounts owed to all peers but `except`, if replication is active. The caller holds their fences.
+/// Makes cursors, member states or accounts owed to all peers but `except`, if replication is active. The
+/// caller holds their fences.
 pub(crate) async fn mark_changed(
     transaction: &mut Transaction,
     subjects: &[Subject],
@@ -153,7 +154,8 @@ pub(crate) async fn mark_changed(
     write_rows(transaction, owed_writes).await
 }
 
-/// Marks the cursors and member states of addresses. They are not signed, so only local changes are passed on.
+/// Marks the cursors and member states of addresses. They are not signed, so only local changes are passed
+/// on.
 async fn mark_for_router(
     transaction: &mut Transaction,
     subjects: &[Subject],

@@ -29,8 +29,8 @@ pub struct Routed {
     pub to: Vec<(ClusterId, Seq, Seq)>,
 }
 
-/// Replaces rows of the router with rows of clusters, in one transaction. What was marked after the listing stays owed to
-/// the router, and so do rows in a range that accepts no writes. Safe to repeat.
+/// Replaces rows of the router with rows of clusters, in one transaction. What was marked after the listing
+/// stays owed to the router, and so do rows in a range that accepts no writes. Safe to repeat.
 pub async fn route(database: &Database, routed: &[Routed]) -> Result<(), StoreError> {
     let keys: &[OwedKey] = &routed.iter().map(|one| one.row.key).collect::<Vec<_>>();
     let now_ns = wall_ns();

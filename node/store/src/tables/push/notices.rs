@@ -1,7 +1,7 @@
 //! The outbox rows that start wakes: one per conversation and sender.
 //!
-//! The first message creates the row with its [`Notice`]. Later ones only raise the version, which holds the newest `seq`, so a
-//! commit need not read the row.
+//! The first message creates the row with its [`Notice`]. Later ones only raise the version, which holds the
+//! newest `seq`, so a commit need not read the row.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,8 @@ fn newest_seq(version: i64) -> Seq {
 pub struct QueuedNotice {
     /// `None` if the row is damaged.
     pub notice: Option<Notice>,
-    /// Set if the notice continues a checked one: it also stands for the sender's messages between this position and its own.
+    /// Set if the notice continues a checked one: it also stands for the sender's messages between this
+    /// position and its own.
     pub checked: Option<Seq>,
     slot: Slot,
     id: RowKey,
@@ -148,8 +149,8 @@ pub async fn notices(
     poll::next_rows(database, &poll, Some(position), &decode).await
 }
 
-/// Removes checked notices. Those that stay count as queued at `queued_ms`. Returns `false` if it has left rows as they are,
-/// because their range accepts no writes. Safe to repeat.
+/// Removes checked notices. Those that stay count as queued at `queued_ms`. Returns `false` if it has left
+/// rows as they are, because their range accepts no writes. Safe to repeat.
 pub async fn settle_notices(
     database: &Database,
     notices: &[(QueuedNotice, Checked)],

@@ -16,7 +16,8 @@ use crate::sql::statement::{KeyRows, join, key_rows, signed};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
-/// Returns up to `limit` open invitations that follow the invitee `after`, in an order that is fixed but has no meaning.
+/// Returns up to `limit` open invitations that follow the invitee `after`, in an order that is fixed but has
+/// no meaning.
 pub async fn invitations(
     database: &Database,
     epoch: Epoch,

@@ -1,4 +1,5 @@
-//! The expiring rows of `tim_token` that are no login tokens. Their IDs are longer than a token, so no login finds them.
+//! The expiring rows of `tim_token` that are no login tokens. Their IDs are longer than a token, so no login
+//! finds them.
 
 use tim_core::id::Epoch;
 

@@ -1,7 +1,8 @@
 //! The lists of bots' webhooks and of invitation codes, with a row per item.
 //!
-//! Below [`Feature::ListRows`], a list is *packed* into one row of `tim_token`. The items' rows are in the same slot, so one transaction
-//! moves them, and a list is never in both places. The emptied row stays as the list's lock.
+//! Below [`Feature::ListRows`], a list is *packed* into one row of `tim_token`. The items' rows are in the
+//! same slot, so one transaction moves them, and a list is never in both places. The emptied row stays as the
+//! list's lock.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +59,8 @@ impl Item for Code {
     const ID: fn(&Self) -> &[u8] = |code| &code.hash.0;
 }
 
-/// Each row's version, and its item with a rank that keeps the order. `None` is a deletion in a range that was being copied.
+/// Each row's version, and its item with a rank that keeps the order. `None` is a deletion in a range that
+/// was being copied.
 type Rows<T> = BTreeMap<RowKey, (i64, Option<(u64, T)>)>;
 
 fn items<T: Item>(rows: &Rows<T>) -> Vec<T> {

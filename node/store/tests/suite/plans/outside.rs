@@ -55,7 +55,8 @@ pub(crate) async fn look_through(database: &Database) {
     assert!(!block::list(database, query).await.unwrap().0.is_empty());
 }
 
-/// Reads the outbox while the database serves only half of the slots. Call it last, because it shrinks the fence.
+/// Reads the outbox while the database serves only half of the slots. Call it last, because it shrinks the
+/// fence.
 pub(crate) async fn hand_over_a_half(fresh: &Fresh, database: &Database) {
     let half = SLOT_COUNT / 2;
     let mut raw = Raw::open(fresh).await;

@@ -1,4 +1,5 @@
-//! The archives `company-ENGINE`: the rows of feature level 5. The node's `released_company` serves them and their backups.
+//! The archives `company-ENGINE`: the rows of feature level 5. The node's `released_company` serves them and
+//! their backups.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use tim_core::conversation::SentMessages;
@@ -179,7 +180,8 @@ impl Released {
         assert_eq!(copies, [with_file.id]);
     }
 
-    /// Adds a key, and checks that the rows have it. An encrypted value begins with a version and its key's ID.
+    /// Adds a key, and checks that the rows have it. An encrypted value begins with a version and its key's
+    /// ID.
     async fn rotate_key(&self) {
         let mut ring = key_ring(&self.facts["storage_key"]);
         ring.push(StorageKey::new([2; 32]));

@@ -1,4 +1,5 @@
-//! The rows of feature level 3: invitations, pins, personal views, credentials, resumable uploads and mailboxes.
+//! The rows of feature level 3: invitations, pins, personal views, credentials, resumable uploads and
+//! mailboxes.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use tim_core::conversation::{Entry, EntryKind, Room, Standing};

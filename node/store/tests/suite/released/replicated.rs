@@ -30,7 +30,8 @@ pub(super) fn has_table(table: &str) -> bool {
     DATA_CENTER_TABLES.contains(&table) || FEDERATION_TABLES.contains(&table) || table == "tim_remote_usage"
 }
 
-/// Returns the tables that have a value encrypted with the key of this ID. A value begins with a version and that ID.
+/// Returns the tables that have a value encrypted with the key of this ID. A value begins with a version and
+/// that ID.
 async fn tables_with_key(fresh: &Fresh, id: u32) -> BTreeSet<String> {
     let columns = "SELECT group_concat(t.name || '.' || c.name, ' ') \
         FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND c.type = 'BLOB'";
@@ -47,7 +48,8 @@ async fn tables_with_key(fresh: &Fresh, id: u32) -> BTreeSet<String> {
     tables.split_whitespace().map(str::to_owned).collect()
 }
 
-/// Opens a cluster's database and checks that every value decrypts: a key rotation leaves none with the old key.
+/// Opens a cluster's database and checks that every value decrypts: a key rotation leaves none with the old
+/// key.
 async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh, Store, Database) {
     let fresh = Fresh::new(Engine::Sqlite).await;
     copy_sqlite(directory, cluster, "sqlite", &fresh);

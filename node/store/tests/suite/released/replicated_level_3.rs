@@ -79,7 +79,8 @@ async fn check_replicated_room(database: &Database, facts: &Facts) {
     assert!(state.has_read(draft) && state.hidden.contains(draft));
     assert!(state.cleared.contains(agenda) && !state.cleared.contains(draft));
 
-    // A new read position starts from the stored set of arrived events. That of an older row has no limit per origin.
+    // A new read position starts from the stored set of arrived events. That of an older row has no limit per
+    // origin.
     let read = MemberStateChange {
         read: Some(draft),
         ..MemberStateChange::default()

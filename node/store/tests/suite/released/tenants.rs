@@ -1,4 +1,5 @@
-//! The archives `tenants-ENGINE`: the rows that the main scenario lacks. The node's `released_tenants` serves the one on SQLite.
+//! The archives `tenants-ENGINE`: the rows that the main scenario lacks. The node's `released_tenants` serves
+//! the one on SQLite.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -237,7 +238,8 @@ impl Released {
             !times.is_empty() && times.iter().all(|time| FIXTURE_DAY.contains(&time.now_ms)),
             "{times:?}"
         );
-        // Each database has the three settings and the rule of account IDs. It has the time once a job has needed that.
+        // Each database has the three settings and the rule of account IDs. It has the time once a job has
+        // needed that.
         self.count("tim_account_rule", 2 * 4 + times.len());
     }
 

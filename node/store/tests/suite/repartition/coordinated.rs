@@ -109,8 +109,8 @@ impl Coordination {
         self.progress().phase.clone()
     }
 
-    /// Runs a coordinator for this many steps, and then drops it. Returns whether the repartition has ended or waits in
-    /// its rollback window.
+    /// Runs a coordinator for this many steps, and then drops it. Returns whether the repartition has ended
+    /// or waits in its rollback window.
     pub(super) async fn lead(&mut self, steps: usize) -> bool {
         self.lead_with(steps, &mut |_| ()).await
     }
@@ -192,7 +192,8 @@ async fn move_completes_despite_repeated_coordinator_changes(engine: Engine) {
         let pair = Pair::new(&format!("w{number}"), &format!("v{number}"));
         writers.add(split.node().await, pair).await;
     }
-    // These coordinators die before they store a position. The writers pause for the part that its predecessors verified under load.
+    // These coordinators die before they store a position. The writers pause for the part that its
+    // predecessors verified under load.
     let mut verified = BTreeSet::new();
     let mut set_load = |step: &Step| {
         let is_repeated = matches!(step, Step::Verify { after } if !verified.insert(after.clone()));

@@ -100,7 +100,8 @@ async fn lock_fences(database: &Fresh, engine: Engine) -> Raw {
     raw
 }
 
-/// The step's first check reads the fence without a lock, so it passes while a successor's term is uncommitted.
+/// The step's first check reads the fence without a lock, so it passes while a successor's term is
+/// uncommitted.
 async fn copier_writes_nothing_after_a_takeover_within_its_step(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
@@ -157,8 +158,8 @@ async fn change_record_is_removed_only_for_the_copied_version(engine: Engine) {
     assert!(split.is_equal(&store).await);
 }
 
-/// Raising a fence waits for transactions that began under the old one. They would otherwise commit without change
-/// records.
+/// Raising a fence waits for transactions that began under the old one. They would otherwise commit without
+/// change records.
 async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     if engine == Engine::Sqlite {
         // On SQLite a writer locks the whole file.
@@ -206,8 +207,8 @@ async fn raising_a_fence_waits_for_running_transactions(engine: Engine) {
     })
     .await;
     if mark.is_finished() {
-        // This is correct only if the append has timed out and is retried, so that it sees the mark. Otherwise it
-        // commits after this copy without a change record, which the comparison below detects.
+        // This is correct only if the append has timed out and is retried, so that it sees the mark.
+        // Otherwise it commits after this copy without a change record, which the comparison below detects.
         split.copy_all(&store).await;
     }
     raw.run("COMMIT").await;

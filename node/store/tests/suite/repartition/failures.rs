@@ -1,4 +1,5 @@
-//! Full, slow, unreachable and non-empty targets, and corrupt rows: each has its own code, and nothing is lost.
+//! Full, slow, unreachable and non-empty targets, and corrupt rows: each has its own code, and nothing is
+//! lost.
 
 use std::process::Command;
 use std::time::Duration;

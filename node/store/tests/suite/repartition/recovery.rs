@@ -166,7 +166,8 @@ async fn lose_state(coordination: &mut Coordination) {
         .unwrap();
 }
 
-/// Loses the state after one step, then after two, and so on. The administrator repeats the request in the window.
+/// Loses the state after one step, then after two, and so on. The administrator repeats the request in the
+/// window.
 async fn run_losing_state(coordination: &mut Coordination, rollback: bool) -> Phase {
     let started = coordination.progress().plan.clone();
     for steps in 1.. {

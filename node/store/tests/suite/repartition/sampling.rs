@@ -53,7 +53,8 @@ async fn large_skewed_tables_are_estimated(engine: Engine) {
     let body = blob("n", 1_000);
     let digits: Vec<String> = (0..10).map(|digit| format!("SELECT {digit} AS d")).collect();
     let digits = digits.join(" UNION ALL ");
-    // 10,000 conversations of 3 messages in the first two strata, and one of 10,000 messages in the last bucket.
+    // 10,000 conversations of 3 messages in the first two strata, and one of 10,000 messages in the last
+    // bucket.
     let messages = "INSERT INTO tim_message (slot, conversation, lane, seq, message, kind, timestamp_ns, sealed, version)";
     let conversations =
         "INSERT INTO tim_conversation (slot, conversation, head, last_timestamp_ns, relations, version)";

@@ -301,7 +301,8 @@ mod pages_of_postgres {
         );
     }
 
-    /// Returns the accesses to the pages of the table and its index so far. A session reports them when it ends.
+    /// Returns the accesses to the pages of the table and its index so far. A session reports them when it
+    /// ends.
     async fn page_accesses(side: &Fresh) -> u64 {
         let others = "SELECT COUNT(*) FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'tim-node'";
         until("the sessions have ended", || async {
@@ -313,7 +314,8 @@ mod pages_of_postgres {
         side.sql(text).await.parse().unwrap()
     }
 
-    /// Returns the source's page accesses of the copy, the verification and the cleanup, and the statements of all.
+    /// Returns the source's page accesses of the copy, the verification and the cleanup, and the statements
+    /// of all.
     async fn costs(count: u64) -> [u64; 4] {
         let split = Split::new(Engine::Postgres, Engine::Postgres).await;
         split.node().await.close().await;

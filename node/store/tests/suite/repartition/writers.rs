@@ -14,7 +14,8 @@ use tokio::task::JoinHandle;
 use super::fixture::{HALF, map_of_fences, place};
 use crate::support::{NOW_NS, Pair, database_name, until, whole};
 
-/// The writers that run. They take CPU time from the move and add to its rows, so its cost grows faster than their number.
+/// The writers that run. They take CPU time from the move and add to its rows, so its cost grows faster than
+/// their number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Load {
     Paused,

@@ -23,7 +23,8 @@ fn cursor() -> CursorId {
     }
 }
 
-/// Leaves a direct conversation with a floor, a room, and rows of each owed kind. Call it first, because it applies retention.
+/// Leaves a direct conversation with a floor, a room, and rows of each owed kind. Call it first, because it
+/// applies retention.
 pub(super) async fn fill(fresh: &Fresh) {
     let site = Site::open(fresh, 1).await.replicating(&[2]);
     let base = StoredLevel::at(FeatureLevel::BASE);

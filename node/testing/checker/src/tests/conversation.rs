@@ -95,8 +95,8 @@ impl Run {
     }
 }
 
-/// Changes each seed's run, and expects these faults at members 0 and 1, and no other kind at any member. `inject` gets
-/// the target's index in the deliveries of member 1.
+/// Changes each seed's run, and expects these faults at members 0 and 1, and no other kind at any member.
+/// `inject` gets the target's index in the deliveries of member 1.
 #[track_caller]
 fn assert_finds(expected: &[(Fault, usize)], inject: impl Fn(&mut Run, usize)) {
     for seed in SEEDS {

@@ -1,5 +1,5 @@
-//! The files of a backup. Random bytes pass no checksum, so the input is also read as a manifest's body, as records, and as changes
-//! to valid files.
+//! The files of a backup. Random bytes pass no checksum, so the input is also read as a manifest's body, as
+//! records, and as changes to valid files.
 
 use super::mutation::{bounded, mutated};
 use bytes::Bytes;

@@ -1,4 +1,5 @@
-//! Shipments, comparisons, signals and accounts from other clusters, chosen by the first byte. Every signature counts as valid.
+//! Shipments, comparisons, signals and accounts from other clusters, chosen by the first byte. Every
+//! signature counts as valid.
 
 use tim_core::border::account::{AccountRecord, AccountState, LiveAccount};
 use tim_federation::{Arrival, ClusterId, Network, Rules};

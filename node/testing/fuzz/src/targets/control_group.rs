@@ -1,6 +1,6 @@
-//! The payloads that control group members send each other inside Raft messages. The first line is a state, from a
-//! snapshot or a peer, and each further line is a log command. Any accepted input must leave a map that covers every
-//! slot, and a state that round-trips.
+//! The payloads that control group members send each other inside Raft messages. The first line is a state,
+//! from a snapshot or a peer, and each further line is a log command. Any accepted input must leave a map
+//! that covers every slot, and a state that round-trips.
 
 use tim_core::control::{Command, ControlState};
 use tim_core::id::Slot;

@@ -1,4 +1,5 @@
-//! End-to-end encryption. The input replaces one part of the room in `tim-e2ee`'s vectors, which a device then reads and sends to.
+//! End-to-end encryption. The input replaces one part of the room in `tim-e2ee`'s vectors, which a device
+//! then reads and sends to.
 //!
 //! vodozemac accepts every signature in a fuzzing build, so the fuzzer also reaches the checks behind them.
 

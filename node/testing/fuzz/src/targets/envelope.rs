@@ -1,5 +1,5 @@
-//! Stored messages as databases and peers provide them, decoded and converted into client frames. The first byte
-//! chooses the entry kind.
+//! Stored messages as databases and peers provide them, decoded and converted into client frames. The first
+//! byte chooses the entry kind.
 
 use bytes::Bytes;
 use tim_core::conversation::{Entry, EntryKind};

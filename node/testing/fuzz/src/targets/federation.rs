@@ -1,5 +1,5 @@
-//! Addresses, invitations, cluster IDs, proofs, records, member states and signed events. Every signature counts as
-//! valid, because a peer can sign anything.
+//! Addresses, invitations, cluster IDs, proofs, records, member states and signed events. Every signature
+//! counts as valid, because a peer can sign anything.
 
 use tim_core::conversation::MemberState;
 use tim_federation::{

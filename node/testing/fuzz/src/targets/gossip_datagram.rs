@@ -1,5 +1,5 @@
-//! Gossip datagrams. With an even first byte the input is used as it is. With an odd one it is encrypted with the
-//! cluster secret, so that the decoder behind the decryption is reached too.
+//! Gossip datagrams. With an even first byte the input is used as it is. With an odd one it is encrypted with
+//! the cluster secret, so that the decoder behind the decryption is reached too.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;

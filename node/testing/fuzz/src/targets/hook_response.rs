@@ -1,4 +1,5 @@
-//! Responses of the send hook. Each message gets one verdict, a reason is one short line, and a replacement has content.
+//! Responses of the send hook. Each message gets one verdict, a reason is one short line, and a replacement
+//! has content.
 
 use super::mutation::{bounded, mutated};
 use tim_node_service::{HookVerdict, hook_verdicts};

@@ -1,5 +1,5 @@
-//! Bodies of the HTTP admin API of tim 2.0. The first byte chooses between a form and JSON, and then every name is read
-//! as every field type. A form and the equivalent JSON must give the same fields.
+//! Bodies of the HTTP admin API of tim 2.0. The first byte chooses between a form and JSON, and then every
+//! name is read as every field type. A form and the equivalent JSON must give the same fields.
 
 use tim_wire::http_call::HttpCall;
 

@@ -1,4 +1,5 @@
-//! The JSON Lines of a bulk import. The command line encodes every record again, so the server must read the same one.
+//! The JSON Lines of a bulk import. The command line encodes every record again, so the server must read the
+//! same one.
 
 use std::io::Cursor;
 use tim_import_format::{Lines, Record};

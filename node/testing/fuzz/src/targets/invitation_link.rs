@@ -1,5 +1,5 @@
-//! The tickets in invitation links and attachment paths, under the storage key and under the link key of data centres. Claims are
-//! decoded only after authentication, so every changed ticket must be refused.
+//! The tickets in invitation links and attachment paths, under the storage key and under the link key of data
+//! centres. Claims are decoded only after authentication, so every changed ticket must be refused.
 
 use super::mutation::{bounded, mutated, mutated_text};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine as _};

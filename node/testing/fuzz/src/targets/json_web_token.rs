@@ -1,4 +1,5 @@
-//! JSON Web Tokens. A changed token is refused, and signed claims are accepted only for this issuer and audience before they expire.
+//! JSON Web Tokens. A changed token is refused, and signed claims are accepted only for this issuer and
+//! audience before they expire.
 
 use super::mutation::{bounded, mutated_text};
 use jsonwebtoken::{EncodingKey, Header};

@@ -1,11 +1,13 @@
-//! Helpers for values that random bytes never resemble, such as signed ones. The input then describes changes to a valid value.
+//! Helpers for values that random bytes never resemble, such as signed ones. The input then describes changes
+//! to a valid value.
 
 use peak_alloc::PeakAlloc;
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
-/// The memory that a decoder may use per byte of its input, and for any input. A short JSON element becomes a much larger value.
+/// The memory that a decoder may use per byte of its input, and for any input. A short JSON element becomes a
+/// much larger value.
 const MEMORY_PER_BYTE: usize = 256;
 const MEMORY_BYTES_MIN: usize = 256 << 10;
 

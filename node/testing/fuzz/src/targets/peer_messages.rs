@@ -1,5 +1,5 @@
-//! Peer messages for lanes, presence, online lists, deliveries, streams and verified passwords. The first byte chooses
-//! the kind. Every message that decodes must round-trip.
+//! Peer messages for lanes, presence, online lists, deliveries, streams and verified passwords. The first
+//! byte chooses the kind. Every message that decodes must round-trip.
 
 use prost::Message;
 use tim_peer::coordinates;
@@ -77,7 +77,8 @@ pub(super) fn check(input: &[u8]) {
                 assert_eq!(coordinates::decode(coordinates::encode(read.clone())), Some(read));
             }
         }
-        // An entry is identified by its position in the conversation, so two with the same position collapse into one.
+        // An entry is identified by its position in the conversation, so two with the same position collapse
+        // into one.
         _ => {
             if let Some((read, traces)) = pushes(read(bytes)) {
                 assert!(pushes(deliver_request(vec![(read, traces)])).is_some());

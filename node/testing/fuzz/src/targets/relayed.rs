@@ -1,5 +1,5 @@
-//! Transient frames that peers relay to sessions, and the client frames built from them. Every message that decodes
-//! must round-trip.
+//! Transient frames that peers relay to sessions, and the client frames built from them. Every message that
+//! decodes must round-trip.
 
 use prost::Message;
 use std::sync::Arc;

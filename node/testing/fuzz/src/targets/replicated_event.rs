@@ -1,4 +1,5 @@
-//! Events and baselines from other data centres: decoded, merged into an empty conversation, and encoded again.
+//! Events and baselines from other data centres: decoded, merged into an empty conversation, and encoded
+//! again.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Search tokens. Their checksum is no secret, so changed tokens are also given a valid one. A search must end whatever they hold.
+//! Search tokens. Their checksum is no secret, so changed tokens are also given a valid one. A search must
+//! end whatever they hold.
 
 use super::mutation::{bounded, mutated};
 use tim_core::id::Mid;

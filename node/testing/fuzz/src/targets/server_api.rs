@@ -1,5 +1,5 @@
-//! Connections of the server API. The input arrives in pieces, whose size the first byte chooses, until it stops being
-//! a valid call.
+//! Connections of the server API. The input arrives in pieces, whose size the first byte chooses, until it
+//! stops being a valid call.
 
 use bytes::{Bytes, BytesMut};
 use tim_wire::server_api::{Call, Message, MessageKind, Scanner};

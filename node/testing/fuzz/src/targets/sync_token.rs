@@ -1,4 +1,5 @@
-//! Sync tokens of the conversation list. Random bytes rarely pass the checksum, so the input also describes a valid token.
+//! Sync tokens of the conversation list. Random bytes rarely pass the checksum, so the input also describes a
+//! valid token.
 
 use tim_core::id::AccountId;
 use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Token};

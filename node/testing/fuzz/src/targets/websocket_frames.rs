@@ -1,5 +1,5 @@
-//! Splitting of a client's WebSocket frames, which arrive in pieces whose size the first byte chooses. The WebSocket
-//! library must receive the same messages as were sent, and no large frame.
+//! Splitting of a client's WebSocket frames, which arrive in pieces whose size the first byte chooses. The
+//! WebSocket library must receive the same messages as were sent, and no large frame.
 
 // The module is private to a crate that is too large to build here, and depends on nothing else in it.
 #[path = "../../../../runtime/src/listener/parts.rs"]
@@ -31,7 +31,8 @@ pub(super) fn check(input: &[u8]) {
     }
 }
 
-/// Returns the bytes that the library receives, using the same steps as the node for each read from the socket.
+/// Returns the bytes that the library receives, using the same steps as the node for each read from the
+/// socket.
 fn pass_on(mut sent: &[u8], piece_bytes: usize) -> Vec<u8> {
     let mut parts = Parts::of_frames_up_to(FRAME_BYTES_MAX);
     let mut given = Vec::new();

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::checker::Checker;
 use crate::options::SECOND;
 
-/// Without faults, an account must be reported as offline this long after its last session. It covers the grace period
-/// for reconnecting and the expiry of a presence entry.
+/// Without faults, an account must be reported as offline this long after its last session. It covers the
+/// grace period for reconnecting and the expiry of a presence entry.
 const TOLD_WITHIN: u64 = 25 * SECOND;
 /// Time that a new session gets to register with presence.
 const REGISTERED_WITHIN: u64 = 3 * SECOND;

@@ -48,8 +48,8 @@ impl Checker {
         }
     }
 
-    /// Returns whether one of these sessions sent a submission while it was not allowed. What that session sent next
-    /// may still be in flight when the client, which has missed the refusal, repeats both.
+    /// Returns whether one of these sessions sent a submission while it was not allowed. What that session
+    /// sent next may still be in flight when the client, which has missed the refusal, repeats both.
     fn may_have_been_refused_beside(&self, tag: u64, sessions: &[SessionId]) -> bool {
         let mut attempts = self.sends.iter().filter(|send| send.tag == tag);
         attempts.any(|send| !send.allowed && sessions.contains(&send.session))
@@ -70,12 +70,14 @@ impl Checker {
                 .get(&tag.conversation)
                 .and_then(|conversation| conversation.entries.get(seq as usize - 1))
                 .map_or(0, |entry| entry.at);
-            // A submission that may have been refused, even without the sender's knowledge, may be stored later.
+            // A submission that may have been refused, even without the sender's knowledge, may be stored
+            // later.
             let refused = tag.refused > 0 || !send.allowed;
             if refused || stored_at < send.at {
                 continue;
             }
-            // A later session cannot wait for a request that the client has not sent again, because it has no echo.
+            // A later session cannot wait for a request that the client has not sent again, because it has no
+            // echo.
             let was_resent = tag.sessions.last() != Some(&send.session);
             let earlier = stored.entry((send.session, tag.conversation)).or_default();
             if let Some(&(before, before_seq)) =
@@ -205,8 +207,8 @@ impl Checker {
     }
 }
 
-/// Returns whether a client was online from long before until long after `at`. It must then receive an entry stored at
-/// that time, even if other devices have confirmed it.
+/// Returns whether a client was online from long before until long after `at`. It must then receive an entry
+/// stored at that time, even if other devices have confirmed it.
 fn was_there(sessions: &[&SessionHistory], at: u64, end: u64) -> bool {
     sessions.iter().any(|session| {
         let until = session.until.unwrap_or(end);

@@ -1,5 +1,5 @@
-//! Checks deliveries: each matches the stored entry, arrives in order without gaps, and is not repeated once its
-//! confirmation is durable.
+//! Checks deliveries: each matches the stored entry, arrives in order without gaps, and is not repeated once
+//! its confirmation is durable.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,8 @@ use crate::options::SECOND;
 const UNDER_WAY: u64 = 20 * SECOND;
 
 impl CommittedEntry {
-    /// Returns whether the entry must be delivered to a device class. Its own entries need not be, except in rooms.
+    /// Returns whether the entry must be delivered to a device class. Its own entries need not be, except in
+    /// rooms.
     pub(super) fn needs(&self, member: Member) -> bool {
         self.of_room.is_some() || self.sender != member.account || self.said_by != Some(member)
     }
@@ -70,8 +71,8 @@ impl Conversation {
             })
     }
 
-    /// Returns whether another device class of the account had confirmed a notice by time `at`, so that this class need
-    /// not receive it.
+    /// Returns whether another device class of the account had confirmed a notice by time `at`, so that this
+    /// class need not receive it.
     pub(super) fn is_settled(&self, seq: u64, member: Member, at: u64) -> bool {
         let has_confirmed = |(other, moves): (&Member, &Vec<(u64, u64)>)| {
             let is_other = other.account == member.account && other.class != member.class;
@@ -89,8 +90,8 @@ impl Conversation {
         entry.is_some_and(|entry| is_told_once(entry.kind)) && self.cursors.iter().any(has_confirmed)
     }
 
-    /// Returns the member's durable cursor at time `at`. A new class without a cursor row starts at the account's
-    /// furthest cursor.
+    /// Returns the member's durable cursor at time `at`. A new class without a cursor row starts at the
+    /// account's furthest cursor.
     fn cursor_at(&self, member: Member, listed: Option<u64>, at: u64) -> u64 {
         let of = |moves: &Vec<(u64, u64)>| {
             let behind = moves.partition_point(|(moved, _)| *moved <= at);
@@ -113,9 +114,9 @@ impl Conversation {
 }
 
 impl SessionHistory {
-    /// Returns whether this session's own confirmation of an entry was durable when the entry was sent. A confirmation
-    /// by another device of the class does not count, because this session's response may still be queued behind a
-    /// stalled database operation.
+    /// Returns whether this session's own confirmation of an entry was durable when the entry was sent. A
+    /// confirmation by another device of the class does not count, because this session's response may still
+    /// be queued behind a stalled database operation.
     fn has_saved(&self, handed: &Delivery) -> bool {
         let saved = self.saved.get(&handed.conversation);
         saved.is_some_and(|moves| {
@@ -185,8 +186,8 @@ impl Checker {
             .is_some_and(|entry| entry.erased_at.is_some())
     }
 
-    /// Returns an error unless the delivery matches the entry stored at its sequence number, even if that has been
-    /// erased since.
+    /// Returns an error unless the delivery matches the entry stored at its sequence number, even if that has
+    /// been erased since.
     fn wrong_entry(&self, handed: &Delivery) -> Option<String> {
         let conversation = self.conversations.get(&handed.conversation)?;
         match conversation.entries.get(handed.seq as usize - 1) {

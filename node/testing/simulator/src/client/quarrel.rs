@@ -7,8 +7,8 @@ use crate::event::ClientIndex;
 use crate::world::World;
 
 impl World {
-    /// Returns whether the friendship of two accounts may end. For all other pairs, a message between friends is never
-    /// refused.
+    /// Returns whether the friendship of two accounts may end. For all other pairs, a message between friends
+    /// is never refused.
     pub(crate) fn is_fickle(&self, one: usize, other: usize) -> bool {
         self.options.has_quarrels() && (one + other).is_multiple_of(4)
     }
@@ -28,7 +28,8 @@ impl World {
         self.say_new(client, peer, operation);
     }
 
-    /// Picks a rejection, ban, join or block, and its target. Only room leaders may apply one to another account.
+    /// Picks a rejection, ban, join or block, and its target. Only room leaders may apply one to another
+    /// account.
     pub(super) fn quarrel_in_room(&mut self, me: usize, other: usize) -> (RoomOperation, usize) {
         match self.random.random_range(0..100) {
             0..40 => (RoomOperation::Refuse, other),

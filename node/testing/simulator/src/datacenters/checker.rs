@@ -1,4 +1,5 @@
-//! Checks D1 to D6. It derives causality from the order in which it sees commits, and never reads dependencies, registers or floors.
+//! Checks D1 to D6. It derives causality from the order in which it sees commits, and never reads
+//! dependencies, registers or floors.
 //!
 //! | invariant | check | exception |
 //! |---|---|---|
@@ -9,13 +10,14 @@
 //! | D5 | A foreign cursor passes only confirmed messages | messages that some data centre did not show to the account |
 //! | D6 | Encrypted content is accepted only for the readers that its origin knows | members, after lost commits or a change that is concurrent with enabling |
 //!
-//! An event has *expired* once retention has deleted it in any data centre. A data centre that loses commits *forks*: its
-//! next event does not descend from its lost ones. If an event on one branch expires, the events with lower `mid`s on the other
-//! are *overtaken*. So are two events with the same ID and `mid`, which a retry after lost commits can create. Overtaken
-//! events and their ancestors count as expired too.
+//! An event has *expired* once retention has deleted it in any data centre. A data centre that loses commits
+//! *forks*: its next event does not descend from its lost ones. If an event on one branch expires, the events
+//! with lower `mid`s on the other are *overtaken*. So are two events with the same ID and `mid`, which a
+//! retry after lost commits can create. Overtaken events and their ancestors count as expired too.
 //!
-//! A data centre does not show a message that has expired or been erased, or a room message that it stores while the account is
-//! not a member. Data centres differ in the last only if the message is concurrent with a change of that membership.
+//! A data centre does not show a message that has expired or been erased, or a room message that it stores
+//! while the account is not a member. Data centres differ in the last only if the message is concurrent with
+//! a change of that membership.
 
 mod end;
 mod keys;

@@ -183,7 +183,8 @@ impl World {
         };
         self.maybe_change_keys(site, &mut submission);
         self.encrypt(&mut submission);
-        // A client that misses the acknowledgement sends again, perhaps elsewhere. A node retries with the same key.
+        // A client that misses the acknowledgement sends again, perhaps elsewhere. A node retries with the
+        // same key.
         if self.random.random_bool(0.15) && submission.operation != Operation::Room(RoomOperation::Create) {
             let mut again = submission.clone();
             let elsewhere = self.random.random_range(0..self.sites.len());

@@ -7,7 +7,8 @@ use super::database::SiteIndex;
 use super::world::World;
 
 impl World {
-    /// In half of the seeds, sometimes replaces a submission by one that enables encryption or removes a device.
+    /// In half of the seeds, sometimes replaces a submission by one that enables encryption or removes a
+    /// device.
     pub(super) fn maybe_change_keys(&mut self, site: SiteIndex, submission: &mut Submission) {
         // The remainder selects the busy conversation.
         if (self.options.seed / self.clients.n_chats()).is_multiple_of(2) {

@@ -1,5 +1,5 @@
-//! The faults of a run. All end before the final fault-free phase, except lost data centres and one link that may stay
-//! cut.
+//! The faults of a run. All end before the final fault-free phase, except lost data centres and one link that
+//! may stay cut.
 
 use std::collections::BTreeMap;
 
@@ -182,7 +182,8 @@ impl World {
         }
     }
 
-    /// The source marks rows as owed before the copy starts. The other data centres learn of the new one later.
+    /// The source marks rows as owed before the copy starts. The other data centres learn of the new one
+    /// later.
     fn join(&mut self, source: SiteIndex) {
         let joiner = self.sites.len();
         self.sites.push(Site {

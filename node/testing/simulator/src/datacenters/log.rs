@@ -313,7 +313,8 @@ impl Log {
         }
     }
 
-    /// Returns how far a foreign cursor lets the local one advance, or `None` while one of its heads has yet to arrive.
+    /// Returns how far a foreign cursor lets the local one advance, or `None` while one of its heads has yet
+    /// to arrive.
     pub(super) fn translate(&self, account: &AccountId, position: &CursorPosition) -> Option<Seq> {
         let is_settled = |head: &EventRef| {
             self.has(*head)

@@ -1,12 +1,12 @@
 //! Two to five data centres that replicate conversations, in virtual time.
 //!
-//! The merge rules, the cursor translation, baselines, account scrubbing, the shipper and the sweep are those of
-//! `tim-core`. Databases, links and clients are models. Clients move and resend while links lose messages or are cut,
-//! gateways crash, clocks jump, databases are restored or lost, a data centre joins, retention runs and an account is
-//! deleted.
+//! The merge rules, the cursor translation, baselines, account scrubbing, the shipper and the sweep are those
+//! of `tim-core`. Databases, links and clients are models. Clients move and resend while links lose messages
+//! or are cut, gateways crash, clocks jump, databases are restored or lost, a data centre joins, retention
+//! runs and an account is deleted.
 //!
-//! The checker verifies invariants D1 to D6 in each run; its module lists their exceptions. [`targets`] measures
-//! latencies.
+//! The checker verifies invariants D1 to D6 in each run; its module lists their exceptions. [`targets`]
+//! measures latencies.
 
 mod checker;
 mod clients;
@@ -97,7 +97,8 @@ impl Coverage {
     }
 }
 
-/// Runs one seed: 10 virtual seconds of faults, and then until the data centres agree. Ignores [`Options::minutes`].
+/// Runs one seed: 10 virtual seconds of faults, and then until the data centres agree. Ignores
+/// [`Options::minutes`].
 #[must_use]
 pub fn run(options: &Options) -> Report {
     world::World::with_faults(options).run()

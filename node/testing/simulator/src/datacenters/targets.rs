@@ -1,4 +1,5 @@
-//! Measures how long messages and session coordinates take between data centres, with the default configuration.
+//! Measures how long messages and session coordinates take between data centres, with the default
+//! configuration.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -143,7 +144,8 @@ fn quantile(samples: &[u64], percentile: f64) -> u64 {
     sorted.get(rank.saturating_sub(1)).copied().unwrap_or(u64::MAX)
 }
 
-/// Returns the times from the commit of a message to its commit in each other data centre, or only across a cut link.
+/// Returns the times from the commit of a message to its commit in each other data centre, or only across a
+/// cut link.
 fn crossings(is_cut: bool) -> Vec<u64> {
     let setup = Setup {
         sites: SITES,

@@ -1,12 +1,15 @@
 //! The invariants, checked against what the master keys really signed.
 //!
 //! - **F1** Only the master key changes an address's hosts, and no cluster goes back to an older record.
-//! - **F2** A cluster acts only for addresses that it hosts, within their permissions, and receives only their conversations.
+//! - **F2** A cluster acts only for addresses that it hosts, within their permissions, and receives only
+//!   their conversations.
 //! - **D2** No event is stored before its dependencies.
-//! - **D3** An event on one honest host of a participant reaches all of them and is stored once. An orderly move loses nothing.
-//! - **D4** These hosts end with the same friendships and members, and with the same history and key epoch apart from
-//!   *disputed* events: those that are void on some hosts only. An event may be disputed only if it is concurrent with a forced
-//!   move of its sender, or is content that is concurrent with a register write or follows a disputed one.
+//! - **D3** An event on one honest host of a participant reaches all of them and is stored once. An orderly
+//!   move loses nothing.
+//! - **D4** These hosts end with the same friendships and members, and with the same history and key epoch
+//!   apart from *disputed* events: those that are void on some hosts only. An event may be disputed only if
+//!   it is concurrent with a forced move of its sender, or is content that is concurrent with a register
+//!   write or follows a disputed one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,8 +116,8 @@ impl World {
         self.check_origin(at, chat, header, admitted);
     }
 
-    /// Checks the limit on open requests before a received event is stored. Requests copied from the recipient's other
-    /// host are exempt.
+    /// Checks the limit on open requests before a received event is stored. Requests copied from the
+    /// recipient's other host are exempt.
     pub(super) fn check_open_requests(&mut self, from: usize, at: usize, chat: Chat, header: &Header) {
         let is_request = self.replica(at, chat).events.is_empty() && !self.users.contains(&header.sender);
         let (Scope::Direct(recipient), true) = (header.scope, is_request && at != LIAR) else {
@@ -284,8 +287,8 @@ impl World {
     }
 }
 
-/// Returns the body hashes of the messages, each at the lowest `mid` and ID of its twins. Clusters can share `mid`s, so the ID of
-/// the twin that arrived first must not break a tie.
+/// Returns the body hashes of the messages, each at the lowest `mid` and ID of its twins. Clusters can share
+/// `mid`s, so the ID of the twin that arrived first must not break a tie.
 fn history(replica: &Replica) -> Vec<[u8; 32]> {
     let mut messages = replica.log.history();
     messages.sort_by_cached_key(|(_, entry)| {

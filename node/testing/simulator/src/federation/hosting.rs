@@ -96,7 +96,8 @@ impl World {
         })
     }
 
-    /// Moves a user without involving the old hosts, which keep acting for the user until they see the new record.
+    /// Moves a user without involving the old hosts, which keep acting for the user until they see the new
+    /// record.
     pub(super) fn force_move(&mut self, user: Address) {
         if let Some(host) = self.new_host(user) {
             for old in self.hosts_of(&user) {
@@ -107,7 +108,8 @@ impl World {
         }
     }
 
-    /// A new host first copies a conversation and only then logs its record. In the other order it would void the history.
+    /// A new host first copies a conversation and only then logs its record. In the other order it would void
+    /// the history.
     pub(super) fn maintain(&mut self, host: usize, chat: Chat) {
         for user in self.participants(chat) {
             if self.clusters[host].hosts(&user)
@@ -132,8 +134,8 @@ impl World {
         }
     }
 
-    /// Returns whether `host` has copied the conversation from the user's other host or, after a forced move, from the
-    /// hosts of the contact, founder or members.
+    /// Returns whether `host` has copied the conversation from the user's other host or, after a forced move,
+    /// from the hosts of the contact, founder or members.
     fn has_copied(&self, host: usize, user: Address, chat: Chat) -> bool {
         let mut contacts = self.participants(chat);
         contacts.truncate(if contacts[0] == user { usize::MAX } else { 1 });

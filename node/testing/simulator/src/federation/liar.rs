@@ -1,4 +1,5 @@
-//! The lying cluster. It also follows the protocol for its users, sees every log, and signs only with its own keys.
+//! The lying cluster. It also follows the protocol for its users, sees every log, and signs only with its own
+//! keys.
 
 use bytes::Bytes;
 use rand::Rng as _;
@@ -224,7 +225,8 @@ impl World {
         Some(Expected::Any)
     }
 
-    /// Posts to a room that was never created, and sometimes floods the victim with requests from new addresses.
+    /// Posts to a room that was never created, and sometimes floods the victim with requests from new
+    /// addresses.
     fn open_conversations(&mut self, victim: Address) -> Option<()> {
         let founder = self.users[ACCOMPLICE];
         let to = self.hosts_of(&victim)[0];
@@ -252,7 +254,8 @@ impl World {
         Some(())
     }
 
-    /// Races a new message to the other clusters without its body, with a proof that is unauthorised or for another message.
+    /// Races a new message to the other clusters without its body, with a proof that is unauthorised or for
+    /// another message.
     pub(super) fn maybe_censor(&mut self, chat: Chat, message: &Event) -> Option<()> {
         let accomplice = self.users[ACCOMPLICE];
         let author = message.header().sender;

@@ -1,8 +1,9 @@
 //! Independent clusters that exchange signed events, in virtual time.
 //!
-//! Admission and the rings are those of `tim-federation`, and the merge is that of `tim-core`. Links, the directory, the comparison
-//! of heads and the signature scheme are models. Users chat, add standby hosts and move, while clusters go down, links lose
-//! messages, the directory delays, fails and returns outdated records, and one cluster lies. [`rings`] measures a large room.
+//! Admission and the rings are those of `tim-federation`, and the merge is that of `tim-core`. Links, the
+//! directory, the comparison of heads and the signature scheme are models. Users chat, add standby hosts and
+//! move, while clusters go down, links lose messages, the directory delays, fails and returns outdated
+//! records, and one cluster lies. [`rings`] measures a large room.
 
 mod checker;
 mod cluster;
@@ -28,8 +29,8 @@ pub struct Report {
     pub coverage: BTreeMap<&'static str, u64>,
 }
 
-/// Runs one seed: 20 virtual seconds of faults, and then until the clusters agree. With debug assertions, every cluster omits
-/// the check `skipped`.
+/// Runs one seed: 20 virtual seconds of faults, and then until the clusters agree. With debug assertions,
+/// every cluster omits the check `skipped`.
 #[must_use]
 pub fn run(seed: u64, skipped: Option<Check>) -> Report {
     world::World::new(seed, skipped).run()

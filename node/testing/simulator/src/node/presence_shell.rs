@@ -10,8 +10,8 @@ use crate::node::Status;
 use crate::world::World;
 
 impl World {
-    /// Reports accounts as offline. Like a real node, it skips an account whose session is still open on a running
-    /// node.
+    /// Reports accounts as offline. Like a real node, it skips an account whose session is still open on a
+    /// running node.
     pub(super) fn tell_gone(&mut self, node: NodeIndex, departures: Vec<Departure>) {
         let mut told = Vec::new();
         for departure in departures {

@@ -58,7 +58,8 @@ impl World {
         let members = self.sites.iter().enumerate();
         let members = members.map(|(member, state)| (number(member), state.life == Life::Destroyed));
         self.sites[site].members = members.collect();
-        // Succession is safe only with majority registration, so the list that retires the registrar also enables that.
+        // Succession is safe only with majority registration, so the list that retires the registrar also
+        // enables that.
         if !self.sites[site].lists(0) {
             self.sites[site].upgraded_at = 0;
         }

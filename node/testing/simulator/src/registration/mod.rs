@@ -1,10 +1,12 @@
-//! Simulates people who register the same names in different data centres, with `tim-core`'s votes, proposals and handovers.
+//! Simulates people who register the same names in different data centres, with `tim-core`'s votes, proposals
+//! and handovers.
 //!
-//! A deployment begins with a registrar, and its data centres are upgraded one by one. Links are cut, messages are lost, repeated
-//! and delayed, replication stalls, and data centres restart, join and are destroyed. Each learns of a changed member list at its
-//! own time.
+//! A deployment begins with a registrar, and its data centres are upgraded one by one. Links are cut,
+//! messages are lost, repeated and delayed, replication stalls, and data centres restart, join and are
+//! destroyed. Each learns of a changed member list at its own time.
 //!
-//! No name may have two owners (D7). At the end, the lowest-numbered minority is cut off, and the others must still register names.
+//! No name may have two owners (D7). At the end, the lowest-numbered minority is cut off, and the others must
+//! still register names.
 
 mod checker;
 mod faults;

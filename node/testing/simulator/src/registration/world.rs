@@ -224,7 +224,8 @@ impl World {
         }
     }
 
-    /// Marks the accounts that a peer lacks as owed to it. Those from the initial copy were not owed to anyone.
+    /// Marks the accounts that a peer lacks as owed to it. Those from the initial copy were not owed to
+    /// anyone.
     fn mark_accounts(&mut self, site: usize) {
         for peer in 0..self.sites[site].members.len() {
             let names = self.sites[site].accounts.keys();

@@ -1,5 +1,5 @@
-//! The control group's leaders and their coordinators. They crash and stall with their nodes, and a new one may start from
-//! outdated progress while the old one's steps are still in flight.
+//! The control group's leaders and their coordinators. They crash and stall with their nodes, and a new one
+//! may start from outdated progress while the old one's steps are still in flight.
 
 use tim_core::control::{Command, Response};
 use tim_core::id::Term;

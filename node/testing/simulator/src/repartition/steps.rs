@@ -1,5 +1,5 @@
-//! The coordinator's steps at the chat databases, as [`Step`] specifies them. A step that copies rows has several
-//! transactions, and the others have one.
+//! The coordinator's steps at the chat databases, as [`Step`] specifies them. A step that copies rows has
+//! several transactions, and the others have one.
 
 use tim_core::id::{Slot, Term};
 use tim_core::repartition::{Done, Plan, Step, StepError};

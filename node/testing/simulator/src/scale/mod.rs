@@ -1,8 +1,9 @@
 //! Counts the work of a cluster with one database per four nodes, at equal load per node.
 //!
-//! The engine, sessions, dispatcher, journal reader, cycle and cache index are the node's own. The rest is modelled: databases
-//! respond at once except to a commit, all nodes change their view together, and clients confirm at once. So is the wiring of
-//! app traffic: each delivered message causes one sync, one read position and one cursor update in the node's next cycle.
+//! The engine, sessions, dispatcher, journal reader, cycle and cache index are the node's own. The rest is
+//! modelled: databases respond at once except to a commit, all nodes change their view together, and clients
+//! confirm at once. So is the wiring of app traffic: each delivered message causes one sync, one read
+//! position and one cursor update in the node's next cycle.
 
 #![allow(clippy::unwrap_used, reason = "the names and the map are made here")]
 
@@ -43,7 +44,8 @@ const CHECK_MS: u64 = 10_000;
 pub struct Work {
     /// Submitted messages.
     pub messages: usize,
-    /// Submissions, pushes, looked-up accounts and their responses between nodes, without the upkeep of presence and lanes.
+    /// Submissions, pushes, looked-up accounts and their responses between nodes, without the upkeep of
+    /// presence and lanes.
     pub peer_items: usize,
     /// Accounts looked up at another node.
     pub lookups: usize,

@@ -1,11 +1,11 @@
 //! Simulates `tim-core`'s live streams on nodes that crash, stall and restart.
 //!
-//! Two accounts push from different nodes, and every node has a subscriber. There is one fault at a time: a node is
-//! killed and restarts without state, a node is stopped for seconds, or a link drops its messages. Each node detects a
-//! crash at a different time.
+//! Two accounts push from different nodes, and every node has a subscriber. There is one fault at a time: a
+//! node is killed and restarts without state, a node is stopped for seconds, or a link drops its messages.
+//! Each node detects a crash at a different time.
 //!
-//! The checker requires that each subscriber receives each pusher's frames in increasing order, without duplicates. No
-//! gap may exceed a second, unless the fault hit the subscriber's or the pusher's own node.
+//! The checker requires that each subscriber receives each pusher's frames in increasing order, without
+//! duplicates. No gap may exceed a second, unless the fault hit the subscriber's or the pusher's own node.
 
 mod checker;
 mod world;

@@ -54,7 +54,8 @@ fn resent_message_may_overtake_an_abandoned_request() {
     assert_eq!(run(&options).violations, []);
 }
 
-/// Seeds that end in 2 or 7 cut nodes off from databases. A short run may cut off all nodes or none, which shows nothing.
+/// Seeds that end in 2 or 7 cut nodes off from databases. A short run may cut off all nodes or none, which
+/// shows nothing.
 #[test]
 fn chat_continues_beside_nodes_that_lose_a_database() {
     let has_cutoffs = |seed| {
@@ -65,7 +66,8 @@ fn chat_continues_beside_nodes_that_lose_a_database() {
     assert!((2..50).step_by(5).any(has_cutoffs));
 }
 
-/// Seeds that end in 9 have idle times, in which only the journal or a periodic check can repair a lost delivery.
+/// Seeds that end in 9 have idle times, in which only the journal or a periodic check can repair a lost
+/// delivery.
 #[test]
 fn lost_deliveries_reach_idle_sessions() {
     assert_eq!(run(&Options::new(9)).violations, []);

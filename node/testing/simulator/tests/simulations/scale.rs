@@ -1,4 +1,5 @@
-//! A message costs the same in a larger cluster, and a fault costs its own share. `--nocapture` prints the counts.
+//! A message costs the same in a larger cluster, and a fault costs its own share. `--nocapture` prints the
+//! counts.
 
 #![allow(clippy::print_stdout, reason = "the counts are for the manual")]
 

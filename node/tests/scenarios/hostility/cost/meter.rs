@@ -14,7 +14,8 @@ const MILLIS_PER_TICK: usize = 10;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cost {
-    /// How far the memory rose: the resident memory of a node's process, or else the live allocations of node and clients.
+    /// How far the memory rose: the resident memory of a node's process, or else the live allocations of node
+    /// and clients.
     pub(super) peak_bytes: usize,
     pub(super) read_bytes: usize,
     /// Only reported, because it depends on the machine.

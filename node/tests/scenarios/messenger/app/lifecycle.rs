@@ -1,4 +1,5 @@
-//! Runs the scenarios of `node/clients/lifecycle` on both app layers. `common.txt` there describes their language.
+//! Runs the scenarios of `node/clients/lifecycle` on both app layers. `common.txt` there describes their
+//! language.
 //!
 //! `TIM_TEST_LIFECYCLE` selects the scenarios whose file or name contains it.
 

@@ -1,4 +1,5 @@
-//! The accounts and rooms of the tenants, and the histories that change them. Both are known by their numbers.
+//! The accounts and rooms of the tenants, and the histories that change them. Both are known by their
+//! numbers.
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};

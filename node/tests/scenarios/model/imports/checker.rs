@@ -120,7 +120,8 @@ impl Checker {
         Ok(())
     }
 
-    /// A row may be refused only if it is out of order, and skipped only if it would be deleted. The messages are left unread.
+    /// A row may be refused only if it is out of order, and skipped only if it would be deleted. The messages
+    /// are left unread.
     async fn import(&mut self, rows: &[Entry]) -> Checked {
         let records = Vec::from_iter(rows.iter().map(|row| self.driver.record(row)));
         let (foreseen, _) = self.driver.import("validate", &records).await;

@@ -105,7 +105,8 @@ fn event(random: &mut StdRng, kind: usize, number: usize) -> Event {
     }
 }
 
-/// The rows are oldest first, newest first or unsorted. Some have expired, and half of the runs are newer than the earlier ones of that half.
+/// The rows are oldest first, newest first or unsorted. Some have expired, and half of the runs are newer
+/// than the earlier ones of that half.
 fn rows(random: &mut StdRng, chat: Chat, number: usize) -> Vec<(User, i64)> {
     let newest = 1 + 2 * (STEPS - number) as i64;
     let ages = if random.random() {

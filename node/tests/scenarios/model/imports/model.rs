@@ -43,7 +43,8 @@ pub(super) struct Model {
     pub(super) entries: BTreeMap<Marker, Entry>,
     /// The entries without a text.
     pub(super) erased: BTreeSet<Marker>,
-    /// The conversations with a call signal or a change of the room, which is newer than any imported message.
+    /// The conversations with a call signal or a change of the room, which is newer than any imported
+    /// message.
     pub(super) in_use: BTreeSet<Chat>,
     /// The step at which the latecomer has joined.
     pub(super) joined: Option<Marker>,

@@ -1,4 +1,5 @@
-//! Names the rules that a step exercises. The generator prefers new ones, and the default seeds must reach all.
+//! Names the rules that a step exercises. The generator prefers new ones, and the default seeds must reach
+//! all.
 
 use super::action::{Action, Meanwhile, Op, Proof, Token};
 use super::model::{ENTRIES_MAX, Expected, Model, PAGE_BYTES, PAGE_ENTRIES, Reading, Refusal, Replica};

@@ -330,7 +330,8 @@ impl Checker {
         Ok(())
     }
 
-    /// The first half is acknowledged. The second is repeated after the crash, on the other node if the cluster has one.
+    /// The first half is acknowledged. The second is repeated after the crash, on the other node if the
+    /// cluster has one.
     async fn put_through_crash(&mut self, (connection, mailbox): At, entries: &[Data]) -> Vec<i32> {
         let site = connection % 2;
         let (before, during) = entries.split_at(entries.len() / 2);

@@ -96,7 +96,8 @@ impl Driver {
         &mut self.connections.get_mut(&connection).unwrap().0
     }
 
-    /// Requests tokens, and keeps the last. It must verify under the key that a connection without a login gets.
+    /// Requests tokens, and keeps the last. It must verify under the key that a connection without a login
+    /// gets.
     pub(super) async fn get_tokens(
         &mut self,
         account: &mut Raw,

@@ -1,5 +1,5 @@
-//! The reference model of `docs/clients/private-contacts.md`. Positions and deletions are sets of entries here, not numbers in
-//! logs.
+//! The reference model of `docs/clients/private-contacts.md`. Positions and deletions are sets of entries
+//! here, not numbers in logs.
 
 use super::action::{
     Action, Connection, Data, Key, Mailbox, Meanwhile, Op, Position, Proof, Site, Token, Topology,
@@ -103,8 +103,8 @@ pub(super) struct Model {
     pub(super) n_cuts: usize,
     pub(super) n_entries: usize,
     pub(super) token_periods: BTreeMap<Mailbox, u32>,
-    /// The entries that the last position of each non-empty fetch covers. The mailbox is `None` once its tombstone has
-    /// expired.
+    /// The entries that the last position of each non-empty fetch covers. The mailbox is `None` once its
+    /// tombstone has expired.
     positions: Vec<(Option<Mailbox>, Entries)>,
     subscriptions: BTreeMap<(Connection, Mailbox), Entries>,
 }

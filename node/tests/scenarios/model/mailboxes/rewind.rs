@@ -37,8 +37,8 @@ async fn fetch(driver: &mut Driver, position: Option<Bytes>) -> (Vec<u16>, Optio
     )
 }
 
-/// The reader's position is past the lost entries. There are more of those than new ones, so it would cover them all if they got
-/// the same numbers.
+/// The reader's position is past the lost entries. There are more of those than new ones, so it would cover
+/// them all if they got the same numbers.
 #[tim_macros::scenario]
 async fn offline_reader_skips_nothing_after_a_rewind() {
     let subject = Box::pin(Subject::start(Topology::Cluster)).await;

@@ -1,5 +1,5 @@
-//! The external services that requests wait for. No request waits for a webhook, a push service or Redis, whose own tests
-//! check their reports.
+//! The external services that requests wait for. No request waits for a webhook, a push service or Redis,
+//! whose own tests check their reports.
 
 use super::{set_hidden, until_cleared, until_reported};
 use crate::model::tenants::table::Values;

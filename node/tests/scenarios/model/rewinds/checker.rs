@@ -102,7 +102,8 @@ async fn snapshots(cluster: &TestCluster) -> Vec<Snapshot> {
     ]
 }
 
-/// Adds the place and the nodes' last warnings to a violation. A panic, such as that of a wait, becomes one too, so that it is shrunk.
+/// Adds the place and the nodes' last warnings to a violation. A panic, such as that of a wait, becomes one
+/// too, so that it is shrunk.
 async fn explained(cluster: &TestCluster, place: &str, task: LocalBoxFuture<'_, Checked>) -> Checked {
     let Violation { rule, detail } = match AssertUnwindSafe(task).catch_unwind().await {
         Ok(Ok(())) => return Ok(()),

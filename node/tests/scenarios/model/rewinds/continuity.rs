@@ -1,4 +1,5 @@
-//! The verdict on a new server, for every fate of the node that made the last commit, with and without that commit.
+//! The verdict on a new server, for every fate of the node that made the last commit, with and without that
+//! commit.
 
 use super::repartition::file;
 use crate::support::rewind::{Snapshot, await_settled, await_writers};
@@ -13,7 +14,8 @@ enum Fate {
     /// Its peer closes its row.
     DiesLongBefore,
     Stops,
-    /// Both nodes stop, and start on the new server. A copy that lacks the commit is from their previous stop.
+    /// Both nodes stop, and start on the new server. A copy that lacks the commit is from their previous
+    /// stop.
     AllStop,
 }
 

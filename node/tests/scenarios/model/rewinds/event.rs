@@ -16,11 +16,13 @@ pub(super) enum Event {
     Start(Route),
     /// Takes the repartition to its next stage.
     Advance,
-    /// Both databases change to servers that have all commits. Nothing else changes, and a repartition goes on.
+    /// Both databases change to servers that have all commits. Nothing else changes, and a repartition goes
+    /// on.
     Switchover,
     /// Copies both databases.
     Snapshot,
-    /// Returns to the snapshot, which is then used up. The loss is acknowledged, and strangers register the lost names.
+    /// Returns to the snapshot, which is then used up. The loss is acknowledged, and strangers register the
+    /// lost names.
     Rewind(Loss),
     /// Moves the moving range to the other database, without a stop.
     Relocate,
@@ -58,7 +60,8 @@ pub(super) enum Wrong {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Meanwhile {
     Nothing,
-    /// The repartition may go on, strangers try to register the users' names, and users write to the other database.
+    /// The repartition may go on, strangers try to register the users' names, and users write to the other
+    /// database.
     Chat,
     /// Users also write to the ranges of the wrong one.
     Divergence,

@@ -1,4 +1,5 @@
-//! Generates a history from a seed. It has several episodes, each with one switchover, one snapshot and one rewind.
+//! Generates a history from a seed. It has several episodes, each with one switchover, one snapshot and one
+//! rewind.
 
 use super::event::Route::{OneWay, Rollback, Window};
 use super::event::Stage::{Cleaning, Copying, CuttingOver, Done, Idle, Ready, RollingBack, Switched};
@@ -16,7 +17,8 @@ use rand::{Rng as _, SeedableRng as _};
 
 /// The episodes of a history.
 const EPISODES: usize = 5;
-/// Lower seeds follow [`SCRIPTS`] and [`PLACEMENT`]. Others take the next ones of [`all_episodes`], with a random placement.
+/// Lower seeds follow [`SCRIPTS`] and [`PLACEMENT`]. Others take the next ones of [`all_episodes`], with a
+/// random placement.
 const FIRST_EXHAUSTIVE_SEED: u64 = 1_000;
 /// The most actions that are tried for one random step.
 const ATTEMPTS_MAX: usize = 30;
@@ -25,7 +27,8 @@ const ATTEMPTS_MAX: usize = 30;
 #[derive(Debug, Clone, Copy)]
 struct Episode(Route, Stage, Stage, Side);
 
-/// Even and odd seeds together reach every stage. Both rewind `d0` first and `d1` second, which loses users 2 and 3.
+/// Even and odd seeds together reach every stage. Both rewind `d0` first and `d1` second, which loses users 2
+/// and 3.
 const SCRIPTS: [[Episode; EPISODES]; 2] = [
     [
         Episode(OneWay, Idle, Idle, Side::Source),
@@ -194,7 +197,8 @@ pub(super) fn history_with_mistakes(seed: u64) -> (Placement, Vec<Event>) {
     (generator.world.placement, generator.events)
 }
 
-/// Returns a [`history_with_mistakes`] without its last episode. The end of a run replaces the audit before that.
+/// Returns a [`history_with_mistakes`] without its last episode. The end of a run replaces the audit before
+/// that.
 pub(super) fn short_history_with_mistakes(seed: u64) -> (Placement, Vec<Event>) {
     let (placement, mut events) = history_with_mistakes(seed);
     let mut audits = (0..events.len()).filter(|index| events[*index] == Event::Audit);
@@ -352,7 +356,8 @@ impl Generator {
         self.resume(away);
     }
 
-    /// Starts relationships in the lost interval. The first episodes also register the users that are missing.
+    /// Starts relationships in the lost interval. The first episodes also register the users that are
+    /// missing.
     fn relate(&mut self, number: usize) {
         let user = number % USERS;
         let peer = (number + 1) % USERS;

@@ -1,4 +1,5 @@
-//! Which slots a history's accounts and conversations are in. Names and rooms are chosen to fit, so that a seed loses the same data in every run.
+//! Which slots a history's accounts and conversations are in. Names and rooms are chosen to fit, so that a
+//! seed loses the same data in every run.
 
 use super::event::Database;
 use crate::model::action::{Chat, OPEN, USERS, User};
@@ -73,7 +74,8 @@ impl Placement {
             && earlier.iter().chain([id]).enumerate().all(chat_fits)
     }
 
-    /// Names all users, and registers the rooms' founders. Room IDs are random, so a founder is replaced until its room fits.
+    /// Names all users, and registers the rooms' founders. Room IDs are random, so a founder is replaced
+    /// until its room fits.
     pub(super) async fn populate<'a>(&self, subject: &'a Subject) -> Driver<'a> {
         let port = subject.sites[0].client_port;
         let mut candidates = (0..u32::MAX).map(|number| format!("user{number}"));

@@ -64,7 +64,8 @@ impl<'a> Mover<'a> {
         format!("repartition-{}", self.started)
     }
 
-    /// Splits the moving zone off, or moves it if it is a range already. With a route, the copy is slow and the cutover manual.
+    /// Splits the moving zone off, or moves it if it is a range already. With a route, the copy is slow and
+    /// the cutover manual.
     async fn begin(&mut self, source: Database, route: Option<Route>) -> Checked {
         self.started += 1;
         let status = Box::pin(self.cluster.status(0)).await;

@@ -1,4 +1,5 @@
-//! The reference model, with the databases that hold its parts and the messages that wait for offline devices.
+//! The reference model, with the databases that hold its parts and the messages that wait for offline
+//! devices.
 
 use super::event::{Database, Event, Loss, Meanwhile, Mistake, Route, Side, Stage};
 use super::placement::{Placement, ZONES, Zone};
@@ -233,7 +234,8 @@ impl World {
         self.missed.retain(|missed| missed.0 != user);
     }
 
-    /// Leaves out what is transient, the deletion of accounts, and requests about users that have yet to register.
+    /// Leaves out what is transient, the deletion of accounts, and requests about users that have yet to
+    /// register.
     fn covers(&self, action: Action) -> bool {
         use Request::{Abandon, Finish, Start, Stream, Type};
         let named = match action {
@@ -330,8 +332,8 @@ impl World {
         Some(())
     }
 
-    /// Returns the state of the moving range after its holder has gone back, and chooses its next holder. Returns `None` if no
-    /// database has the range any more.
+    /// Returns the state of the moving range after its holder has gone back, and chooses its next holder.
+    /// Returns `None` if no database has the range any more.
     fn recover_range(&mut self, saved: &Saved, loss: Loss) -> Option<Rc<Model>> {
         if loss == Loss::All || saved.handovers == self.handovers {
             self.holder = saved.holder;

@@ -80,7 +80,8 @@ fn read() -> (String, Rows) {
     (text.to_owned(), rows.collect())
 }
 
-/// Compares the page with each row's limit and count, or updates it. Returns the rows that differ, with their published counts.
+/// Compares the page with each row's limit and count, or updates it. Returns the rows that differ, with their
+/// published counts.
 pub(super) fn check(engine: Engine, measured: &BTreeMap<String, (usize, usize)>) -> BTreeMap<String, String> {
     let _lock = lock();
     let (text, mut published) = read();

@@ -1,7 +1,8 @@
 //! Runs a node and its database server in lockstep.
 //!
-//! Whenever the node is idle, the relay forwards all that it has sent, and returns all responses at once. That is one serial round
-//! trip. Virtual time passes only when nothing is left to forward, so no background job starts unless a request waits for a timer.
+//! Whenever the node is idle, the relay forwards all that it has sent, and returns all responses at once.
+//! That is one serial round trip. Virtual time passes only when nothing is left to forward, so no background
+//! job starts unless a request waits for a timer.
 
 use super::wire::{Flight, Session};
 use crate::support::virtual_time;
@@ -15,7 +16,8 @@ use tim_test_support::database::{Kind, Server};
 use tim_test_support::proxy::{self, ANY_PORT, Direction};
 use tokio::sync::oneshot;
 
-/// One step ends a batcher's wait. Background work that starts with it runs beside the rest of the request, and adds nothing.
+/// One step ends a batcher's wait. Background work that starts with it runs beside the rest of the request,
+/// and adds nothing.
 const STEP: Duration = Duration::from_millis(50);
 /// The real time after which the relay checks whether a statement waits for a lock.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -68,14 +70,16 @@ impl Relay {
         relay
     }
 
-    /// Jumps to the next whole second, and waits until the deferred and periodic work that is then due has ended.
+    /// Jumps to the next whole second, and waits until the deferred and periodic work that is then due has
+    /// ended.
     pub(super) async fn settle(&self) {
         let (sender, settled) = oneshot::channel();
         self.state.lock().settling = Some(sender);
         settled.await.unwrap();
     }
 
-    /// Returns the waits since the last call, up to the node's last write to a [tapped](Self::tap) connection.
+    /// Returns the waits since the last call, up to the node's last write to a [tapped](Self::tap)
+    /// connection.
     pub(super) fn take(&self) -> Vec<Wait> {
         let mut state = std::mem::take(&mut *self.state.lock());
         state.waits.truncate(state.answered);

@@ -1,4 +1,5 @@
-//! As much of the PostgreSQL and MySQL protocols as it takes to name a request's statements and to find the end of its response.
+//! As much of the PostgreSQL and MySQL protocols as it takes to name a request's statements and to find the
+//! end of its response.
 
 use std::collections::HashMap;
 use tim_test_support::database::Kind;

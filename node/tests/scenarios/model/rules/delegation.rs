@@ -1,4 +1,5 @@
-//! A right that an account has passed on ends with its own, and a mute or an administrator's closing has no side door.
+//! A right that an account has passed on ends with its own, and a mute or an administrator's closing has no
+//! side door.
 
 use super::{Ruling, require};
 use crate::model::action::{Action, Call, Chat, Marker, PRIVATE, Request, RoomRequest, Setting, USERS, User};
@@ -33,7 +34,8 @@ impl Model {
         }
     }
 
-    /// Checks a client's request by its effects. An account that may not write shows no text and promotes no one.
+    /// Checks a client's request by its effects. An account that may not write shows no text and promotes no
+    /// one.
     pub(super) fn close_side_doors(
         &mut self,
         before: &Self,

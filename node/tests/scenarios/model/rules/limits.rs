@@ -1,5 +1,5 @@
-//! The limits of [`Policy::Tight`]. Each is a function of the present state, so a refused or withdrawn action uses up nothing, and an
-//! account can free whatever counts against it.
+//! The limits of [`Policy::Tight`]. Each is a function of the present state, so a refused or withdrawn action
+//! uses up nothing, and an account can free whatever counts against it.
 
 use super::{Ruling, require};
 use crate::model::action::{Action, Policy, Request, RoomNumber, RoomRequest, USERS, User};

@@ -110,7 +110,8 @@ impl Model {
         }
     }
 
-    /// A user can name the messages of rooms, and those of its own direct conversations with accounts that exist.
+    /// A user can name the messages of rooms, and those of its own direct conversations with accounts that
+    /// exist.
     fn place_of(&self, user: User, target: Marker) -> Result<(Chat, Option<RoomNumber>), Denial> {
         let (chat, within) = *self.sent.get(&target).ok_or(Skipped)?;
         only_if(

@@ -73,7 +73,8 @@ impl Model {
         replace_keys(&mut self.muted_chats, muted_chats, by_member);
     }
 
-    /// Takes an account's credentials back to an earlier state. Later ones stay known, so that steps can present them.
+    /// Takes an account's credentials back to an earlier state. Later ones stay known, so that steps can
+    /// present them.
     pub(crate) fn rewind_credentials(&mut self, user: User, earlier: &Self) {
         self.logouts[user] = earlier.logouts[user];
         for (marker, credential) in &mut self.credentials {

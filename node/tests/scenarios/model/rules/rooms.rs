@@ -173,7 +173,8 @@ impl Model {
                 require(rank > 0 && (may_change || managers == room.managers))?;
                 room.managers = managers;
             }
-            // A manager's attempt is ignored, because upstream clients send back the details that they have read.
+            // A manager's attempt is ignored, because upstream clients send back the details that they have
+            // read.
             RoomRequest::Transfer(target) if user != room.founder || target == user => require(rank > 0)?,
             RoomRequest::Transfer(target) => {
                 require(room.members.contains(&target) && room.muted[target] == Switch::Off)?;
@@ -204,7 +205,8 @@ impl Model {
         self.erase(|_, message| message.chat == Chat::Room(number));
     }
 
-    /// The longest-standing manager or else member becomes founder. Muted ones come last, and a leader's mute then ends.
+    /// The longest-standing manager or else member becomes founder. Muted ones come last, and a leader's mute
+    /// then ends.
     pub(super) fn pass_on(&mut self, number: RoomNumber) {
         let room = &mut self.rooms[number];
         let successor = room.members.iter().copied().min_by_key(|&user| {

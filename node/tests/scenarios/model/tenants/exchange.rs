@@ -173,10 +173,12 @@ fn command_frame(command: Command, body: &str) -> Bytes {
     frame.client_frame()
 }
 
-/// Sends a command by its number, or an operation by its name. Returns the response, and the deliveries that came with it.
+/// Sends a command by its number, or an operation by its name. Returns the response, and the deliveries that
+/// came with it.
 pub(crate) async fn send(client: &mut Raw, target: &str, body: &str) -> (Frames, Frames) {
     let command = target.parse::<u8>().ok().and_then(Command::from_number);
-    // A command may have no response. The node answers `iceServers` once the command has taken effect, without a query.
+    // A command may have no response. The node answers `iceServers` once the command has taken effect,
+    // without a query.
     let request = match command {
         Some(command) => {
             client.send(command_frame(command, body)).await;

@@ -1,4 +1,5 @@
-//! Runs a history within one tenant. Before each step, an outsider sends the step's request, and its user aims it at an outsider.
+//! Runs a history within one tenant. Before each step, an outsider sends the step's request, and its user
+//! aims it at an outsider.
 
 use super::exchange::{self, Frames, NOWHERE, missing_id, missing_token, replaced, text_of};
 use super::{ENABLED, admin_token};
@@ -46,7 +47,8 @@ struct Run<'a> {
     violations: Vec<String>,
 }
 
-/// Returns the violations. The model's users have the domain [`DOMAIN`], and their admin tokens have that tenant.
+/// Returns the violations. The model's users have the domain [`DOMAIN`], and their admin tokens have that
+/// tenant.
 pub(super) async fn run(seed: u64, caches: Caches) -> Vec<String> {
     let roles = [
         (Role::Read, "read"),
@@ -225,7 +227,8 @@ impl Run<'_> {
         requests
     }
 
-    /// Sends a frame from an outsider to the history's IDs, and from the user's modern device to that outsider's.
+    /// Sends a frame from an outsider to the history's IDs, and from the user's modern device to that
+    /// outsider's.
     async fn replay_frame(&mut self, outsider: usize, user: User, target: &str, body: &str) {
         let driver = &mut self.checker.driver;
         let outsider = &mut self.outsiders[outsider];

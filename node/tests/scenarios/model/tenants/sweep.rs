@@ -1,4 +1,5 @@
-//! Sends each probe of `probes.txt` from the tenant `shop` with the IDs of another tenant, and collects all violations.
+//! Sends each probe of `probes.txt` from the tenant `shop` with the IDs of another tenant, and collects all
+//! violations.
 
 use super::app::App;
 use super::exchange::{Frames, NOWHERE, missing_id, missing_token};
@@ -12,7 +13,8 @@ use tim_wire::IdScheme;
 use tokio::time::{Instant, sleep};
 
 const OWN: &str = "shop";
-/// Non-friends may write, so that only the boundary stops them. A deletion stays in the list of those in progress.
+/// Non-friends may write, so that only the boundary stops them. A deletion stays in the list of those in
+/// progress.
 pub(crate) const CONFIG: &str = "[accounts]\nallow_non_friend_messages = true\n[accounts.deletion]\nsettle_seconds = 3600\n\
      [rooms]\ninvitations_need_consent = true\n[search]\nrequests_per_minute = 0\n\
      [directory]\nenabled = true\nsearches_per_minute = 0\n[streamed_messages]\nidle_timeout_seconds = 600\n";
@@ -222,7 +224,8 @@ impl Sweep {
         }
     }
 
-    /// The request succeeds within its tenant. A route may instead refuse the tenant's token whatever the IDs.
+    /// The request succeeds within its tenant. A route may instead refuse the tenant's token whatever the
+    /// IDs.
     async fn control(&mut self, line: &Line, is_always_forbidden: bool) {
         let mut response = Box::pin(self.own.send(line.actor, line.request, &Values::new())).await;
         if self.shows_other(&response) {
@@ -246,7 +249,8 @@ impl Sweep {
             .any(|name| text.contains(values[name].as_str()))
     }
 
-    /// A late frame is reported with a later line. Returns whether the own tenant has received a message, presence or stream.
+    /// A late frame is reported with a later line. Returns whether the own tenant has received a message,
+    /// presence or stream.
     async fn check_deliveries(&mut self, line: &Line) -> bool {
         sleep(POLL_INTERVAL).await;
         let other = Box::pin(self.other.take_deliveries()).await;

@@ -13,7 +13,8 @@ const CLUSTER_WIDE: [&str; 4] = [
     "/cluster/",
 ];
 
-/// The commands that have several kinds of request, with the field and the module of constants that name the kind.
+/// The commands that have several kinds of request, with the field and the module of constants that name the
+/// kind.
 pub(crate) const SUBCOMMANDS: [(u8, &str, &str); 3] = [
     (22, "rtype", "virtual_room"),
     (41, "rtype", "business"),
@@ -134,7 +135,8 @@ impl Route {
     }
 }
 
-/// Returns the names and values of the constants in a module of `tim_wire::structs`, which has no lists of them.
+/// Returns the names and values of the constants in a module of `tim_wire::structs`, which has no lists of
+/// them.
 pub(crate) fn constants(module: &str) -> Vec<(&'static str, &'static str)> {
     let source = concat!(
         include_str!("../../../../shared/wire/src/structs/request.rs"),

@@ -1,4 +1,5 @@
-//! What runs during every maintenance: two nodes, checked chat, and a split from d0 to d1 that waits for its cutover.
+//! What runs during every maintenance: two nodes, checked chat, and a split from d0 to d1 that waits for its
+//! cutover.
 
 use crate::operation::maintenance_matrix::{Case, Nodes, Successor};
 use crate::operation::wrong_databases::ALL_IN_D0;
@@ -52,7 +53,8 @@ async fn start_chat(cluster: &TestCluster, name: &str) -> Chat {
     chat
 }
 
-/// MariaDB does not show its replicas' progress, so there the source keeps its rows for five minutes after the cutover.
+/// MariaDB does not show its replicas' progress, so there the source keeps its rows for five minutes after
+/// the cutover.
 fn is_complete(split: &Repartition) -> bool {
     let detail = split.cause.as_ref().map_or("", |cause| cause.detail.as_str());
     split.phase() == RepartitionPhase::Succeeded
@@ -120,7 +122,8 @@ impl Workload {
         Box::pin(case.during_the_pause(&mut self.cluster)).await;
     }
 
-    /// Prints how long it takes until every user chats again, and checks the verdict. Call it as soon as the server takes writes.
+    /// Prints how long it takes until every user chats again, and checks the verdict. Call it as soon as the
+    /// server takes writes.
     pub(super) async fn check(mut self, case: Case, successor: Successor) {
         let available = Instant::now();
         if case.nodes != Nodes::Run {

@@ -1,4 +1,5 @@
-//! A node and the app layer on each release's archive `apps`. `e2e/fixtures/generator/apps.py` has the scenario.
+//! A node and the app layer on each release's archive `apps`. `e2e/fixtures/generator/apps.py` has the
+//! scenario.
 
 use crate::support::administered::Administered;
 use crate::support::raw::{Raw, auth};

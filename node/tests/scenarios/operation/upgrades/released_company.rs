@@ -31,7 +31,8 @@ fn config() -> String {
     )
 }
 
-/// Starts a provider, and serves its discovery document as the archives' issuer. Waits while another test has that port.
+/// Starts a provider, and serves its discovery document as the archives' issuer. Waits while another test has
+/// that port.
 async fn start_provider() -> Provider {
     let mut wait = Wait::start();
     let listener = loop {

@@ -39,7 +39,8 @@ async fn level(cluster: &TestCluster) -> serde_json::Value {
     cluster.status(0).await["featureLevel"]["active"].take()
 }
 
-/// Waits until the status has no causes, and checks that no warning names the peer. Ignores "unreachable", which a busy machine causes.
+/// Waits until the status has no causes, and checks that no warning names the peer. Ignores "unreachable",
+/// which a busy machine causes.
 async fn assert_quiet(cluster: &TestCluster, peer: &str) {
     until_status(cluster, 0, "without causes", |status| {
         status["causes"] == serde_json::json!([])
@@ -96,7 +97,8 @@ async fn owner(net: &Federation, site: usize, name: &str) -> Owner {
     Owner::log_in(net, site, (name, &id)).await
 }
 
-/// Logs in as an account's address. Each stage logs in again, because a client that does not read is disconnected.
+/// Logs in as an account's address. Each stage logs in again, because a client that does not read is
+/// disconnected.
 async fn open(net: &Federation, site: usize, name: &str) -> User {
     owner(net, site, name).await.open("phone").await
 }
@@ -121,7 +123,8 @@ async fn revoke(sender: &mut User, mid: i64, mut message: TimMessage) {
     assert!(ack.ok, "{ack:?}");
 }
 
-/// `one` starts a direct chat, a receipt, a revocation, a room and a file. Returns the room and the file's `mid`.
+/// `one` starts a direct chat, a receipt, a revocation, a room and a file. Returns the room and the file's
+/// `mid`.
 async fn converse(
     (cluster, one): (&TestCluster, &mut User),
     (other_cluster, other): (&TestCluster, &mut User),
@@ -160,7 +163,8 @@ async fn converse(
     (room, file)
 }
 
-/// Version 0.2.0, as the founder's host, refuses a former member's revocation. It must not stay in the backlog.
+/// Version 0.2.0, as the founder's host, refuses a former member's revocation. It must not stay in the
+/// backlog.
 async fn revoke_after_leaving(member: &mut User, founder: &mut User, room: &str) {
     let mid = member.send(room, "goodbye").await;
     founder.message_where(|message| message.mid == Some(mid)).await;
@@ -193,7 +197,8 @@ async fn rotate_alphas_key(net: &Federation) {
         .await;
 }
 
-/// Adds a standby with this record version, and asks the first host to leave. Returns the account on the first host.
+/// Adds a standby with this record version, and asks the first host to leave. Returns the account on the
+/// first host.
 async fn begin_move(
     net: &Federation,
     (name, master): (&str, Master),
@@ -354,7 +359,8 @@ async fn deliver_file(cluster: &TestCluster, from: &mut Person, to: &mut Person,
     deliver(from, to, &message).await
 }
 
-/// Creates a room with a friend, appoints the friend and changes one field of the profile. Level 3 has new writes for both.
+/// Creates a room with a friend, appoints the friend and changes one field of the profile. Level 3 has new
+/// writes for both.
 async fn share_room(founder: &mut Person, friend: &mut Person, topic: &str) {
     let creation = TimReq {
         req_int: Some(OPEN),

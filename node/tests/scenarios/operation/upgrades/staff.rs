@@ -1,4 +1,5 @@
-//! Sign-on and the people directory during a rolling upgrade: each node reads and changes what the other has written.
+//! Sign-on and the people directory during a rolling upgrade: each node reads and changes what the other has
+//! written.
 
 use super::Release;
 use crate::support::provider::{Provider, text, with_credential};
@@ -38,7 +39,8 @@ impl Staff {
             .await
     }
 
-    /// Adds a user on each node. On the other node, the first user and the new one then sign on again, and find all others.
+    /// Adds a user on each node. On the other node, the first user and the new one then sign on again, and
+    /// find all others.
     pub(super) async fn more(&mut self) {
         for _ in 0..2 {
             self.ports.reverse();

@@ -73,7 +73,8 @@ impl Site {
         metrics.lines().find(fits).map(str::to_owned)
     }
 
-    /// Exceeds a limit of 20 requests/s from two connections. Ordinary chat and the `unaffected` visitors go on meanwhile.
+    /// Exceeds a limit of 20 requests/s from two connections. Ordinary chat and the `unaffected` visitors go
+    /// on meanwhile.
     async fn slows_and_recovers(&mut self, key: &str, hosts: [u8; 2], unaffected: &mut [Visitor]) {
         let mut visitors = [self.visitor(hosts[0]).await, self.visitor(hosts[1]).await];
         let begun = Instant::now();

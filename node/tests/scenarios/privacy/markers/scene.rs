@@ -82,7 +82,8 @@ impl Case {
     }
 }
 
-/// Alice sends every marked request, from a new session with a marked login. Bob is her friend, and Carol will block her.
+/// Alice sends every marked request, from a new session with a marked login. Bob is her friend, and Carol
+/// will block her.
 pub(super) struct Scene {
     it: Administered,
     endpoints: Receiver,

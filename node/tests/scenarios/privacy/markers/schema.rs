@@ -26,8 +26,8 @@ pub(super) struct Markers {
 }
 
 impl Markers {
-    /// Returns a struct as JSON, with a new marker in every string, binary, list element, map key and map value. Numbers and
-    /// flags stay unset.
+    /// Returns a struct as JSON, with a new marker in every string, binary, list element, map key and map
+    /// value. Numbers and flags stay unset.
     pub(super) fn fill(&mut self, fields: &[Field], prefix: &str) -> Value {
         let mut object = Map::new();
         for field in fields {
@@ -92,7 +92,8 @@ pub(super) fn patch(target: &mut Value, changes: &Value) {
     }
 }
 
-/// Returns the indices of the markers in some bytes: verbatim, or within base64 or hexadecimal text at any offset.
+/// Returns the indices of the markers in some bytes: verbatim, or within base64 or hexadecimal text at any
+/// offset.
 pub(super) fn find(bytes: &[u8]) -> BTreeSet<usize> {
     let mut found: BTreeSet<usize> = verbatim(bytes).collect();
     let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/-_".contains(byte);

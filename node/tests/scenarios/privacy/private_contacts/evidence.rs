@@ -50,8 +50,8 @@ impl Record {
         }
     }
 
-    /// Returns the row keys, and every run of bytes that looks like a part of a key, hash or ciphertext. The upper
-    /// bytes of a timestamp beside a constant text have too few non-ASCII bytes.
+    /// Returns the row keys, and every run of bytes that looks like a part of a key, hash or ciphertext. The
+    /// upper bytes of a timestamp beside a constant text have too few non-ASCII bytes.
     fn join_keys(&self) -> impl Iterator<Item = &[u8]> {
         self.cells.iter().flat_map(|cell| {
             cell.windows(KEY_BYTES).filter(|window| {
@@ -99,7 +99,8 @@ impl Subject {
     }
 }
 
-/// Returns the sources and join keys along a chain of joined records from one that mentions `from` to one for which `is_target` holds.
+/// Returns the sources and join keys along a chain of joined records from one that mentions `from` to one for
+/// which `is_target` holds.
 pub(super) fn link(
     records: &[Record],
     from: &Subject,
@@ -152,7 +153,8 @@ pub(super) fn records(cluster: &TestCluster) -> Vec<Record> {
     records
 }
 
-/// Fails for a binary cell that is longer than a key and does not decrypt. A column is its name and whether it is `NOT NULL`.
+/// Fails for a binary cell that is longer than a key and does not decrypt. A column is its name and whether
+/// it is `NOT NULL`.
 fn decrypt_row(table: &str, columns: &[Vec<Cell>], row: &[Cell]) -> Record {
     let cells = || columns.iter().zip(row);
     let mut keys: Vec<u8> = cells()

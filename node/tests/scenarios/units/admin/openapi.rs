@@ -58,8 +58,8 @@ fn every_reference_resolves() {
     }
 }
 
-/// The names that the extractors need not check. The handler filters `accounts`, the service checks the `token` of a
-/// link, and `mentions` reach only the readers of a message.
+/// The names that the extractors need not check. The handler filters `accounts`, the service checks the
+/// `token` of a link, and `mentions` reach only the readers of a message.
 const UNCHECKED: &str = "accounts address after announcement area attachment birthday bot clearedNumber closed cover \
     cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
     mediaType mentions messages muted name newest nickname number operation password photos picture \

@@ -1,7 +1,9 @@
-//! Decides when a client sends `typing`, `read` and list syncs. No I/O; times count from the start of the run.
+//! Decides when a client sends `typing`, `read` and list syncs. No I/O; times count from the start of the
+//! run.
 //!
 //! The rules are those of version 0.3.0: `sendTyping` in the SDK's `messenger.ts`, its `synchronizer.ts`, and
-//! `updateRead` in the chat page's `thread_view.js`. Predicting clients follow the `synchronizer.ts` of 0.4.0.
+//! `updateRead` in the chat page's `thread_view.js`. Predicting clients follow the `synchronizer.ts` of
+//! 0.4.0.
 
 use super::topology::Conversation;
 use crate::arguments::BenchClients;
@@ -198,7 +200,8 @@ impl Behaviour {
     }
 }
 
-/// Returns an account's first sync time, spread over the accounts as if they had long been online under this load.
+/// Returns an account's first sync time, spread over the accounts as if they had long been online under this
+/// load.
 pub(super) fn first_sync(account: usize, changes_per_second: f64) -> Duration {
     /// Multiples of this, modulo 1, are spread evenly within any range of accounts, such as a room.
     const GOLDEN_RATIO: f64 = 1.618_033_988_749_895;

@@ -1,4 +1,5 @@
-//! Checks the deliveries, final conversation lists and read positions of a run against the messages that were sent.
+//! Checks the deliveries, final conversation lists and read positions of a run against the messages that were
+//! sent.
 
 #[cfg(test)]
 mod tests;
@@ -169,7 +170,8 @@ impl<'a> Checker<'a> {
         checker
     }
 
-    /// Checks the deliveries of all conversations. Each is finished at its last member, which frees its memory.
+    /// Checks the deliveries of all conversations. Each is finished at its last member, which frees its
+    /// memory.
     fn deliveries(&self) -> Findings {
         let topology = &self.schedule.topology;
         let mut last_members: HashMap<Conversation, usize> = HashMap::new();
@@ -222,7 +224,8 @@ impl<'a> Checker<'a> {
         lowest..=lowest.max(reads.requested)
     }
 
-    /// Returns the correct list entry. Where several read positions are correct, it has the one nearest to the list's.
+    /// Returns the correct list entry. Where several read positions are correct, it has the one nearest to
+    /// the list's.
     fn expected(&self, account: usize, conversation: Conversation) -> Summary {
         let record = &self.records[account];
         let history = self.history(conversation);

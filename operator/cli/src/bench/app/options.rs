@@ -118,7 +118,8 @@ impl AppOptions {
         f64::from(self.phases[0].rate) * self.accounts_per_message() / self.topology.accounts as f64
     }
 
-    /// Names the set of accounts. Each topology has its own, so that no other run adds conversations to their lists.
+    /// Names the set of accounts. Each topology has its own, so that no other run adds conversations to their
+    /// lists.
     pub(in crate::bench) fn accounts_key(&self) -> String {
         let topology = self.topology;
         let friends = self.friends;

@@ -25,7 +25,8 @@ use tim_client::wire::structs::operation;
 use tim_client::{Client, Event, Events, RequestError, SendError, Sent};
 use tokio::sync::oneshot;
 
-/// The share of room messages that arrive while the user is looking at the room. It sees every direct message.
+/// The share of room messages that arrive while the user is looking at the room. It sees every direct
+/// message.
 const SEEN_IN_ROOM: f64 = 0.25;
 
 /// State shared by all sessions.
@@ -438,7 +439,8 @@ impl Session {
     }
 }
 
-/// Returns false for most events other than `changed`, without decoding them. Both encodings contain the kind as text.
+/// Returns false for most events other than `changed`, without decoding them. Both encodings contain the kind
+/// as text.
 fn may_be_changed(payload: &[u8]) -> bool {
     payload
         .windows(CHANGED.len())

@@ -1,6 +1,7 @@
 //! Logs the accounts in, and creates the friendships and rooms that their conversation lists lack.
 //!
-//! The lists are the only record of what exists, so a run continues an interrupted set-up and reuses a complete one.
+//! The lists are the only record of what exists, so a run continues an interrupted set-up and reuses a
+//! complete one.
 
 use super::directory::Directory;
 use super::topology::{Conversation, Topology};

@@ -51,8 +51,8 @@ impl Topology {
         self.group(account).filter(move |friend| *friend != account)
     }
 
-    /// Returns the five friends that the account writes to, or all if it has fewer: with its group as a ring, two
-    /// neighbours on each side and the opposite one.
+    /// Returns the five friends that the account writes to, or all if it has fewer: with its group as a ring,
+    /// two neighbours on each side and the opposite one.
     pub(super) fn close_friends(self, account: usize) -> Vec<usize> {
         let first = self.group(account).start;
         let size = self.group_size;

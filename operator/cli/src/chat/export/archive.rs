@@ -72,8 +72,8 @@ pub(in crate::chat) fn conversations(account_directory: &Path) -> Outcome<Vec<St
     Ok(lines.into_values().collect())
 }
 
-/// Returns the last `count` messages of the conversation whose ID or contact name is in `names`, oldest first. Leaves out
-/// those in `except`, which the server still has.
+/// Returns the last `count` messages of the conversation whose ID or contact name is in `names`, oldest
+/// first. Leaves out those in `except`, which the server still has.
 pub(in crate::chat) fn latest(
     account_directory: &Path,
     names: &[&str],

@@ -48,8 +48,8 @@ impl Queries {
         self.exchange(sent).await?.map_err(failed)
     }
 
-    /// Returns the responses to the request that was just sent, or the reason for its rejection. The acknowledgement of a
-    /// repeated login marks their end.
+    /// Returns the responses to the request that was just sent, or the reason for its rejection. The
+    /// acknowledgement of a repeated login marks their end.
     pub(super) async fn exchange(
         &mut self,
         sent: Result<(), SendError>,

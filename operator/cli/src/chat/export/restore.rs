@@ -55,7 +55,8 @@ struct Identity {
 /// Restores an export into an account, which is registered if needed.
 ///
 /// # Errors
-/// The file is incomplete or the recovery key is wrong, and nothing was changed; or the login or a request fails.
+/// The file is incomplete or the recovery key is wrong, and nothing was changed; or the login or a request
+/// fails.
 pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArguments) -> Outcome {
     let path = &arguments.file;
     let name = &arguments.login.account;
@@ -192,7 +193,8 @@ fn recovery_key(files: &KeyFiles, is_named: bool, identity: &Identity) -> Outcom
     }
 }
 
-/// Returns the account on this server that has the contact's fingerprint: the one with the same ID, or the same name.
+/// Returns the account on this server that has the contact's fingerprint: the one with the same ID, or the
+/// same name.
 async fn find(
     encryption: &Encryption,
     people: &NameResolver<'_>,

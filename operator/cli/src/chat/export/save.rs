@@ -132,7 +132,8 @@ async fn load_keys(terminal: &Terminal, client: &Client, files: &KeyFiles) -> Ou
     Ok((encryption, must_add || status == Status::Ready))
 }
 
-/// Merges the conversation list, which holds the top 10,000, with the complete lists of friends, blocks and rooms.
+/// Merges the conversation list, which holds the top 10,000, with the complete lists of friends, blocks and
+/// rooms.
 async fn conversations(queries: &mut Queries) -> Outcome<(Vec<Contact>, Vec<Room>)> {
     let mut contacts = BTreeMap::<String, Contact>::new();
     let mut rooms = BTreeMap::<String, Room>::new();

@@ -84,7 +84,8 @@ async fn describe_copy(client: &Client, document: &NetworkDocument) -> Outcome<S
     ))
 }
 
-/// Returns the address's recovery key. Generates one only if no option or earlier setup implies that one exists.
+/// Returns the address's recovery key. Generates one only if no option or earlier setup implies that one
+/// exists.
 async fn choose_key(
     terminal: &Terminal,
     owner: &Owner,
@@ -156,7 +157,8 @@ async fn check_intent(
     if !may_be_accident && !loses_keys {
         return Ok(());
     }
-    // If the lookup fails, so does a join that keeps the other hosts. A forced one drops hosts that it cannot find.
+    // If the lookup fails, so does a join that keeps the other hosts. A forced one drops hosts that it cannot
+    // find.
     if !is_known && !matches!(owner.client.find_address(address).await, Ok(Some(_))) {
         return Ok(());
     }

@@ -53,7 +53,8 @@ impl Membership {
         written.map(drop).map_err(|error| Failure::unexpected(&error))
     }
 
-    /// Returns those of the local clusters and of other servers. Skips unreadable files, which the next login replaces.
+    /// Returns those of the local clusters and of other servers. Skips unreadable files, which the next login
+    /// replaces.
     pub(super) fn all(global: &Global) -> Vec<Self> {
         let local = LocalDirectory::of(&parent_directory(global));
         let clusters = children(local.root())

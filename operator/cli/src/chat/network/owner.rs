@@ -107,7 +107,8 @@ impl Owner {
         Ok(owner)
     }
 
-    /// Updates `network`. Logs in again if the session was evicted, as by a chat that fails over and requests a token.
+    /// Updates `network`. Logs in again if the session was evicted, as by a chat that fails over and requests
+    /// a token.
     pub(super) async fn refresh(&mut self) -> Outcome<()> {
         for _ in 0..RELOGINS_MAX {
             if let Ok(network) = self.client.network().await {
@@ -281,7 +282,8 @@ impl Owner {
     }
 }
 
-/// Adds this device to the address unless it is ready. Without `key`, reads or prompts for the recovery key if needed.
+/// Adds this device to the address unless it is ready. Without `key`, reads or prompts for the recovery key
+/// if needed.
 pub(in crate::chat) async fn set_up_device(
     terminal: &Terminal,
     files: &KeyFiles,

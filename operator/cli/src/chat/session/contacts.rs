@@ -35,7 +35,8 @@ impl Session<'_> {
         }
     }
 
-    /// Returns each listed account with its relationship. The list reflects the changes that were sent before.
+    /// Returns each listed account with its relationship. The list reflects the changes that were sent
+    /// before.
     async fn contacts(&self) -> Result<Vec<(String, String)>, Error> {
         let mut list = ConversationList::including_hidden();
         self.client.sync_conversations(&mut list).await?;
@@ -78,7 +79,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Removes a request or a block. The same operation would end a friendship, so the state is checked first.
+    /// Removes a request or a block. The same operation would end a friendship, so the state is checked
+    /// first.
     async fn remove(&mut self, name: &str, states: &[&str], what: &str) -> Result<(), Error> {
         let account = self.resolve(name).await;
         // Lines can also wait for a request that the other side has declined.

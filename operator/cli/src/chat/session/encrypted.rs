@@ -55,7 +55,8 @@ impl Session<'_> {
         self.keys.as_ref().is_some_and(|keys| keys.is_required)
     }
 
-    /// Enables encryption with the peer if it is required, and reports once that the conversation is encrypted.
+    /// Enables encryption with the peer if it is required, and reports once that the conversation is
+    /// encrypted.
     pub(super) async fn start_encryption(&mut self) {
         let Some(keys) = &self.keys else {
             return;

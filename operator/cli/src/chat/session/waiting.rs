@@ -7,7 +7,8 @@ use tim_app::transcript::Line;
 use tim_client::messenger::Chat;
 
 impl Session<'_> {
-    /// Queues the kept lines. The server refuses those whose recipient has not accepted yet, and they stay kept.
+    /// Queues the kept lines. The server refuses those whose recipient has not accepted yet, and they stay
+    /// kept.
     pub(super) fn queue_kept(&mut self) {
         let mut lines = self.report(self.kept.all()).unwrap_or_default();
         lines.retain(|line| self.keys.is_some() || !line.must_encrypt);

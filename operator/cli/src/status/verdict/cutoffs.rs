@@ -14,7 +14,8 @@ impl NodeObservation {
     }
 }
 
-/// Takes precedence over the node's timeouts, whose remedies concern the server, but not over an error that names the cause.
+/// Takes precedence over the node's timeouts, whose remedies concern the server, but not over an error that
+/// names the cause.
 pub(super) fn assess(observed: &Observation) -> Option<Assessment> {
     let (node, detail) = observed.serving().find_map(|node| Some((node, node.cutoff()?)))?;
     let first = node.reply.as_ref()?.causes.first()?.code.as_str();

@@ -67,7 +67,8 @@ impl ForwardedListener {
         }
     }
 
-    /// Returns the listener's externally issued certificate, or else the cluster's CA, as PEM. `None` means no TLS.
+    /// Returns the listener's externally issued certificate, or else the cluster's CA, as PEM. `None` means
+    /// no TLS.
     ///
     /// # Errors
     /// The Secret is unreadable. The remedy names `option`.

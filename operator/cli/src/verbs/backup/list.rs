@@ -35,7 +35,8 @@ pub struct ListedBackup {
     pub name: String,
     /// Whether it is whole.
     pub state: BackupState,
-    /// The point in time that it contains, or else when it was last written or its TimBackup was created (RFC 3339).
+    /// The point in time that it contains, or else when it was last written or its TimBackup was created (RFC
+    /// 3339).
     pub time: Option<String>,
     /// Size in bytes.
     pub bytes: u64,

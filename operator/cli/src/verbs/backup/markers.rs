@@ -1,7 +1,7 @@
 //! Files that keep `tim up` from starting an empty cluster in the place of one that was not restored.
 //!
-//! A cluster that exists has its own marker. If a restore fails before that, `tim up` may pick any manifest, so a marker in
-//! `.tim` stops it from creating any cluster.
+//! A cluster that exists has its own marker. If a restore fails before that, `tim up` may pick any manifest,
+//! so a marker in `.tim` stops it from creating any cluster.
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -20,7 +20,8 @@ pub(super) fn unfinished(folder: &ClusterDirectory) -> PathBuf {
     folder.root().join("restoring")
 }
 
-/// Exists from the start of `tim restore` until the cluster does. It has no name until the manifests have been read.
+/// Exists from the start of `tim restore` until the cluster does. It has no name until the manifests have
+/// been read.
 fn pending(directory: &LocalDirectory, name: Option<&str>) -> PathBuf {
     let prefix = name.map_or_else(String::new, |name| format!("{name}."));
     directory.root().join(prefix + PENDING)

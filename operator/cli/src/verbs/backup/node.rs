@@ -15,7 +15,8 @@ use tim_local::maintenance::{self, MaintenanceError};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
-/// Makes `tim-node restore` succeed without output if the databases have already been restored from the place.
+/// Makes `tim-node restore` succeed without output if the databases have already been restored from the
+/// place.
 pub(super) const IF_EMPTY: &str = "--if-empty";
 
 /// The exit code of `tim-node` for a complete backup that lacks data.
@@ -73,7 +74,8 @@ impl Node {
         Ok(())
     }
 
-    /// Shows the progress, and returns the backup's manifest, a list of backups, or null if there was nothing to do.
+    /// Shows the progress, and returns the backup's manifest, a list of backups, or null if there was nothing
+    /// to do.
     pub(super) async fn run(self, terminal: &Terminal, global: &Global) -> Outcome<Value> {
         let finished = self.finish(terminal);
         let Some(limit) = global.timeout else {

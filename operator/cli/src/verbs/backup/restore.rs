@@ -22,8 +22,8 @@ use tim_local::objects::ObjectStore;
 use tim_local::process::ProcessId;
 use tim_local::view;
 
-/// Restores a backup. If that fails for a new cluster, only a marker stays in `.tim`, unless the databases may have
-/// been committed: the next attempt would not copy the attachments again.
+/// Restores a backup. If that fails for a new cluster, only a marker stays in `.tim`, unless the databases
+/// may have been committed: the next attempt would not copy the attachments again.
 ///
 /// # Errors
 /// The manifests or keys are unusable, the cluster has data, or `tim-node` reports a failure.

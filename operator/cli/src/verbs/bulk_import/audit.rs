@@ -68,8 +68,8 @@ pub(super) async fn budgets(sender: &Sender, spool: &Spool, tally: &mut Tally) -
     }
 }
 
-/// Reports the imported messages of the source's conversations that the source lacks. That is no request to erase them: the
-/// source may be an old copy.
+/// Reports the imported messages of the source's conversations that the source lacks. That is no request to
+/// erase them: the source may be an old copy.
 pub(super) async fn surplus(sender: &Sender, spool: &Spool, tally: &mut Tally) -> Outcome<()> {
     let mut window = Window::read(spool, 0).await?;
     while let Some(end) = window.end() {

@@ -40,7 +40,8 @@ pub struct BulkImportDocument {
     pub warnings: Vec<Finding>,
     /// Number of imported messages that upstream tim no longer has. Each is a problem.
     pub surplus: u64,
-    /// Number of records that an interrupted run had stored, and that were not sent again. They count as unchanged.
+    /// Number of records that an interrupted run had stored, and that were not sent again. They count as
+    /// unchanged.
     pub resumed: u64,
     /// Whether a rewind is unconfirmed, during which an import may stop at new accounts.
     pub rewind_unconfirmed: bool,
@@ -72,7 +73,8 @@ pub struct Counts {
     pub unchanged: u64,
     /// Records whose subject was changed in the cluster, and stays so.
     pub kept: u64,
-    /// Records of deleted accounts and cancelled rooms, expired or skipped messages, and overridden relations.
+    /// Records of deleted accounts and cancelled rooms, expired or skipped messages, and overridden
+    /// relations.
     pub skipped: u64,
     /// Records with a problem.
     pub refused: u64,
@@ -87,7 +89,8 @@ pub struct Comparison {
     pub verified: u64,
     /// Records whose subject was changed in the cluster.
     pub kept: u64,
-    /// Records of deleted accounts and cancelled rooms, expired or skipped messages, and overridden relations.
+    /// Records of deleted accounts and cancelled rooms, expired or skipped messages, and overridden
+    /// relations.
     pub skipped: u64,
     /// Records for which the cluster has another value from an import.
     pub different: u64,

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-/// Returns a file inside `directory`, or why it cannot be imported. An export must not make its importer upload other files.
+/// Returns a file inside `directory`, or why it cannot be imported. An export must not make its importer
+/// upload other files.
 pub(super) async fn locate(directory: &Path, path: &str, bytes_max: u64) -> Result<PathBuf, String> {
     let unreadable = |error: std::io::Error| format!("file.path: {path}: {error}");
     let directory = tokio::fs::canonicalize(directory).await.map_err(unreadable)?;

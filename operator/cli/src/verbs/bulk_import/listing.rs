@@ -1,4 +1,5 @@
-//! Tells the reader of tim's tables which relations the cluster has, so that it can end those that tim has deleted.
+//! Tells the reader of tim's tables which relations the cluster has, so that it can end those that tim has
+//! deleted.
 
 use super::progress::Progress;
 use super::sender::{Sender, stopped};

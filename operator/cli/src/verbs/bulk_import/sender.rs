@@ -77,7 +77,8 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// Returns the conversation of a batch's last line if its later messages must wait. `before` is that of the previous batch.
+/// Returns the conversation of a batch's last line if its later messages must wait. `before` is that of the
+/// previous batch.
 pub(super) fn held_after(before: Option<String>, lines: &[Line], holding: &[usize]) -> Option<String> {
     let last = lines.last().filter(|last| last.kind == Kind::Message)?;
     let mut refused = holding
@@ -300,7 +301,8 @@ impl Sender {
         })
     }
 
-    /// Checks the files of the messages that the cluster lacks and, to apply, uploads them. Returns the unusable ones.
+    /// Checks the files of the messages that the cluster lacks and, to apply, uploads them. Returns the
+    /// unusable ones.
     async fn files(
         &self,
         inputs: &[Input],

@@ -101,8 +101,8 @@ impl Spool {
         .await
     }
 
-    /// Ends the adding, and returns the number of records. Unless names are resolved, one conversation can have several
-    /// subjects, so messages are sorted only by time.
+    /// Ends the adding, and returns the number of records. Unless names are resolved, one conversation can
+    /// have several subjects, so messages are sorted only by time.
     pub(super) async fn sort(&self, is_resolved: bool) -> Outcome<u64> {
         self.with(move |file| {
             file.execute_batch(CONFLICTS)?;
@@ -125,7 +125,8 @@ pub(super) fn each_line(
     while let Some(row) = rows.next()? {
         let own = place(row, 0)?;
         let kind = Kind::ALL[usize::from(row.get::<_, u8>(7)?)];
-        // The first of two messages is a message in any case. Of two accounts, either may be the wrong person.
+        // The first of two messages is a message in any case. Of two accounts, either may be the wrong
+        // person.
         let other = row.get::<_, Option<i64>>(3)?;
         let other = other.filter(|other| kind != Kind::Message || *other < own.number);
         let line = Line {

@@ -40,7 +40,8 @@ impl Defined {
         Ok(tenant)
     }
 
-    /// Checks a batch's assumptions against the earlier batches, and adds its definitions. Returns the refused lines.
+    /// Checks a batch's assumptions against the earlier batches, and adds its definitions. Returns the
+    /// refused lines.
     fn add(&mut self, assumptions: &[Assumption], definitions: &[Definition]) -> BTreeMap<usize, String> {
         let checked: BTreeMap<usize, _> = assumptions
             .iter()
@@ -75,7 +76,8 @@ pub(super) struct Tally {
     /// The last conversation whose waiting messages were reported.
     waiting: String,
     unprinted: Vec<String>,
-    /// Whether all records so far were skipped, apart from those of deleted accounts, which store nothing either.
+    /// Whether all records so far were skipped, apart from those of deleted accounts, which store nothing
+    /// either.
     is_all_skipped: bool,
 }
 

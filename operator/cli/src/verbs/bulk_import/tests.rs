@@ -47,7 +47,8 @@ fn lines(windows: &[Window]) -> impl Iterator<Item = &Line> {
     windows.iter().flat_map(|window| window.batches.iter().flatten())
 }
 
-/// Returns 30 messages in each of three conversations, with ties and mixed spellings. Their files fill a batch after 20.
+/// Returns 30 messages in each of three conversations, with ties and mixed spellings. Their files fill a
+/// batch after 20.
 fn history() -> Vec<Value> {
     let message = |id: i64| {
         let name = json!({"name": "a"});

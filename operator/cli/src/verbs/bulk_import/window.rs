@@ -6,14 +6,16 @@ use crate::failure::Outcome;
 
 const WINDOW_BATCHES_MAX: usize = 8;
 const WINDOW_BYTES_MAX: usize = 16 << 20;
-/// A batch holds its conversations' locks while chat continues, and must finish within `admin.request_timeout_millis`.
+/// A batch holds its conversations' locks while chat continues, and must finish within
+/// `admin.request_timeout_millis`.
 pub(super) const BATCH_WEIGHT_MAX: usize = 4_000;
 const BATCH_BYTES_MAX: usize = 2 << 20;
 /// An account may need a password hash, and a file must not expire before its batch is sent.
 const ACCOUNT_WEIGHT: usize = 4;
 const FILE_WEIGHT: usize = 200;
 
-/// Batches of one [stage](Kind::stage). None is empty, and either all or none of a batch's lines have a conflict.
+/// Batches of one [stage](Kind::stage). None is empty, and either all or none of a batch's lines have a
+/// conflict.
 #[derive(Debug, Default)]
 pub(super) struct Window {
     pub(super) batches: Vec<Vec<Line>>,

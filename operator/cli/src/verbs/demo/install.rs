@@ -30,7 +30,8 @@ const COLLECTOR: &str = "http://collector:4317";
 /// Installs or updates everything, and forwards the client port until it is interrupted.
 ///
 /// # Errors
-/// The context is not local or has another installation, a tool fails, or the cluster does not become healthy.
+/// The context is not local or has another installation, a tool fails, or the cluster does not become
+/// healthy.
 pub async fn up(terminal: &Terminal, global: &Global, arguments: &UpArguments) -> Outcome {
     let checkout = checkout()?;
     let site = Site::select(terminal, global).await?;

@@ -37,8 +37,8 @@ pub(super) fn of(entry: &Value, checkout: &Path) -> Option<Vec<String>> {
     }
 }
 
-/// Returns how to use the cluster of a desktop app. The command depends on the app's container runtime, which a kubeconfig
-/// does not show.
+/// Returns how to use the cluster of a desktop app. The command depends on the app's container runtime, which
+/// a kubeconfig does not show.
 pub(super) fn advice(entry: &Value) -> Option<String> {
     let name = entry["name"].as_str()?;
     let (context, has_containerd) = match name {

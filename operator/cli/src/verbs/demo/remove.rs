@@ -51,7 +51,8 @@ pub async fn down(terminal: &Terminal, global: &Global, arguments: &DownArgument
     Ok(Exit::Done)
 }
 
-/// Stops the operator and removes its finalizers. Waiting for it instead would hang if its installation has failed.
+/// Stops the operator and removes its finalizers. Waiting for it instead would hang if its installation has
+/// failed.
 async fn release_finalizers(site: &Site, kinds: &str) -> Outcome<()> {
     let uninstall = [
         "uninstall",

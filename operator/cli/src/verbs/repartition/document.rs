@@ -33,7 +33,8 @@ pub struct RepartitionDocument {
     pub target: Option<String>,
     /// Current phase, as in the `TimRepartition` resource.
     pub phase: String,
-    /// Human-readable detail of the phase. Contains an error code if the repartition is blocked or has failed.
+    /// Human-readable detail of the phase. Contains an error code if the repartition is blocked or has
+    /// failed.
     pub reason: Option<String>,
     /// Progress of the copy.
     pub progress: CopyProgress,
@@ -49,8 +50,8 @@ pub struct RepartitionDocument {
     pub start_time: Option<String>,
     /// Time at which it ended (RFC 3339).
     pub completion_time: Option<String>,
-    /// Whether the target may have standbys whose position the nodes cannot see, so that the cleanup of the source waits for
-    /// only 5 minutes. Null except from `tim split`, `tim move` and `tim merge`.
+    /// Whether the target may have standbys whose position the nodes cannot see, so that the cleanup of the
+    /// source waits for only 5 minutes. Null except from `tim split`, `tim move` and `tim merge`.
     pub standbys_unknown: Option<bool>,
     /// Suggested next steps.
     pub next: Vec<NextStep>,

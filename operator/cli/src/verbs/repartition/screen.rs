@@ -80,7 +80,8 @@ pub(super) fn progress_line(document: &RepartitionDocument) -> String {
     format!("{phase} {} {}", bar(progress.percent), figures(progress))
 }
 
-/// The line that `--wait` prints when the phase changes, and without a terminal also for each tenth of the copy.
+/// The line that `--wait` prints when the phase changes, and without a terminal also for each tenth of the
+/// copy.
 pub(super) fn event_line(document: &RepartitionDocument, now: Timestamp) -> String {
     let progress = &document.progress;
     let mut parts = vec![format!("{} {}", document.name, document.phase)];

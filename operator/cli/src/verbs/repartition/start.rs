@@ -134,7 +134,8 @@ impl Context<'_> {
     }
 }
 
-/// A `tim up` of the first release cannot read any repartition but a plain split. Its nodes reveal its version.
+/// A `tim up` of the first release cannot read any repartition but a plain split. Its nodes reveal its
+/// version.
 pub(super) fn check_supervisor_version(
     observed: &Observation,
     request: &Request,
@@ -254,7 +255,8 @@ fn has_unknown_standbys(observed: &Observation, request: &Request, estimate: &Es
     is_unknown && request.movement.moves_data()
 }
 
-/// Returns the duration and the disk space. If only the rows or the bytes are known, the other follows from it.
+/// Returns the duration and the disk space. If only the rows or the bytes are known, the other follows from
+/// it.
 fn needs(
     observed: &Observation,
     request: &Request,

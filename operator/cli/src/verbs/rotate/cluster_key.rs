@@ -1,4 +1,5 @@
-//! `tim rotate federation-key`: certifies a new signing key with the root key, which never leaves this machine.
+//! `tim rotate federation-key`: certifies a new signing key with the root key, which never leaves this
+//! machine.
 
 use crate::arguments::RotateArguments;
 use crate::exit::Exit;
@@ -85,7 +86,8 @@ struct Rotation {
 }
 
 impl Rotation {
-    /// Asks for confirmation, and then writes a root key that does not exist yet, so that no certificate is without it.
+    /// Asks for confirmation, and then writes a root key that does not exist yet, so that no certificate is
+    /// without it.
     fn prepare(
         terminal: &Terminal,
         (old, network): (&[u8], &str),

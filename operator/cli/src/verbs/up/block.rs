@@ -177,7 +177,8 @@ fn places(seen: &ClusterView, context: &Context) -> Vec<String> {
     lines
 }
 
-/// Lists the databases whose DSN comes from a Secret, which is easy to overlook if an earlier start stored it.
+/// Lists the databases whose DSN comes from a Secret, which is easy to overlook if an earlier start stored
+/// it.
 fn by_secret(seen: &ClusterView) -> Vec<String> {
     let elsewhere = seen
         .places

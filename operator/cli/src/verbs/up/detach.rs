@@ -1,4 +1,5 @@
-//! `tim up --detach`: reruns the command in the background, and follows its output until the cluster is ready.
+//! `tim up --detach`: reruns the command in the background, and follows its output until the cluster is
+//! ready.
 
 use super::Start;
 use super::event_printer::READY;
@@ -75,7 +76,8 @@ impl Background {
         self.child.id()
     }
 
-    /// Returns the outcome if the process has exited. Call it before [`Self::new_lines`], so that no output is missed.
+    /// Returns the outcome if the process has exited. Call it before [`Self::new_lines`], so that no output
+    /// is missed.
     pub(super) fn ended(&mut self) -> Option<Outcome> {
         let status = self.child.try_wait().ok()??;
         let known = Exit::ALL

@@ -19,8 +19,8 @@ const OWN: &str = "chat.yaml";
 /// The content of that manifest.
 const OWN_CONTENT: &str = include_str!("../../../../../examples/chat.yaml");
 
-/// Returns the named files, or else the previously applied ones, or else the example, or else a new manifest for the
-/// user to edit.
+/// Returns the named files, or else the previously applied ones, or else the example, or else a new manifest
+/// for the user to edit.
 ///
 /// # Errors
 /// A named file does not exist, or the new manifest cannot be written.
@@ -58,8 +58,8 @@ pub(in crate::verbs) fn choose(
     Ok(vec![own])
 }
 
-/// Returns the files from which the directory's clusters were last applied, if all used the same ones and they still
-/// exist.
+/// Returns the files from which the directory's clusters were last applied, if all used the same ones and
+/// they still exist.
 fn of_last_time(directory: &LocalDirectory) -> Option<Vec<PathBuf>> {
     let clusters = ObjectStore::new(directory.objects()).list::<TimCluster>().ok()?;
     let mut sources = clusters

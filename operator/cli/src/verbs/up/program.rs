@@ -48,7 +48,8 @@ fn build(terminal: &Terminal, folder: &Path, names: &[&str]) -> Outcome<()> {
         .args(["build", "--profile", &profile])
         .args(names.iter().flat_map(|&name| ["--package", name, "--bin", name]))
         .current_dir(manifest);
-    // `cargo run` set these for this package. The build script of `ring` watches them, so every run would rebuild it.
+    // `cargo run` set these for this package. The build script of `ring` watches them, so every run would
+    // rebuild it.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") || text == "OUT_DIR" {

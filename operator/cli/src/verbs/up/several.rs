@@ -1,4 +1,5 @@
-//! `tim up` with several clusters. Each gets its own supervisor process, so that `tim down NAME` stops only that one.
+//! `tim up` with several clusters. Each gets its own supervisor process, so that `tim down NAME` stops only
+//! that one.
 
 use super::event_printer::READY;
 use super::{Start, block, detach, source_failure, stop_on_signals};
@@ -174,7 +175,8 @@ impl Group<'_> {
         outcome
     }
 
-    /// Prints new output. Removes the supervisors that have exited, and returns name, readiness and outcome of each.
+    /// Prints new output. Removes the supervisors that have exited, and returns name, readiness and outcome
+    /// of each.
     fn poll(&mut self) -> Vec<(String, bool, Outcome)> {
         let terminal = self.start.terminal;
         let width = self.names.iter().map(String::len).max().unwrap_or(0);
@@ -207,7 +209,8 @@ impl Group<'_> {
         }
     }
 
-    /// Prints the summary once the federated clusters are connected, or the wait is overdue. Returns whether it did.
+    /// Prints the summary once the federated clusters are connected, or the wait is overdue. Returns whether
+    /// it did.
     async fn show_summary(&self, is_overdue: bool) -> Outcome<bool> {
         let mut seen = Vec::new();
         for name in self.names {

@@ -1,5 +1,5 @@
-//! Kills the working process in each phase of a backup and of a restore, on PostgreSQL and S3. A proxy stalls it at a request
-//! of that phase.
+//! Kills the working process in each phase of a backup and of a restore, on PostgreSQL and S3. A proxy stalls
+//! it at a request of that phase.
 
 use super::{fails, manifest, succeeds};
 use crate::common::probe::Probe;

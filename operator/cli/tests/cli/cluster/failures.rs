@@ -255,8 +255,8 @@ fn has_begun(load: &Running) -> bool {
     rates.any(|rate| !rate.starts_with("0/s"))
 }
 
-/// Kills the nodes at the indices `victims` under closed-loop load, waiting for recovery after each. The benchmark is
-/// restarted if it ends first, so that the test also works on slow machines.
+/// Kills the nodes at the indices `victims` under closed-loop load, waiting for recovery after each. The
+/// benchmark is restarted if it ends first, so that the test also works on slow machines.
 fn nodes_are_killed_under(place: &Place, victims: &[usize], load: &[&str]) {
     let arguments = [&["bench"][..], load, &["--window", "8", "--output", "json"]].concat();
     let mut nodes = pids(&place.await_healthy(3));

@@ -1,4 +1,5 @@
-//! `tim status` and `tim recover` after two of three nodes have lost their Raft state, and `tim acknowledge` after a restore.
+//! `tim status` and `tim recover` after two of three nodes have lost their Raft state, and `tim acknowledge`
+//! after a restore.
 
 use super::{pids, place};
 use crate::common::{Place, kill};

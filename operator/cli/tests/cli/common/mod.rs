@@ -31,8 +31,8 @@ pub(crate) struct Place {
     pub(crate) folder: tempfile::TempDir,
 }
 
-/// Returns the binary under test: the one in `TIM_TEST_PROGRAMS`, with `tim-node` beside it, or else the one that cargo
-/// has built.
+/// Returns the binary under test: the one in `TIM_TEST_PROGRAMS`, with `tim-node` beside it, or else the one
+/// that cargo has built.
 pub(crate) fn program() -> PathBuf {
     std::env::var_os("TIM_TEST_PROGRAMS").map_or_else(
         || PathBuf::from(env!("CARGO_BIN_EXE_tim")),
@@ -63,7 +63,8 @@ pub(crate) fn ensure_node_program() {
         {
             cargo.env_remove(name);
         }
-        // The whole workspace and its examples have the features of `cargo test`, after which nothing is left to build.
+        // The whole workspace and its examples have the features of `cargo test`, after which nothing is left
+        // to build.
         let status = cargo
             .args(["build", "--quiet", "--profile", profile])
             .args(["--workspace", "--examples", "--bin", "tim-node"])
@@ -99,8 +100,8 @@ impl Place {
         std::fs::write(self.file(), text.replace(from, to)).unwrap();
     }
 
-    /// Appends `spec.listeners` to the manifest, each with its further fields. A declared port must be free, so every
-    /// listener gets one of its own.
+    /// Appends `spec.listeners` to the manifest, each with its further fields. A declared port must be free,
+    /// so every listener gets one of its own.
     pub(crate) fn declare_listeners<const N: usize>(&self, listeners: [(&str, &str); N]) -> [u16; N] {
         let mut text = std::fs::read_to_string(self.file()).unwrap() + "  listeners:\n";
         let ports = listeners.map(|(name, fields)| {

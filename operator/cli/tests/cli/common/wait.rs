@@ -1,7 +1,7 @@
 //! Polling that fails on lack of progress, not on total time, so that a busy machine only slows a test down.
 //!
-//! Progress is a line that the wait has not seen before, in the observed state or in a log of the test's folder. Words
-//! with digits are ignored, so timestamps, counters and repeated retries are not progress.
+//! Progress is a line that the wait has not seen before, in the observed state or in a log of the test's
+//! folder. Words with digits are ignored, so timestamps, counters and repeated retries are not progress.
 
 use super::{WAIT_TIMEOUT, log_files};
 use std::cell::RefCell;
@@ -34,7 +34,8 @@ pub(crate) struct Wait {
     /// When the last poll began.
     polled: Instant,
     pause_max: Duration,
-    /// Checks since the last progress. They are counted, because time in which the test did not run is not a stall.
+    /// Checks since the last progress. They are counted, because time in which the test did not run is not a
+    /// stall.
     idle_checks: u32,
 }
 

@@ -16,7 +16,8 @@ pub(super) fn releases_with_messenger() -> Vec<PathBuf> {
 pub(super) struct Extracted {
     pub(super) place: Place,
     pub(super) facts: HashMap<String, String>,
-    /// Federated clusters dial each other's former ports. These sockets refuse the connections, and reserve the ports.
+    /// Federated clusters dial each other's former ports. These sockets refuse the connections, and reserve
+    /// the ports.
     _former_ports: Vec<TcpSocket>,
 }
 

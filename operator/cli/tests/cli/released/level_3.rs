@@ -1,4 +1,5 @@
-//! A released version's credentials, announcement room, pins, resumed upload and private contacts keep working.
+//! A released version's credentials, announcement room, pins, resumed upload and private contacts keep
+//! working.
 
 use super::extracted::Extracted;
 use crate::common::{WAIT_TIMEOUT, await_that};

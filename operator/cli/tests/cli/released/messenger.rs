@@ -1,4 +1,5 @@
-//! The messenger extension serves a released version's edits, reactions, read positions, devices and attachment.
+//! The messenger extension serves a released version's edits, reactions, read positions, devices and
+//! attachment.
 
 use std::collections::HashMap;
 use tim_client::messenger::{Chat, ConversationList, MessengerOptions};

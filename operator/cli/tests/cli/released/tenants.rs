@@ -37,8 +37,8 @@ fn conversation(record: &Value) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns an export's records with the content of their files, in a fixed order. An import renumbers the messages,
-/// so a reference to one is replaced by its time.
+/// Returns an export's records with the content of their files, in a fixed order. An import renumbers the
+/// messages, so a reference to one is replaced by its time.
 fn records(fixture: &Extracted, directory: &str) -> Vec<String> {
     let read = |name: &str| std::fs::read_to_string(fixture.path(directory).join(name)).unwrap();
     let mut records = Vec::new();

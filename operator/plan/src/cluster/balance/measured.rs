@@ -22,7 +22,8 @@ use crate::{
 const SAMPLING_FEATURE_LEVEL: u32 = 5;
 /// A bucket's load is its size after this many days of its current writes.
 const HORIZON_DAYS: u64 = 28;
-/// Load that is spread over all slots, so that a nearly empty cluster is divided by slots and its first chats move nothing.
+/// Load that is spread over all slots, so that a nearly empty cluster is divided by slots and its first chats
+/// move nothing.
 const BASE_LOAD: u64 = 256 << 20;
 /// The status keeps its figures until one has changed by this fraction.
 const SHOWN_DRIFT_MAX: f64 = 0.05;

@@ -1,4 +1,5 @@
-//! Chooses the plan: the stored one while it holds, so that an approval refers to something stable, or else a new one.
+//! Chooses the plan: the stored one while it holds, so that an approval refers to something stable, or else a
+//! new one.
 
 use tim_crds::cluster::{BalancePlan, Database, PlannedMove, Range};
 
@@ -96,7 +97,8 @@ impl<'a> Inputs<'a> {
         }
         match assess(&self.map, &self.weights, measured.load()) {
             Verdict::Better(layout) => (Some(self.propose(layout, measured)), None),
-            // The plan outlasts its last cutover, so that a rollback halts it instead of causing another plan.
+            // The plan outlasts its last cutover, so that a rollback halts it instead of causing another
+            // plan.
             verdict => {
                 let is_finishing = self.observed.repartitions.iter().any(|other| other.started);
                 (

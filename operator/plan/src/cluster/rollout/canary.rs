@@ -22,7 +22,8 @@ const NEW_CAUSE_MAX: SignedDuration = SignedDuration::from_secs(30);
 /// Condition that exists while the canary has a new cause. Its transition time starts [`NEW_CAUSE_MAX`].
 const DEGRADED: &str = "CanaryDegraded";
 
-/// Returns the canary's state, or `None` until an updated node is ready. Passing and failing are final for a revision.
+/// Returns the canary's state, or `None` until an updated node is ready. Passing and failing are final for a
+/// revision.
 pub(super) fn follow(
     observed: &Observed,
     spec: &Canary,
@@ -126,8 +127,8 @@ fn lasting_cause(observed: &Observed, code: &str) -> Option<String> {
         .then(|| format!("kept reporting {code}, unlike the other nodes"))
 }
 
-/// Sums over all nodes, because a canary that fails as a conversation's home fails the messages of other nodes' clients.
-/// Returns `None` unless every node has responded.
+/// Sums over all nodes, because a canary that fails as a conversation's home fails the messages of other
+/// nodes' clients. Returns `None` unless every node has responded.
 fn totals(observed: &Observed) -> Option<MessageTotals> {
     let mut processes = Vec::new();
     let mut stored = 0_u64;
@@ -153,8 +154,8 @@ fn cluster_errors(spec: &Canary, baseline: &MessageTotals, now: &MessageTotals) 
         .then(|| format!("was running while {failed} of {all} messages failed"))
 }
 
-/// A new node has so few clients that their errors vanish in the cluster's sums. Its counters need no baseline, because
-/// its process has run only this revision.
+/// A new node has so few clients that their errors vanish in the cluster's sums. Its counters need no
+/// baseline, because its process has run only this revision.
 fn own_errors(spec: &Canary, report: &NodeReport) -> Option<String> {
     let messages = report.messages_stored.saturating_add(report.messages_failed);
     let counts = [

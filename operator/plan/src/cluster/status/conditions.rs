@@ -1,4 +1,5 @@
-//! A cluster's conditions. Flux reads Ready, Reconciling and Stalled, and `charts/argocd` also Degraded and Paused.
+//! A cluster's conditions. Flux reads Ready, Reconciling and Stalled, and `charts/argocd` also Degraded and
+//! Paused.
 
 use tim_catalogue::Report;
 use tim_crds::{

@@ -109,7 +109,8 @@ fn under_way(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
     starting(picture)
 }
 
-/// Returns the phase while nodes start for a planned reason. One that restarts by itself leaves the cluster degraded.
+/// Returns the phase while nodes start for a planned reason. One that restarts by itself leaves the cluster
+/// degraded.
 fn starting(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
     let observed = picture.observed;
     let intent = picture.intent;

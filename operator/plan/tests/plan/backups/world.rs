@@ -210,7 +210,8 @@ impl World {
         });
     }
 
-    /// Replaces a TimBackup as a namespace restore does: with its labels and annotations, but without its status.
+    /// Replaces a TimBackup as a namespace restore does: with its labels and annotations, but without its
+    /// status.
     pub(super) fn recreate(&mut self, index: usize, change: impl FnOnce(&mut TimBackup)) {
         let mut backup = self.objects.remove(index).stored;
         self.recreated.insert(backup::backup_name(&backup));

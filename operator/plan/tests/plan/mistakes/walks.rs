@@ -1,5 +1,5 @@
-//! Property test: whatever delays an update, each pod refuses the removed tokens after every reconciliation, and
-//! `replicas` converges.
+//! Property test: whatever delays an update, each pod refuses the removed tokens after every reconciliation,
+//! and `replicas` converges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,8 @@ use tim_crds::labels::ANNOTATION_PAUSE;
 
 use super::{edit, message_of, overwrite, set_closed_window, set_repartition, small_world, world::World};
 
-/// Reconciliations within which a surplus node is removed, including the update of another that was under way.
+/// Reconciliations within which a surplus node is removed, including the update of another that was under
+/// way.
 const TICKS_PER_NODE: u32 = 12;
 
 type Tokens = BTreeSet<String>;

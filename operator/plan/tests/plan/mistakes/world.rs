@@ -1,4 +1,5 @@
-//! The model with the real desired objects: pods are created from the written template, and mount the written Secrets.
+//! The model with the real desired objects: pods are created from the written template, and mount the written
+//! Secrets.
 
 use std::collections::BTreeMap;
 
@@ -96,7 +97,8 @@ impl World {
         self.model.cluster.status.clone().unwrap_or_default()
     }
 
-    /// Returns whether a node serves with the first revision, and has each of its outbound files or their copy.
+    /// Returns whether a node serves with the first revision, and has each of its outbound files or their
+    /// copy.
     pub(super) fn is_intact(&self, node: &ModelNode) -> bool {
         serves(node)
             && node.revision.starts_with(&self.working.0)

@@ -1,5 +1,5 @@
-//! A model of the StatefulSet controller and the nodes. It executes the planned actions, and asserts that none removes
-//! a serving node.
+//! A model of the StatefulSet controller and the nodes. It executes the planned actions, and asserts that
+//! none removes a serving node.
 
 #![allow(dead_code, reason = "each test file uses its part of the model")]
 #![allow(
@@ -297,7 +297,8 @@ impl Model {
         }
     }
 
-    /// Reconciles once and advances the model. Only the first `limit` actions run, as if the operator crashed then.
+    /// Reconciles once and advances the model. Only the first `limit` actions run, as if the operator crashed
+    /// then.
     pub(crate) fn tick(&mut self, limit: usize) -> Plan {
         let plan = plan(&self.observed());
         for action in plan.actions.iter().take(limit) {
@@ -505,7 +506,8 @@ impl Model {
             "{} goes though the group counts on it",
             name(ordinal)
         );
-        // A lost node is not a voluntary disruption, so its ordinal may be removed while another node is drained.
+        // A lost node is not a voluntary disruption, so its ordinal may be removed while another node is
+        // drained.
         if !(node.lost && node.terminating) {
             self.check_nobody_else_is_away(&node.uid);
         }
@@ -702,7 +704,8 @@ pub(crate) fn planned_condition(observed: &Observed, type_: &str) -> String {
     format!("{} {}", found.status, found.message)
 }
 
-/// Makes the planned actions that match fail repeatedly, and returns the actions that can still be carried out.
+/// Makes the planned actions that match fail repeatedly, and returns the actions that can still be carried
+/// out.
 pub(crate) fn refuse(observed: &mut Observed, refused: impl Fn(&Action) -> bool) -> Vec<Action> {
     let failed = plan(observed)
         .actions

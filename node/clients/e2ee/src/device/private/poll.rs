@@ -51,7 +51,8 @@ impl<H: MailboxHost> Device<H> {
             .collect()
     }
 
-    /// Reports that the connection without a login to `url` has closed or can be opened again, which makes its contacts due.
+    /// Reports that the connection without a login to `url` has closed or can be opened again, which makes
+    /// its contacts due.
     pub fn private_disconnected(&mut self, url: &str) {
         self.private.subscriptions.retain(|_, (known, _)| known != url);
         let mut failures = std::mem::take(&mut self.private.failures);
@@ -67,7 +68,8 @@ impl<H: MailboxHost> Device<H> {
         self.private.failures = failures;
     }
 
-    /// Reads and subscribes to the contact's mailboxes, and sends what is queued. After an error, it is due again with a backoff.
+    /// Reads and subscribes to the contact's mailboxes, and sends what is queued. After an error, it is due
+    /// again with a backoff.
     pub async fn private_poll(&mut self, contact: &str) -> Result<(), Error> {
         self.pairing(contact)?;
         // Recorded first, so that a cancelled poll is due again too.
@@ -175,7 +177,8 @@ impl<H: MailboxHost> Device<H> {
         }
     }
 
-    /// Schedules an upload at a random time within a day, because one right after the contact's own would link the two accounts.
+    /// Schedules an upload at a random time within a day, because one right after the contact's own would
+    /// link the two accounts.
     pub(super) fn upload_later(&mut self, contact: &str) {
         let delay_ms = 10 * MINUTE_MS + u64::from_le_bytes(crypto::random()) % DAY_MS;
         let time_ms = self.host.now_ms() + delay_ms;

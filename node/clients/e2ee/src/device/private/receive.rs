@@ -22,7 +22,8 @@ const OVERLAP_MS_MAX: u64 = 90 * DAY_MS;
 struct VaultIsOlder;
 
 impl<H: MailboxHost> Device<H> {
-    /// Applies the `mailbox` field of an event, in the wire's JSON encoding. Usually makes no request, and saves nothing.
+    /// Applies the `mailbox` field of an event, in the wire's JSON encoding. Usually makes no request, and
+    /// saves nothing.
     ///
     /// A later poll fetches the entries again, so events may be repeated or out of order.
     pub async fn private_receive(&mut self, page: &str) -> Result<(), Error> {
@@ -48,8 +49,8 @@ impl<H: MailboxHost> Device<H> {
         Ok(())
     }
 
-    /// Reads all mailboxes of a contact. Returns `None` if entries remain, and otherwise the result for the replaced mailboxes,
-    /// whose cluster may be gone for good.
+    /// Reads all mailboxes of a contact. Returns `None` if entries remain, and otherwise the result for the
+    /// replaced mailboxes, whose cluster may be gone for good.
     pub(super) async fn receive(&mut self, contact: &str) -> Result<Option<Result<(), Error>>, Error> {
         for _ in 0..ATTEMPTS_MAX {
             let pairing = self.pairing(contact)?.clone();
@@ -83,7 +84,8 @@ impl<H: MailboxHost> Device<H> {
         conversation.cursor(inbox).closed = age_ms > if is_done { OVERLAP_MS } else { OVERLAP_MS_MAX };
     }
 
-    /// Returns whether it has reached the end. It subscribes only there, so that a backlog is not also sent as events.
+    /// Returns whether it has reached the end. It subscribes only there, so that a backlog is not also sent
+    /// as events.
     async fn read_inbox(&mut self, contact: &str, inbox: &Inbox) -> Result<bool, Error> {
         let connection = self.connect(&inbox.url).await?;
         let mut subscribe = false;
@@ -284,7 +286,8 @@ impl<H: MailboxHost> Device<H> {
             return;
         };
         let before = pairing.clone();
-        // Only the invitation's mailbox admits a new identity. The guest's removed devices keep its write key, so that ends.
+        // Only the invitation's mailbox admits a new identity. The guest's removed devices keep its write
+        // key, so that ends.
         let is_open = pairing.peer.is_none() || now_ms <= pairing.expires_ms.saturating_add(2 * DAY_MS);
         if card.writer.is_some() && inbox.id == pairing.pair && is_open {
             pairing.add_inbox(&Inbox {

@@ -9,7 +9,8 @@ use crate::private::mailbox::{self, Inbox, Outbox};
 use crate::vault::{Pairing, Peer};
 use crate::{Device, Error};
 
-/// After this time, a poll leaves the rest of the queue to the next one, so that a slow cluster does not occupy the device.
+/// After this time, a poll leaves the rest of the queue to the next one, so that a slow cluster does not
+/// occupy the device.
 const DELIVERY_MS_MAX: u64 = 500;
 
 const INVITATION_CLOSED: [&str; 2] = [mailbox::INVITATION_USED, mailbox::INVITATION_EXPIRED];
@@ -99,7 +100,8 @@ impl<H: MailboxHost> Device<H> {
         delivered.and(copied)
     }
 
-    /// Uses the own invitation on behalf of its guest, whose write key a rewind has lost. Moves if that is too late.
+    /// Uses the own invitation on behalf of its guest, whose write key a rewind has lost. Moves if that is
+    /// too late.
     async fn restore_writer(&mut self, sides: &Sides) -> Result<(), Error> {
         let Sides {
             pairing, identity, ..

@@ -42,7 +42,8 @@ fn new_pairing(identity: &Identity, inbox: Inbox, name: String) -> Pairing {
 }
 
 impl<H: MailboxHost> Device<H> {
-    /// Creates an invitation that one account can accept within 7 days. `name` is the user's name for the contact.
+    /// Creates an invitation that one account can accept within 7 days. `name` is the user's name for the
+    /// contact.
     pub async fn private_invite(&mut self, name: &str) -> Result<Invitation, Error> {
         let name = checked_name(name)?;
         let identity = self.read_identity().await?;
@@ -69,9 +70,11 @@ impl<H: MailboxHost> Device<H> {
         })
     }
 
-    /// Accepts an invitation, and returns the contact's ID. Connects to the cluster that [`inspect`](crate::private::inspect) names.
+    /// Accepts an invitation, and returns the contact's ID. Connects to the cluster that
+    /// [`inspect`](crate::private::inspect) names.
     ///
-    /// After a transient error the contact may be listed as accepting. Polling or repeating the call finishes it.
+    /// After a transient error the contact may be listed as accepting. Polling or repeating the call finishes
+    /// it.
     pub async fn private_accept(&mut self, invitation: &str, name: &str) -> Result<String, Error> {
         let offer = Offer::parse(invitation)?;
         let name = checked_name(name)?;
@@ -100,14 +103,16 @@ impl<H: MailboxHost> Device<H> {
         self.save_pairing(contact).await
     }
 
-    /// Replaces the contact's mailbox with a new one at [`MailboxHost::url`], whose keys a removed device does not have.
+    /// Replaces the contact's mailbox with a new one at [`MailboxHost::url`], whose keys a removed device
+    /// does not have.
     pub async fn private_move(&mut self, contact: &str) -> Result<(), Error> {
         self.read_identity().await?;
         self.replace_inbox(contact).await?;
         self.save_and_poll(contact).await
     }
 
-    /// Removes a contact or withdraws an invitation, for good. Deletes its mailboxes, and its history on all devices.
+    /// Removes a contact or withdraws an invitation, for good. Deletes its mailboxes, and its history on all
+    /// devices.
     ///
     /// If a cluster does not respond, polling finishes the deletion.
     pub async fn private_block(&mut self, contact: &str) -> Result<(), Error> {
@@ -201,8 +206,8 @@ impl<H: MailboxHost> Device<H> {
         self.connect(&inbox.url).await?.delete(&self.host, inbox).await
     }
 
-    /// Creates a mailbox that its cluster lacks under the same ID, because the contact may be unable to learn of another one.
-    /// Returns false if its token or its invitation has expired.
+    /// Creates a mailbox that its cluster lacks under the same ID, because the contact may be unable to learn
+    /// of another one. Returns false if its token or its invitation has expired.
     pub(super) async fn restore_inbox(&mut self, contact: &str, inbox: &Inbox) -> Result<bool, Error> {
         let pairing = self.pairing(contact)?;
         // Entries that were read since the caller's copy may have named the guest's write key.
@@ -284,7 +289,8 @@ impl<H: MailboxHost> Device<H> {
         }
     }
 
-    /// Uses only a token of the key that the cluster shows without a login. A key per account would identify it.
+    /// Uses only a token of the key that the cluster shows without a login. A key per account would identify
+    /// it.
     async fn take_spare(&mut self, url: &str, connection: &Connection) -> Result<Spare, Error> {
         let info = &connection.info;
         let inboxes = self.pairings().flat_map(|pairing| &pairing.inboxes);

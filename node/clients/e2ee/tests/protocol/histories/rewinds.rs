@@ -1,8 +1,10 @@
-//! Random histories in which all or part of the server goes back to a snapshot. Devices are told at once, late, or were closed.
+//! Random histories in which all or part of the server goes back to a snapshot. Devices are told at once,
+//! late, or were closed.
 //!
-//! - Every message that is acknowledged after the last rewind is readable on all devices of its members, also after a restart.
-//! - Everyone can send again once the devices with the newest state have been online, without any user's action. Only if the
-//!   recovery key was used on outdated keys may a device need it again.
+//! - Every message that is acknowledged after the last rewind is readable on all devices of its members, also
+//!   after a restart.
+//! - Everyone can send again once the devices with the newest state have been online, without any user's
+//!   action. Only if the recovery key was used on outdated keys may a device need it again.
 //! - A removed device reads nothing from a sender that knew of its removal.
 //! - No message is refused as replayed, misplaced or not encrypted.
 

@@ -598,8 +598,8 @@ fn record_of(network: &Network, account: &str) -> Value {
     network.server.data().keys[account]["records"][0]["record"].clone()
 }
 
-/// Writes an entry of the newest device in `record` as `docs/clients/private-contacts.md#entries` describes it, and
-/// stores it in the contact's mailbox.
+/// Writes an entry of the newest device in `record` as `docs/clients/private-contacts.md#entries` describes
+/// it, and stores it in the contact's mailbox.
 fn forge(network: &Network, phone: &Phone, record: &Value, mut envelope: Value) {
     let state: Value = serde_json::from_str(&phone.saved_state()).unwrap();
     let mut readers = state["vault"]["readers"].as_object().unwrap().values();

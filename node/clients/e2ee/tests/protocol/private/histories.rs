@@ -1,9 +1,11 @@
-//! Random histories of private contacts, with lost requests and responses, crashes, outages, conflicting vault writes, full and
-//! expired mailboxes, and clusters that replay and reorder entries. Once the faults end, the devices come to rest, and:
+//! Random histories of private contacts, with lost requests and responses, crashes, outages, conflicting
+//! vault writes, full and expired mailboxes, and clusters that replay and reorder entries. Once the faults
+//! end, the devices come to rest, and:
 //!
 //! - An invitation has at most one guest, whose identity every device of the inviter shows.
 //! - No device shows a message twice, or one that its sender did not write.
-//! - Every device shows the latest version of every message, in one order, unless it reports that it has missed entries.
+//! - Every device shows the latest version of every message, in one order, unless it reports that it has
+//!   missed entries.
 //! - A blocked contact's mailboxes and messages are gone.
 //! - A removed device reads nothing that was written after its removal was announced.
 //!
@@ -455,7 +457,8 @@ impl World {
     }
 
     fn check_complete(&mut self, pair: &Pair, views: &[(usize, Vec<Message>, Contact)]) {
-        // What a removed device wrote may be undelivered, and its edits count only where they were read in time.
+        // What a removed device wrote may be undelivered, and its edits count only where they were read in
+        // time.
         let is_certain = |written: &Written| {
             !written.may_be_lost
                 && !self

@@ -5,7 +5,8 @@ use tim_e2ee::private::ContactState;
 use super::phone::{Fault, Network, Pair, Phone, pair};
 use crate::user::run;
 
-/// Crashes the device after `steps` requests and saves, and restarts it. Returns whether `action` had that many.
+/// Crashes the device after `steps` requests and saves, and restarts it. Returns whether `action` had that
+/// many.
 fn crash(phone: &mut Phone, steps: usize, action: impl FnOnce(&mut Phone)) -> bool {
     *phone.device.host().fault.lock().unwrap() = Some((steps, Fault::Crash));
     action(phone);

@@ -52,7 +52,8 @@ pub(crate) struct Mailbox {
     writers: Vec<Value>,
     /// The write key and the deadline of an invitation.
     invitation: Option<(Value, u64)>,
-    /// Every entry so far, including the trimmed ones. One that a rewind has lost is null, because its position is not used again.
+    /// Every entry so far, including the trimmed ones. One that a rewind has lost is null, because its
+    /// position is not used again.
     pub entries: Vec<Value>,
     pub trimmed: usize,
     pub deleted: bool,

@@ -225,7 +225,8 @@ impl Phone {
         self.with_state(&network, State::parse(self.saved_state().as_bytes()).unwrap())
     }
 
-    /// Returns the texts that a [stolen](Phone::steal) device can read in all that the mailboxes of `real` have held.
+    /// Returns the texts that a [stolen](Phone::steal) device can read in all that the mailboxes of `real`
+    /// have held.
     pub(crate) fn eavesdrop(&mut self, real: &Network) -> Vec<String> {
         let network = self.device.host().network.clone();
         for index in 0..URLS.len() {
@@ -247,7 +248,8 @@ impl Phone {
         texts
     }
 
-    /// Does what a client does in the background: applies events, and polls what is due. Returns whether there was any.
+    /// Does what a client does in the background: applies events, and polls what is due. Returns whether
+    /// there was any.
     pub(crate) fn work(&mut self) -> bool {
         let network = self.device.host().network.clone();
         let connection = self.device.host().connection;

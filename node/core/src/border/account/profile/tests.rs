@@ -82,7 +82,8 @@ impl Site {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
-    /// Each step sets some fields in one data centre, whose clock is arbitrary, and then delivers any earlier record to it.
+    /// Each step sets some fields in one data centre, whose clock is arbitrary, and then delivers any earlier
+    /// record to it.
     #[test]
     fn every_field_keeps_its_latest_write_and_older_versions_converge(
         steps in prop::collection::vec(

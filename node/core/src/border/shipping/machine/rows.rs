@@ -1,4 +1,5 @@
-//! The shipper's requests to the owed rows. One runs at a time, so that a list never shows a row that was just settled.
+//! The shipper's requests to the owed rows. One runs at a time, so that a list never shows a row that was
+//! just settled.
 
 use std::collections::BTreeMap;
 
@@ -201,8 +202,8 @@ impl Shipper {
                 self.rows.acknowledged.remove(&conversation);
             }
             Some(progress) => {
-                // An old conversation takes no new entries while others wait, so it finishes and competes for a place
-                // again.
+                // An old conversation takes no new entries while others wait, so it finishes and competes for
+                // a place again.
                 let is_old = now.since_ms(progress.adopted) >= self.config.live_age_ms;
                 if progress.stream == Stream::Live && !(is_old && self.rows.is_crowded) {
                     progress.last = progress.last.max(owed.last);

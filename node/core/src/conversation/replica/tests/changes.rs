@@ -1,7 +1,8 @@
 //! No acknowledged change is lost, unless a later one replaces it.
 //!
-//! Three data centres take random requests and exchange events at random. A model applies the acknowledged requests in the order
-//! of time, each to the values that it sets, and all data centres must end with the model's values.
+//! Three data centres take random requests and exchange events at random. A model applies the acknowledged
+//! requests in the order of time, each to the values that it sets, and all data centres must end with the
+//! model's values.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +21,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec((0..3_usize, 0..14_u8, 0..3_usize, any::<bool>()), 1..24)
 }
 
-/// Runs the steps, and calls `acknowledged` with the data centre as it was before each accepted request. `request` returns `None`
-/// for an exchange.
+/// Runs the steps, and calls `acknowledged` with the data centre as it was before each accepted request.
+/// `request` returns `None` for an exchange.
 fn run(
     first: &Site,
     steps: Vec<Step>,

@@ -1,4 +1,5 @@
-//! A room in the conversation list of data centres that receive its events and member states in different orders.
+//! A room in the conversation list of data centres that receive its events and member states in different
+//! orders.
 
 use std::collections::BTreeSet;
 

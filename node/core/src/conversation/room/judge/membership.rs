@@ -31,8 +31,8 @@ impl Operation<'_> {
         })
     }
 
-    /// Sets a standing other than membership, removing the account if it was a member. If `is_told`, this entry is the
-    /// last that it sees.
+    /// Sets a standing other than membership, removing the account if it was a member. If `is_told`, this
+    /// entry is the last that it sees.
     fn part(&self, mut row: RoomMember, standing: Standing, kind: EntryKind, is_told: bool) -> Step {
         let was_member = row.standing.is_member();
         row.standing = standing;
@@ -133,8 +133,8 @@ impl Operation<'_> {
             return self.admit(row, EntryKind::RoomPassed);
         }
         let at_ns = self.found.now_ns;
-        // Each request costs an entry and a notice to every leader. A later repeat is allowed, because they may have
-        // missed the first.
+        // Each request costs an entry and a notice to every leader. A later repeat is allowed, because they
+        // may have missed the first.
         let is_repeated =
             |before: Applied| before.words == words && before.at_ns.abs_diff(at_ns) < SAME_WORDS_NS;
         if row.standing == Standing::APPLIED && row.applied.is_some_and(is_repeated) {

@@ -131,8 +131,8 @@ fn mirror_obeys_the_member_limit() {
 }
 
 proptest! {
-    /// Whatever other accounts try, the members are exactly those that the system has admitted and not dismissed, and
-    /// each sees exactly the messages sent during its membership.
+    /// Whatever other accounts try, the members are exactly those that the system has admitted and not
+    /// dismissed, and each sees exactly the messages sent during its membership.
     #[test]
     fn mirrors_keep_their_invariants(steps in prop::collection::vec((any_operation(), 0..4u8), 1..60)) {
         const NAMES: [&str; 7] = ["f", "m", "p", "q", "a", "b", "c"];

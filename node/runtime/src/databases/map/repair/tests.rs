@@ -127,7 +127,8 @@ fn only_a_database_that_has_lost_a_range_is_replaced() {
         ["d0 at 0: give to d2"]
     );
 
-    // A wrong DSN leads to an empty database, in which no move can be finished. The right one may have the range.
+    // A wrong DSN leads to an empty database, in which no move can be finished. The right one may have the
+    // range.
     assert_eq!(after(&[&rest, &moved], Target::Intact), [FINISH]);
     assert!(after(&[&whole], Target::Intact).is_empty());
     assert!(after(&[&rest, &moved], Target::Unreachable).is_empty());

@@ -1,4 +1,5 @@
-//! Reconstructs repartitions from what their steps wrote to the fences. Either side is enough after the cutover.
+//! Reconstructs repartitions from what their steps wrote to the fences. Either side is enough after the
+//! cutover.
 
 use std::collections::BTreeMap;
 
@@ -58,7 +59,8 @@ pub(super) fn collect(fences: &[(DatabaseName, Fence)], map: &PartitionMap) -> V
 fn read(database: &DatabaseName, fence: &Fence, map: &PartitionMap) -> Option<Record> {
     let moving = fence.moving.as_ref()?;
     let joined = u64::from(fence.from < moving.from && moving.other != *database);
-    // The stage, whether this database is the forward source, and how often the epoch has risen since the cutover.
+    // The stage, whether this database is the forward source, and how often the epoch has risen since the
+    // cutover.
     let (stage, is_source, raises) = match (&fence.state, fence.copying, moving.reverse) {
         (FenceState::Incoming, ..) => return None,
         // The remainder of a fence that a later repartition has cut.

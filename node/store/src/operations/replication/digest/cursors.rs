@@ -1,4 +1,5 @@
-//! The digests of delivery cursors. Their rows hold only keyed IDs, so accounts are looked up only for those that differ.
+//! The digests of delivery cursors. Their rows hold only keyed IDs, so accounts are looked up only for those
+//! that differ.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -38,7 +39,8 @@ impl KeyedCursor {
     }
 }
 
-/// Returns what to mark as owed for cursors of one partition. Omits those whose account has left no other trace.
+/// Returns what to mark as owed for cursors of one partition. Omits those whose account has left no other
+/// trace.
 pub async fn cursor_subjects(
     database: &Database,
     epoch: Epoch,

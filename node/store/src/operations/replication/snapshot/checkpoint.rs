@@ -1,6 +1,7 @@
 //! The copy's owner and checkpoint: one row of `tim_copy` in every database of the joining data centre.
 //!
-//! `rows_copied` holds the owner's token, `done` the stage, and `row_key` the partly copied conversation, if any.
+//! `rows_copied` holds the owner's token, `done` the stage, and `row_key` the partly copied conversation, if
+//! any.
 
 use sea_orm::{DbErr, QueryResult};
 use tim_core::id::Slot;

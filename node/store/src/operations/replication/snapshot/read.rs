@@ -37,8 +37,8 @@ enum Then {
 
 /// Reads the page at `position`, without rows from slot `until` on.
 ///
-/// Returns `None` if the partly copied conversation has lost entries meanwhile. The copy then resumes from its
-/// checkpoint.
+/// Returns `None` if the partly copied conversation has lost entries meanwhile. The copy then resumes from
+/// its checkpoint.
 ///
 /// # Errors
 /// [`StoreError::CorruptRow`] for a row that cannot be decoded.
@@ -212,7 +212,8 @@ async fn read_state(
     ))
 }
 
-/// Reads the next entries with their events and annotations. An entry that was erased after the copied version stays erased.
+/// Reads the next entries with their events and annotations. An entry that was erased after the copied
+/// version stays erased.
 async fn read_log(
     transaction: &Transaction,
     key: Key,

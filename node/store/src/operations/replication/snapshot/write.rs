@@ -52,8 +52,8 @@ pub async fn write(
         .await
 }
 
-/// Deletes one piece of the conversation that an earlier attempt left incomplete. The next source may order its entries
-/// differently. Returns `None` unless `token` owns the copy. Safe to repeat.
+/// Deletes one piece of the conversation that an earlier attempt left incomplete. The next source may order
+/// its entries differently. Returns `None` unless `token` owns the copy. Safe to repeat.
 pub async fn discard_partial_copy(
     database: &Database,
     epoch: Epoch,
@@ -74,8 +74,8 @@ pub async fn discard_partial_copy(
         .await
 }
 
-/// Adds the conversations in a page of a peer's lists to the local lists, except those of deleted accounts. Returns how
-/// many were missing. Safe to repeat.
+/// Adds the conversations in a page of a peer's lists to the local lists, except those of deleted accounts.
+/// Returns how many were missing. Safe to repeat.
 pub async fn merge_lists(database: &Database, epoch: Epoch, page: &Page) -> Result<u64, StoreError> {
     let lists = page
         .tables()

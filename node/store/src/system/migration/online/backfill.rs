@@ -1,6 +1,7 @@
 //! Backfills: short transactions that each update a range of keys and record its end.
 //!
-//! They use the pool and its timeouts on purpose: chat waits for the rows that a batch has locked, or on SQLite for the file.
+//! They use the pool and its timeouts on purpose: chat waits for the rows that a batch has locked, or on
+//! SQLite for the file.
 
 use std::time::Duration;
 

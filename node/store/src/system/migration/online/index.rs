@@ -1,6 +1,8 @@
-//! Index builds: `CREATE INDEX CONCURRENTLY` on PostgreSQL, online DDL on MySQL, and a blocking build on SQLite.
+//! Index builds: `CREATE INDEX CONCURRENTLY` on PostgreSQL, online DDL on MySQL, and a blocking build on
+//! SQLite.
 //!
-//! A server continues a build after its client has died, so a runner that takes over waits for such a build first.
+//! A server continues a build after its client has died, so a runner that takes over waits for such a build
+//! first.
 
 use std::time::Duration;
 
@@ -15,7 +17,8 @@ use crate::sql::fence::Access;
 use crate::sql::param::{param, params};
 use crate::sql::transaction::{Transaction, summary};
 
-/// Lock wait on MySQL and SQLite. On MySQL chat queues behind the waiting build, so this is below chat's own limit of 2 s.
+/// Lock wait on MySQL and SQLite. On MySQL chat queues behind the waiting build, so this is below chat's own
+/// limit of 2 s.
 const BLOCKING_LOCK_WAIT: Duration = Duration::from_secs(1);
 
 /// A statement that the server has not been running for this many polls was lost with its connection.
@@ -172,8 +175,8 @@ impl Runner<'_> {
             .await
     }
 
-    /// Whether the server runs one of the index's statements. On PostgreSQL it also cancels one that has waited too long for a
-    /// lock, because `lock_timeout` cannot be set through a pooler.
+    /// Whether the server runs one of the index's statements. On PostgreSQL it also cancels one that has
+    /// waited too long for a lock, because `lock_timeout` cannot be set through a pooler.
     async fn is_busy(&self, transaction: &Transaction, index: &Index<'_>) -> Result<bool, StoreError> {
         let mut values = params![index.create.as_deref().unwrap_or(&index.remove)];
         let text = match transaction.engine() {
@@ -219,7 +222,8 @@ async fn state(transaction: &Transaction, step: &Step, index: &Index<'_>) -> Res
     Ok(if is_valid { State::Valid } else { State::Invalid })
 }
 
-/// Gives empty tables that no node uses the indexes of a feature level. The first backfill and all later steps are left to the nodes.
+/// Gives empty tables that no node uses the indexes of a feature level. The first backfill and all later
+/// steps are left to the nodes.
 #[tim_macros::boxed]
 pub(crate) async fn migrate_empty(transaction: &Transaction, level: FeatureLevel) -> Result<(), StoreError> {
     let engine = transaction.engine();

@@ -69,7 +69,8 @@ pub(super) async fn register(transaction: &Transaction, step: &Step) -> Result<(
 }
 
 impl Runner<'_> {
-    /// Takes or renews the lease, and locks its row until the transaction ends. Returns what to do instead if that fails.
+    /// Takes or renews the lease, and locks its row until the transaction ends. Returns what to do instead if
+    /// that fails.
     pub(super) async fn claim(&self, transaction: &Transaction) -> Result<Option<Outcome>, StoreError> {
         let now = now_ms(transaction.engine());
         let text = format!(

@@ -1,4 +1,5 @@
-//! The progress of the scan that compares every subject with its terms. It is a row in slot 0, so it moves and is restored with the data.
+//! The progress of the scan that compares every subject with its terms. It is a row in slot 0, so it moves
+//! and is restored with the data.
 
 use tim_core::id::{Epoch, Slot};
 

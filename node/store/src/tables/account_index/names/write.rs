@@ -18,7 +18,8 @@ use crate::sql::keys::RowKey;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
-/// The ordinal of a subject's flag. Its terms follow in the order of their hashes, which reveals nothing about their lengths.
+/// The ordinal of a subject's flag. Its terms follow in the order of their hashes, which reveals nothing
+/// about their lengths.
 const FLAG: i16 = 0;
 
 /// One subject's terms and their versions, by ordinal.
@@ -39,8 +40,8 @@ pub(crate) fn flags_changes(database: &Database) -> bool {
         && database.features().enables(Feature::NameIndex)
 }
 
-/// Replaces the terms of subjects in one range, and clears their flags. Skips those that have changed since they were read. Safe
-/// to repeat.
+/// Replaces the terms of subjects in one range, and clears their flags. Skips those that have changed since
+/// they were read. Safe to repeat.
 pub async fn replace_terms(
     database: &Database,
     epoch: Epoch,

@@ -3,13 +3,13 @@
 //! Exceptions to D4:
 //!
 //! - History may differ in expired messages, and in a message whose revocation was lost with a database.
-//! - History may differ in a message that was sent to two data centres and revoked, if its sender is deleted before the
-//!   two copies meet.
-//! - An edit or a reaction is not expected if its content was lost with a database: every survivor received it erased,
-//!   and none has the one that replaced it.
+//! - History may differ in a message that was sent to two data centres and revoked, if its sender is deleted
+//!   before the two copies meet.
+//! - An edit or a reaction is not expected if its content was lost with a database: every survivor received
+//!   it erased, and none has the one that replaced it.
 //! - A conversation may differ if the deletion of one of its accounts was lost with a database.
-//! - Key epochs may differ after a baseline, a deletion or lost commits, or if a membership changed while encryption
-//!   was being enabled.
+//! - Key epochs may differ after a baseline, a deletion or lost commits, or if a membership changed while
+//!   encryption was being enabled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,7 +116,8 @@ impl Checker {
         }
     }
 
-    /// After the readers have confirmed everything in the first data centre, no other one may deliver a message again.
+    /// After the readers have confirmed everything in the first data centre, no other one may deliver a
+    /// message again.
     pub(in crate::datacenters) fn check_cursors(
         &mut self,
         databases: &[(SiteIndex, &Database)],
@@ -232,7 +233,8 @@ impl Ending<'_> {
         (history, uncertain)
     }
 
-    /// Each message has the latest of its edits and of each account's reactions, and an erased one leaves no edit behind.
+    /// Each message has the latest of its edits and of each account's reactions, and an erased one leaves no
+    /// edit behind.
     fn check_annotations(&self, log: &Log, uncertain: &BTreeSet<Tag>) -> Result<(), String> {
         for (_, message) in log.history() {
             if uncertain.contains(&tag(message)) {
@@ -282,7 +284,8 @@ impl Ending<'_> {
         (edit, reactions)
     }
 
-    /// Returns whether an edit or a reaction reached every survivor erased, and the one that replaced it reached none.
+    /// Returns whether an edit or a reaction reached every survivor erased, and the one that replaced it
+    /// reached none.
     fn is_content_lost(&self, fact: &Fact) -> bool {
         let arrived_erased = |log: &Log| {
             let mut records = log.records.values();

@@ -1,4 +1,5 @@
-//! Checks D6 without reading key epochs: content is stored only under a key that no removed member or device holds.
+//! Checks D6 without reading key epochs: content is stored only under a key that no removed member or device
+//! holds.
 
 use std::collections::BTreeSet;
 

@@ -167,8 +167,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Waits until the nodes have settled, and acknowledges the rewind, if there was one. Returns its status before that.
-    /// Either database may then serve the moving range.
+    /// Waits until the nodes have settled, and acknowledges the rewind, if there was one. Returns its status
+    /// before that. Either database may then serve the moving range.
     async fn recover(&mut self, before: &World) -> Result<Value, Violation> {
         self.pass(ADOPTION).await;
         if let Some(repartition) = before.repartition {
@@ -192,7 +192,8 @@ impl Runner<'_> {
         self.check_epochs().map(|()| status)
     }
 
-    /// Looks for the acknowledged messages, sends all again with their IDs, and returns to the model's checks.
+    /// Looks for the acknowledged messages, sends all again with their IDs, and returns to the model's
+    /// checks.
     async fn repeat(&mut self, attempts: Vec<Attempt>, rewind: &Value) -> Checked {
         let mut absent = Vec::new();
         let mut overtaken = Vec::new();
@@ -226,7 +227,8 @@ impl Runner<'_> {
         self.checker.model = self.world.model.clone();
         self.checker.lists.clear();
         Box::pin(self.checker.sync_outdated_lists()).await?;
-        // The model orders search results by step, so it cannot keep a message that was stored after a later one.
+        // The model orders search results by step, so it cannot keep a message that was stored after a later
+        // one.
         for marker in overtaken {
             let erasure = Action::Api(Role::Admin, Call::DeleteMessage(marker));
             self.world = self.world.after(Event::Step(marker, erasure)).unwrap();

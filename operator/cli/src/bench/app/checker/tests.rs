@@ -31,8 +31,8 @@ fn summary(last_mid: i64, last_number: Option<usize>, unread: usize, read: [i64;
     }
 }
 
-/// Four accounts in one room, and two pairs of friends. All begin with two unread room messages. Account 1 reads
-/// the first direct message, and account 2 the second room message.
+/// Four accounts in one room, and two pairs of friends. All begin with two unread room messages. Account 1
+/// reads the first direct message, and account 2 the second room message.
 fn correct_run() -> Vec<Record> {
     let record = |pair, acknowledged: &[usize], delivered: &[usize], room, direct| Record {
         before: [
