@@ -195,6 +195,7 @@ images_tier() {
 
 style_tier() {
     step "format" cargo fmt --all --check
+    step "lets and comments in Rust" e2e/check_style.py
     step "shellcheck" shellcheck .ci/run .cargo/rustc e2e/{test-all.sh,build-*,check-telemetry,failures,install-*,release/*,images/{check,compile,compose,mirror,quick},kubernetes/{run,demo},push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
     step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
@@ -206,8 +207,8 @@ style_tier() {
     step "WebAssembly module" node/clients/e2ee/wasm/generate --check
     step "chat page's vendored files" node node/clients/web/vendor/generate.mjs --check
     step "SDK types" node/clients/node_modules/.bin/tsc --project node/clients/typescript --noEmit
-    step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/kubernetes/metrics_adapter.py e2e/observability.py e2e/push examples/bot
-    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api e2e/benchmark.py e2e/fixtures/generate.py e2e/kubernetes/metrics_adapter.py e2e/observability.py examples/bot
+    step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/check_style.py e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/kubernetes/metrics_adapter.py e2e/observability.py e2e/push examples/bot
+    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api e2e/check_style.py e2e/benchmark.py e2e/fixtures/generate.py e2e/kubernetes/metrics_adapter.py e2e/observability.py examples/bot
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "style of the bindings" bindings_style
     step "clippy" clippy_warnings
