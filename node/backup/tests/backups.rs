@@ -177,7 +177,7 @@ impl Site {
             state: AttachmentState::Stored { key, carriers },
             version: 0,
             evidence_of: None,
-            replication: tim_store::attachment::Replication::default(),
+            replication: attachment::Replication::default(),
         };
         let bytes = u64::MAX;
         let files = 10;

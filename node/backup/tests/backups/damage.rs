@@ -219,7 +219,7 @@ fn seven_backups_read_each_reused_object_once() {
         let is_file = stake.files.len() == 1 && size > 200;
         let is_rows = stake
             .table
-            .is_some_and(|table| table != tim_store::backup::attachment_table());
+            .is_some_and(|table| table != backup::attachment_table());
         // Every backup reads the rows and lists of attachments.
         expected += if is_file || is_rows { size } else { 7 * size };
     }

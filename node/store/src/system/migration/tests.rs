@@ -63,7 +63,7 @@ async fn on_server(kind: Kind) {
 async fn compare(steps: &str, today: &str) {
     let steps = open(steps);
     let today = open(today);
-    prepare(steps).await.unwrap();
+    prepare(&steps).await.unwrap();
     create(&today).await;
     let steps = parts(&steps).await;
     let today = parts(&today).await;
