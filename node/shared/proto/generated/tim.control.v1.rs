@@ -1132,10 +1132,10 @@ pub mod node_control_client {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
-    use tonic::codegen::http::Uri;
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     #[derive(Debug, Clone)]
     pub struct NodeControlClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1166,18 +1166,22 @@ pub mod node_control_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> NodeControlClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> NodeControlClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             NodeControlClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -1219,9 +1223,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/Status");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/Status",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "Status"));
@@ -1236,9 +1246,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/Drain");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/Drain",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "Drain"));
@@ -1252,9 +1268,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/Undrain");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/Undrain",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "Undrain"));
@@ -1268,9 +1290,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/Rebalance");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/Rebalance",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "Rebalance"));
@@ -1280,13 +1308,22 @@ pub mod node_control_client {
         pub async fn remove_voter(
             &mut self,
             request: impl tonic::IntoRequest<super::RemoveVoterRequest>,
-        ) -> std::result::Result<tonic::Response<super::RemoveVoterReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveVoterReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/RemoveVoter");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/RemoveVoter",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "RemoveVoter"));
@@ -1296,19 +1333,27 @@ pub mod node_control_client {
         pub async fn recover_control_group(
             &mut self,
             request: impl tonic::IntoRequest<super::RecoverControlGroupRequest>,
-        ) -> std::result::Result<tonic::Response<super::RecoverControlGroupReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverControlGroupReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/RecoverControlGroup");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/RecoverControlGroup",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "tim.control.v1.NodeControl",
-                "RecoverControlGroup",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "RecoverControlGroup"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Confirms the rewinds up to an epoch, so that the nodes delete what those have left behind. Idempotent.
@@ -1319,12 +1364,20 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/AcknowledgeRewind");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/AcknowledgeRewind",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "AcknowledgeRewind"));
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "AcknowledgeRewind"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Declares that a database's next change of server loses no commits. Idempotent.
@@ -1335,30 +1388,47 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/AnnounceSwitchover");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/AnnounceSwitchover",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "tim.control.v1.NodeControl",
-                "AnnounceSwitchover",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "AnnounceSwitchover"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Idempotent by operation id.
         pub async fn start_repartition(
             &mut self,
             request: impl tonic::IntoRequest<super::StartRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/StartRepartition");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/StartRepartition",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "StartRepartition"));
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "StartRepartition"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Validates a request and changes nothing. Returns the refusal that StartRepartition would return, if any, and, if
@@ -1368,80 +1438,132 @@ pub mod node_control_client {
         pub async fn estimate_repartition(
             &mut self,
             request: impl tonic::IntoRequest<super::StartRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/EstimateRepartition");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/EstimateRepartition",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "tim.control.v1.NodeControl",
-                "EstimateRepartition",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "EstimateRepartition"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Replaces the mutable settings of a repartition. Idempotent.
         pub async fn update_repartition(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/UpdateRepartition");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/UpdateRepartition",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "UpdateRepartition"));
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "UpdateRepartition"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn repartition_status(
             &mut self,
             request: impl tonic::IntoRequest<super::RepartitionStatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/RepartitionStatus");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/RepartitionStatus",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "RepartitionStatus"));
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "RepartitionStatus"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn cancel_repartition(
             &mut self,
             request: impl tonic::IntoRequest<super::CancelRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/CancelRepartition");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/CancelRepartition",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "CancelRepartition"));
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "CancelRepartition"),
+                );
             self.inner.unary(req, path, codec).await
         }
         pub async fn list_repartitions(
             &mut self,
             request: impl tonic::IntoRequest<super::ListRepartitionsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListRepartitionsReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListRepartitionsReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/ListRepartitions");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/ListRepartitions",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "ListRepartitions"));
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "ListRepartitions"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Exchanges the state of a balanced layout for the latest measurements. The leader of the control group samples the
@@ -1453,9 +1575,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/Balance");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/Balance",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "Balance"));
@@ -1465,13 +1593,22 @@ pub mod node_control_client {
         pub async fn block_account(
             &mut self,
             request: impl tonic::IntoRequest<super::BlockAccountRequest>,
-        ) -> std::result::Result<tonic::Response<super::BlockAccountReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::BlockAccountReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/BlockAccount");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/BlockAccount",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "BlockAccount"));
@@ -1480,13 +1617,22 @@ pub mod node_control_client {
         pub async fn unblock_account(
             &mut self,
             request: impl tonic::IntoRequest<super::UnblockAccountRequest>,
-        ) -> std::result::Result<tonic::Response<super::BlockAccountReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::BlockAccountReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/UnblockAccount");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/UnblockAccount",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "UnblockAccount"));
@@ -1495,19 +1641,27 @@ pub mod node_control_client {
         pub async fn list_blocked_accounts(
             &mut self,
             request: impl tonic::IntoRequest<super::ListBlockedAccountsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListBlockedAccountsReply>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::ListBlockedAccountsReply>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path =
-                http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/ListBlockedAccounts");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/ListBlockedAccounts",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new(
-                "tim.control.v1.NodeControl",
-                "ListBlockedAccounts",
-            ));
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "ListBlockedAccounts"),
+                );
             self.inner.unary(req, path, codec).await
         }
         /// Starts a backup on this node and returns at once. Does nothing if the backup is complete or is running on this node.
@@ -1519,9 +1673,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/StartBackup");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/StartBackup",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "StartBackup"));
@@ -1535,9 +1695,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/BackupStatus");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/BackupStatus",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "BackupStatus"));
@@ -1551,9 +1717,15 @@ pub mod node_control_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/tim.control.v1.NodeControl/DeleteBackup");
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/DeleteBackup",
+            );
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("tim.control.v1.NodeControl", "DeleteBackup"));
@@ -1568,7 +1740,7 @@ pub mod node_control_server {
         dead_code,
         missing_docs,
         clippy::wildcard_imports,
-        clippy::let_unit_value
+        clippy::let_unit_value,
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeControlServer.
@@ -1598,12 +1770,18 @@ pub mod node_control_server {
         async fn remove_voter(
             &self,
             request: tonic::Request<super::RemoveVoterRequest>,
-        ) -> std::result::Result<tonic::Response<super::RemoveVoterReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveVoterReply>,
+            tonic::Status,
+        >;
         /// Replaces a control group that has lost its quorum. Refused while it has one, so it is safe to repeat.
         async fn recover_control_group(
             &self,
             request: tonic::Request<super::RecoverControlGroupRequest>,
-        ) -> std::result::Result<tonic::Response<super::RecoverControlGroupReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RecoverControlGroupReply>,
+            tonic::Status,
+        >;
         /// Confirms the rewinds up to an epoch, so that the nodes delete what those have left behind. Idempotent.
         async fn acknowledge_rewind(
             &self,
@@ -1618,7 +1796,10 @@ pub mod node_control_server {
         async fn start_repartition(
             &self,
             request: tonic::Request<super::StartRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        >;
         /// Validates a request and changes nothing. Returns the refusal that StartRepartition would return, if any, and, if
         /// the request fits the map, a PENDING repartition with its slots, databases, `n_rows_total` and `eta_seconds`.
         /// Without a rate limit, the estimate assumes the last measured copy rate, or a typical one if there is none.
@@ -1626,24 +1807,39 @@ pub mod node_control_server {
         async fn estimate_repartition(
             &self,
             request: tonic::Request<super::StartRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        >;
         /// Replaces the mutable settings of a repartition. Idempotent.
         async fn update_repartition(
             &self,
             request: tonic::Request<super::UpdateRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        >;
         async fn repartition_status(
             &self,
             request: tonic::Request<super::RepartitionStatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        >;
         async fn cancel_repartition(
             &self,
             request: tonic::Request<super::CancelRepartitionRequest>,
-        ) -> std::result::Result<tonic::Response<super::RepartitionReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::RepartitionReply>,
+            tonic::Status,
+        >;
         async fn list_repartitions(
             &self,
             request: tonic::Request<super::ListRepartitionsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListRepartitionsReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListRepartitionsReply>,
+            tonic::Status,
+        >;
         /// Exchanges the state of a balanced layout for the latest measurements. The leader of the control group samples the
         /// databases only while it receives these calls. Since 0.6.0.
         async fn balance(
@@ -1654,15 +1850,24 @@ pub mod node_control_server {
         async fn block_account(
             &self,
             request: tonic::Request<super::BlockAccountRequest>,
-        ) -> std::result::Result<tonic::Response<super::BlockAccountReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::BlockAccountReply>,
+            tonic::Status,
+        >;
         async fn unblock_account(
             &self,
             request: tonic::Request<super::UnblockAccountRequest>,
-        ) -> std::result::Result<tonic::Response<super::BlockAccountReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::BlockAccountReply>,
+            tonic::Status,
+        >;
         async fn list_blocked_accounts(
             &self,
             request: tonic::Request<super::ListBlockedAccountsRequest>,
-        ) -> std::result::Result<tonic::Response<super::ListBlockedAccountsReply>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::ListBlockedAccountsReply>,
+            tonic::Status,
+        >;
         /// Starts a backup on this node and returns at once. Does nothing if the backup is complete or is running on this node.
         /// A failed backup continues from its last checkpoint.
         async fn start_backup(
@@ -1701,7 +1906,10 @@ pub mod node_control_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -1745,7 +1953,10 @@ pub mod node_control_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -1753,12 +1964,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/Status" => {
                     #[allow(non_camel_case_types)]
                     struct StatusSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::StatusRequest> for StatusSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::StatusRequest>
+                    for StatusSvc<T> {
                         type Response = super::StatusReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::StatusRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StatusRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::status(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1787,12 +2009,21 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/Drain" => {
                     #[allow(non_camel_case_types)]
                     struct DrainSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::DrainRequest> for DrainSvc<T> {
+                    impl<T: NodeControl> tonic::server::UnaryService<super::DrainRequest>
+                    for DrainSvc<T> {
                         type Response = super::DrainReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::DrainRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DrainRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::drain(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::drain(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1821,12 +2052,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/Undrain" => {
                     #[allow(non_camel_case_types)]
                     struct UndrainSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::UndrainRequest> for UndrainSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::UndrainRequest>
+                    for UndrainSvc<T> {
                         type Response = super::UndrainReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::UndrainRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UndrainRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::undrain(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::undrain(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1855,12 +2097,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/Rebalance" => {
                     #[allow(non_camel_case_types)]
                     struct RebalanceSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::RebalanceRequest> for RebalanceSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::RebalanceRequest>
+                    for RebalanceSvc<T> {
                         type Response = super::RebalanceReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::RebalanceRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RebalanceRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::rebalance(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::rebalance(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1889,15 +2142,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/RemoveVoter" => {
                     #[allow(non_camel_case_types)]
                     struct RemoveVoterSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::RemoveVoterRequest> for RemoveVoterSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::RemoveVoterRequest>
+                    for RemoveVoterSvc<T> {
                         type Response = super::RemoveVoterReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RemoveVoterRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::remove_voter(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::remove_voter(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1926,18 +2187,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/RecoverControlGroup" => {
                     #[allow(non_camel_case_types)]
                     struct RecoverControlGroupSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::RecoverControlGroupRequest>
-                        for RecoverControlGroupSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::RecoverControlGroupRequest>
+                    for RecoverControlGroupSvc<T> {
                         type Response = super::RecoverControlGroupReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RecoverControlGroupRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as NodeControl>::recover_control_group(&inner, request).await
+                                <T as NodeControl>::recover_control_group(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -1967,18 +2233,24 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/AcknowledgeRewind" => {
                     #[allow(non_camel_case_types)]
                     struct AcknowledgeRewindSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::AcknowledgeRewindRequest>
-                        for AcknowledgeRewindSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::AcknowledgeRewindRequest>
+                    for AcknowledgeRewindSvc<T> {
                         type Response = super::RewindReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::AcknowledgeRewindRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::acknowledge_rewind(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::acknowledge_rewind(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2007,18 +2279,24 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/AnnounceSwitchover" => {
                     #[allow(non_camel_case_types)]
                     struct AnnounceSwitchoverSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::AnnounceSwitchoverRequest>
-                        for AnnounceSwitchoverSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::AnnounceSwitchoverRequest>
+                    for AnnounceSwitchoverSvc<T> {
                         type Response = super::RewindReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::AnnounceSwitchoverRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::announce_switchover(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::announce_switchover(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2047,16 +2325,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/StartRepartition" => {
                     #[allow(non_camel_case_types)]
                     struct StartRepartitionSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::StartRepartitionRequest> for StartRepartitionSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::StartRepartitionRequest>
+                    for StartRepartitionSvc<T> {
                         type Response = super::RepartitionReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StartRepartitionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::start_repartition(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::start_repartition(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2085,18 +2370,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/EstimateRepartition" => {
                     #[allow(non_camel_case_types)]
                     struct EstimateRepartitionSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::StartRepartitionRequest>
-                        for EstimateRepartitionSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::StartRepartitionRequest>
+                    for EstimateRepartitionSvc<T> {
                         type Response = super::RepartitionReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StartRepartitionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as NodeControl>::estimate_repartition(&inner, request).await
+                                <T as NodeControl>::estimate_repartition(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2126,18 +2416,24 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/UpdateRepartition" => {
                     #[allow(non_camel_case_types)]
                     struct UpdateRepartitionSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::UpdateRepartitionRequest>
-                        for UpdateRepartitionSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::UpdateRepartitionRequest>
+                    for UpdateRepartitionSvc<T> {
                         type Response = super::RepartitionReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::UpdateRepartitionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::update_repartition(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::update_repartition(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2166,18 +2462,24 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/RepartitionStatus" => {
                     #[allow(non_camel_case_types)]
                     struct RepartitionStatusSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::RepartitionStatusRequest>
-                        for RepartitionStatusSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::RepartitionStatusRequest>
+                    for RepartitionStatusSvc<T> {
                         type Response = super::RepartitionReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RepartitionStatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::repartition_status(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::repartition_status(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2206,18 +2508,24 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/CancelRepartition" => {
                     #[allow(non_camel_case_types)]
                     struct CancelRepartitionSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::CancelRepartitionRequest>
-                        for CancelRepartitionSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::CancelRepartitionRequest>
+                    for CancelRepartitionSvc<T> {
                         type Response = super::RepartitionReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CancelRepartitionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::cancel_repartition(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::cancel_repartition(&inner, request)
+                                    .await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2246,16 +2554,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/ListRepartitions" => {
                     #[allow(non_camel_case_types)]
                     struct ListRepartitionsSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::ListRepartitionsRequest> for ListRepartitionsSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::ListRepartitionsRequest>
+                    for ListRepartitionsSvc<T> {
                         type Response = super::ListRepartitionsReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListRepartitionsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::list_repartitions(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::list_repartitions(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2284,12 +2599,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/Balance" => {
                     #[allow(non_camel_case_types)]
                     struct BalanceSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::BalanceRequest> for BalanceSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::BalanceRequest>
+                    for BalanceSvc<T> {
                         type Response = super::BalanceReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::BalanceRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BalanceRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::balance(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::balance(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2318,15 +2644,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/BlockAccount" => {
                     #[allow(non_camel_case_types)]
                     struct BlockAccountSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::BlockAccountRequest> for BlockAccountSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::BlockAccountRequest>
+                    for BlockAccountSvc<T> {
                         type Response = super::BlockAccountReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BlockAccountRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::block_account(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::block_account(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2355,16 +2689,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/UnblockAccount" => {
                     #[allow(non_camel_case_types)]
                     struct UnblockAccountSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::UnblockAccountRequest> for UnblockAccountSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::UnblockAccountRequest>
+                    for UnblockAccountSvc<T> {
                         type Response = super::BlockAccountReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::UnblockAccountRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut =
-                                async move { <T as NodeControl>::unblock_account(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::unblock_account(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2393,18 +2734,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/ListBlockedAccounts" => {
                     #[allow(non_camel_case_types)]
                     struct ListBlockedAccountsSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::ListBlockedAccountsRequest>
-                        for ListBlockedAccountsSvc<T>
-                    {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::ListBlockedAccountsRequest>
+                    for ListBlockedAccountsSvc<T> {
                         type Response = super::ListBlockedAccountsReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ListBlockedAccountsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as NodeControl>::list_blocked_accounts(&inner, request).await
+                                <T as NodeControl>::list_blocked_accounts(&inner, request)
+                                    .await
                             };
                             Box::pin(fut)
                         }
@@ -2434,12 +2780,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/StartBackup" => {
                     #[allow(non_camel_case_types)]
                     struct StartBackupSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::BackupRequest> for StartBackupSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::BackupRequest>
+                    for StartBackupSvc<T> {
                         type Response = super::BackupReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::BackupRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::start_backup(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::start_backup(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2468,12 +2825,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/BackupStatus" => {
                     #[allow(non_camel_case_types)]
                     struct BackupStatusSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::BackupRequest> for BackupStatusSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::BackupRequest>
+                    for BackupStatusSvc<T> {
                         type Response = super::BackupReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::BackupRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::backup_status(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::backup_status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2502,12 +2870,23 @@ pub mod node_control_server {
                 "/tim.control.v1.NodeControl/DeleteBackup" => {
                     #[allow(non_camel_case_types)]
                     struct DeleteBackupSvc<T: NodeControl>(pub Arc<T>);
-                    impl<T: NodeControl> tonic::server::UnaryService<super::BackupRequest> for DeleteBackupSvc<T> {
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::BackupRequest>
+                    for DeleteBackupSvc<T> {
                         type Response = super::BackupReply;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::BackupRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as NodeControl>::delete_backup(&inner, request).await };
+                            let fut = async move {
+                                <T as NodeControl>::delete_backup(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2533,16 +2912,25 @@ pub mod node_control_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(
-                        tonic::Status::GRPC_STATUS,
-                        (tonic::Code::Unimplemented as i32).into(),
-                    );
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
