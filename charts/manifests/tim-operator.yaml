@@ -119,8 +119,9 @@ spec:
                 type: object
               deleteData:
                 default: false
-                description: Stops the backup, deletes it from the bucket and then
-                  deletes this object. Retention sets this field. Cannot be undone.
+                description: |-
+                  Stops the backup, deletes it from the bucket and then deletes this object. Retention sets this field.
+                  Cannot be undone.
                 type: boolean
             required:
             - clusterRef
@@ -150,8 +151,9 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: 'Standard Kubernetes status conditions: `Complete`, `LacksData`,
-                  `Failed` and `Waiting`. Only the one that is true is listed.'
+                description: |-
+                  Standard Kubernetes status conditions: `Complete`, `LacksData`, `Failed` and `Waiting`. Only the one
+                  that is true is listed.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
@@ -206,8 +208,9 @@ spec:
                 maxLength: 1100
                 type: string
               loss:
-                description: Data that the backup lacks. It is whole if all counts
-                  are 0. Set once complete, unless the node runs version 0.3.0.
+                description: |-
+                  Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs
+                  version 0.3.0.
                 properties:
                   damagedAttachments:
                     description: Number of files that do not decrypt.
@@ -413,15 +416,16 @@ spec:
             properties:
               acknowledgedRewind:
                 description: |-
-                  The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the nodes delete the lost
-                  accounts for good, and the condition and the alert end. Any other value has no effect. Needs nodes of 0.5.0 or later.
+                  The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the
+                  nodes delete the lost accounts for good, and the condition and the alert end. Any other value has no
+                  effect. Needs nodes of 0.5.0 or later.
                 format: int64
                 minimum: 1
                 type: integer
               attachments:
                 description: |-
-                  The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads are disabled. A change
-                  triggers a rolling restart and does not move existing files.
+                  The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads
+                  are disabled. A change triggers a rolling restart and does not move existing files.
                 properties:
                   s3:
                     description: Stores attachments in a bucket of S3 or a compatible
@@ -448,8 +452,9 @@ spec:
                         - Instance
                         type: string
                       credentialsSecretRef:
-                        description: Secret that contains the access keys, for Static
-                          credentials. Nodes reload its content without a restart.
+                        description: |-
+                          Secret that contains the access keys, for Static credentials. Nodes reload its content without a
+                          restart.
                         properties:
                           accessKeyIdKey:
                             default: AWS_ACCESS_KEY_ID
@@ -488,8 +493,9 @@ spec:
                         maxLength: 63
                         type: string
                       virtualHostedStyle:
-                        description: Addresses the bucket as `BUCKET.HOST` instead
-                          of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+                        description: |-
+                          Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require
+                          this.
                         type: boolean
                     required:
                     - bucket
@@ -524,8 +530,9 @@ spec:
                     - keepLast
                     type: object
                   s3:
-                    description: Bucket that receives the backups. A change triggers
-                      a rolling restart and leaves existing backups where they are.
+                    description: |-
+                      Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups
+                      where they are.
                     properties:
                       bucket:
                         description: Name of an existing bucket.
@@ -548,8 +555,9 @@ spec:
                         - Instance
                         type: string
                       credentialsSecretRef:
-                        description: Secret that contains the access keys, for Static
-                          credentials. Nodes reload its content without a restart.
+                        description: |-
+                          Secret that contains the access keys, for Static credentials. Nodes reload its content without a
+                          restart.
                         properties:
                           accessKeyIdKey:
                             default: AWS_ACCESS_KEY_ID
@@ -588,8 +596,9 @@ spec:
                         maxLength: 63
                         type: string
                       virtualHostedStyle:
-                        description: Addresses the bucket as `BUCKET.HOST` instead
-                          of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+                        description: |-
+                          Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require
+                          this.
                         type: boolean
                     required:
                     - bucket
@@ -601,22 +610,23 @@ spec:
                         || self.credentials == 'Static')
                   schedule:
                     description: |-
-                      Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted, backups are taken
-                      only on request.
+                      Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,
+                      backups are taken only on request.
                     maxLength: 128
                     pattern: ^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$
                     type: string
                   timeoutSeconds:
                     default: 21600
-                    description: Seconds after its creation at which an unfinished
-                      TimBackup fails, and after which a scheduled backup is overdue.
+                    description: |-
+                      Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup
+                      is overdue.
                     maximum: 604800
                     minimum: 60
                     type: integer
                   verifyIntervalHours:
-                    description: Hours between verifications, in which a node reads
-                      all of the newest backup. The default is 168, and 0 disables
-                      them.
+                    description: |-
+                      Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0
+                      disables them.
                     maximum: 8760
                     minimum: 0
                     type: integer
@@ -625,12 +635,13 @@ spec:
                 type: object
               calls:
                 description: |-
-                  The TURN server for voice and video calls. Without one, calls need a direct path between the devices. A change triggers a
-                  rolling restart.
+                  The TURN server for voice and video calls. Without one, calls need a direct path between the devices.
+                  A change triggers a rolling restart.
                 properties:
                   turn:
-                    description: Relays the calls that find no direct path. Nodes
-                      issue its credentials; the operator does not deploy it.
+                    description: |-
+                      Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy
+                      it.
                     properties:
                       secretRef:
                         description: Secret that contains the shared secret. Nodes
@@ -663,15 +674,17 @@ spec:
                     type: object
                 type: object
               clusterId:
-                description: Identifies the cluster in databases, certificates and
-                  handshakes. Immutable. Defaults to NAMESPACE.NAME.
+                description: |-
+                  Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to
+                  NAMESPACE.NAME.
                 maxLength: 105
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                 type: string
               commonMetadata:
-                description: Labels and annotations for every generated object, including
-                  pods and volume claims. A change restarts no node.
+                description: |-
+                  Labels and annotations for every generated object, including pods and volume claims. A change restarts
+                  no node.
                 properties:
                   annotations:
                     additionalProperties:
@@ -709,8 +722,8 @@ spec:
                   inline:
                     description: |-
                       Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section
-                      (`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses and
-                      paths. A change triggers a rolling restart.
+                      (`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses
+                      and paths. A change triggers a rolling restart.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   secretRefs:
@@ -745,22 +758,23 @@ spec:
                 properties:
                   members:
                     description: |-
-                      All data centres, including this one and retired ones. At most 8 may be in service. A change triggers a
-                      rolling restart.
+                      All data centres, including this one and retired ones. At most 8 may be in service. A change triggers
+                      a rolling restart.
                     items:
                       description: One data centre.
                       properties:
                         address:
                           description: |-
-                            HOST:PORT of its border listener. Defaults to the TimCluster of that name in the same namespace or `.tim`
-                            directory. On Kubernetes, the default assumes that its listeners use the same ports as this cluster's.
+                            HOST:PORT of its border listener. Defaults to the TimCluster of that name in the same namespace or
+                            `.tim` directory. On Kubernetes, the default assumes that its listeners use the same ports as this
+                            cluster's.
                           maxLength: 261
                           pattern: ^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$
                           type: string
                         clientUrl:
-                          description: The `ws://` or `wss://` URL that clients fail
-                            over to. Defaults like `address`, unless that names another
-                            host.
+                          description: |-
+                            The `ws://` or `wss://` URL that clients fail over to. Defaults like `address`, unless that names
+                            another host.
                           maxLength: 512
                           pattern: ^wss?://[^ ]+$
                           type: string
@@ -772,8 +786,8 @@ spec:
                           type: string
                         number:
                           description: |-
-                            Permanent number. The lowest number in service registers all accounts, so give 1 to a cluster that already
-                            has data.
+                            Permanent number. The lowest number in service registers all accounts, so give 1 to a cluster that
+                            already has data.
                           maximum: 255
                           minimum: 1
                           type: integer
@@ -819,15 +833,16 @@ spec:
                     type: string
                   resync:
                     default: 0
-                    description: Raise this after restoring a backup. The nodes then
-                      stay unready until they have caught up with the peers.
+                    description: |-
+                      Raise this after restoring a backup. The nodes then stay unready until they have caught up with the
+                      peers.
                     maximum: 1000000
                     minimum: 0
                     type: integer
                   secretRef:
                     description: |-
-                      Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints one. If
-                      the manifests do not define it, `tim up` generates it.
+                      Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints
+                      one. If the manifests do not define it, `tim up` generates it.
                     properties:
                       name:
                         description: Name of the Secret.
@@ -854,21 +869,22 @@ spec:
                   rule: self.members.exists(m, m.name == self.name && !m.retired)
               databases:
                 description: |-
-                  Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file on its
-                  volume.
+                  Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file
+                  on its volume.
                 items:
                   description: A database that holds partitions.
                   properties:
                     capacity:
-                      description: In Balanced mode, the space for its rows and indexes,
-                        such as 500Gi. The status then forecasts when it is full.
+                      description: |-
+                        In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it
+                        is full.
                       maxLength: 16
                       pattern: ^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$
                       type: string
                     dsnSecretRef:
                       description: |-
-                        Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`
-                        uses a SQLite file.
+                        Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it,
+                        `tim up` uses a SQLite file.
                       properties:
                         key:
                           default: dsn
@@ -895,8 +911,9 @@ spec:
                         another one nears its `capacity`.
                       type: boolean
                     weight:
-                      description: In Balanced mode, the database's share of the data
-                        relative to the others. Defaults to 1; 0 empties it.
+                      description: |-
+                        In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties
+                        it.
                       maximum: 100
                       minimum: 0
                       type: integer
@@ -949,8 +966,8 @@ spec:
                   settleSeconds:
                     default: 5
                     description: |-
-                      Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers time to
-                      update.
+                      Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers
+                      time to update.
                     format: int64
                     maximum: 3600
                     minimum: 0
@@ -978,8 +995,8 @@ spec:
                         type: string
                       clientUrl:
                         description: |-
-                          The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the border
-                          listener is exposed and the client listener has no load balancer.
+                          The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the
+                          border listener is exposed and the client listener has no load balancer.
                         maxLength: 256
                         pattern: ^wss?://[^ ]+$
                         type: string
@@ -999,8 +1016,9 @@ spec:
                     maxItems: 1000
                     type: array
                   bootstrap:
-                    description: Clusters through which this one first joins the directory.
-                      None is built in; an empty list starts a network.
+                    description: |-
+                      Clusters through which this one first joins the directory. None is built in; an empty list starts a
+                      network.
                     items:
                       description: A cluster that is already in the network. Set one
                         of the two fields.
@@ -1044,8 +1062,8 @@ spec:
                     type: string
                   privateNetworks:
                     description: |-
-                      Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that are
-                      dialled, so list only what the network needs.
+                      Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that
+                      are dialled, so list only what the network needs.
                     items:
                       maxLength: 64
                       minLength: 1
@@ -1114,8 +1132,8 @@ spec:
                     type: array
                   timeouts:
                     description: |-
-                      Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which may cut off
-                      attachment transfers.
+                      Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which
+                      may cut off attachment transfers.
                     properties:
                       request:
                         description: Time limit for a request and its whole response,
@@ -1131,8 +1149,8 @@ spec:
                 type: object
               image:
                 description: |-
-                  Node container image. Defaults to the operator's default image at cluster creation; upgrading the operator
-                  does not change it. Ignored by `tim up`.
+                  Node container image. Defaults to the operator's default image at cluster creation; upgrading the
+                  operator does not change it. Ignored by `tim up`.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -1182,8 +1200,9 @@ spec:
                     minLength: 1
                     type: string
                   tlsSecretName:
-                    description: TLS Secret with which the ingress controller terminates
-                      TLS. If unset, the Ingress has no `tls` section.
+                    description: |-
+                      TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`
+                      section.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1202,15 +1221,17 @@ spec:
                   service:
                     type: ClusterIP
                   tls: false
-                description: Client, admin, border and directory listeners. One that
-                  is left out has its default port, which no other may use.
+                description: |-
+                  Client, admin, border and directory listeners. One that is left out has its default port, which no
+                  other may use.
                 items:
                   description: A listener on every node.
                   properties:
                     certificateSecretRef:
                       description: |-
-                        TLS Secret with a certificate that clients trust, as created by cert-manager or `kubectl create secret tls`.
-                        Reloaded without a restart. If the manifests do not define it, `tim up` uses the node certificate.
+                        TLS Secret with a certificate that clients trust, as created by cert-manager or
+                        `kubectl create secret tls`. Reloaded without a restart. If the manifests do not define it, `tim up`
+                        uses the node certificate.
                       properties:
                         name:
                           description: Name of the Secret.
@@ -1317,8 +1338,8 @@ spec:
                     tls:
                       default: false
                       description: |-
-                        Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate, which
-                        browsers do not trust.
+                        Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate,
+                        which browsers do not trust.
                       type: boolean
                   required:
                   - name
@@ -1349,8 +1370,8 @@ spec:
                 properties:
                   adminFrom:
                     description: |-
-                      Sources allowed to connect to the admin port, in addition to all pods. Requires `enabled`. `kubectl tim status`
-                      connects from the API server, which usually needs an `ipBlock`.
+                      Sources allowed to connect to the admin port, in addition to all pods. Requires `enabled`.
+                      `kubectl tim status` connects from the API server, which usually needs an `ipBlock`.
                     items:
                       description: 'A traffic source: pods, namespaces or an IP range.'
                       properties:
@@ -1522,8 +1543,9 @@ spec:
                         maxItems: 16
                         type: array
                       spareThresholdPercent:
-                        description: A spare comes into use when a database's share
-                          exceeds this percentage of its `capacity`. Defaults to 80.
+                        description: |-
+                          A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults
+                          to 80.
                         maximum: 100
                         minimum: 1
                         type: integer
@@ -1547,8 +1569,8 @@ spec:
                       rollbackWindowSeconds:
                         default: 0
                         description: |-
-                          Seconds after each cutover during which the step can be rolled back. The next step waits for the window,
-                          in Balanced mode for at most 300 seconds.
+                          Seconds after each cutover during which the step can be rolled back. The next step waits for the
+                          window, in Balanced mode for at most 300 seconds.
                         maximum: 604800
                         minimum: 0
                         type: integer
@@ -1561,8 +1583,8 @@ spec:
                     type: object
                   layout:
                     description: |-
-                      Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly among
-                      the databases at cluster creation.
+                      Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly
+                      among the databases at cluster creation.
                     items:
                       description: A range of slots, by its lower bound, and the database
                         that holds it.
@@ -1593,8 +1615,9 @@ spec:
                   mode:
                     description: |-
                       With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
-                      LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.
-                      With Balanced, it derives the layout from the databases' weights and measured data; that needs nodes of 0.6.0 or later.
+                      LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches
+                      `layout`. With Balanced, it derives the layout from the databases' weights and measured data; that
+                      needs nodes of 0.6.0 or later.
                     enum:
                     - Manual
                     - Declarative
@@ -1623,9 +1646,9 @@ spec:
                 properties:
                   overlay:
                     description: |-
-                      Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,
-                      volumes and environment variables merge by name, other fields by key. `$patch: delete` removes an object.
-                      The node container is named `node`.
+                      Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge.
+                      Containers, volumes and environment variables merge by name, other fields by key. `$patch: delete`
+                      removes an object. The node container is named `node`.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   platformAssignsIds:
@@ -1634,8 +1657,8 @@ spec:
                     type: boolean
                   resources:
                     description: |-
-                      Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless that
-                      resource is set here.
+                      Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless
+                      that resource is set here.
                     properties:
                       limits:
                         additionalProperties:
@@ -1710,17 +1733,19 @@ spec:
                     type: integer
                 type: object
               presence:
-                description: The store for online sessions. By default, the nodes
-                  keep them in memory. A change triggers a rolling restart.
+                description: |-
+                  The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling
+                  restart.
                 properties:
                   redis:
-                    description: Keeps sessions in Redis or Valkey, which can be one
-                      server, a primary that sentinels monitor, or a Redis Cluster.
+                    description: |-
+                      Keeps sessions in Redis or Valkey, which can be one server, a primary that sentinels monitor, or a
+                      Redis Cluster.
                     properties:
                       urlSecretRef:
-                        description: Secret that contains the `redis://`, `redis+sentinel://`
-                          or `redis+cluster://` URL, with `rediss` for TLS. Nodes
-                          reload its content without a restart.
+                        description: |-
+                          Secret that contains the `redis://`, `redis+sentinel://` or `redis+cluster://` URL, with `rediss` for
+                          TLS. Nodes reload its content without a restart.
                         properties:
                           key:
                             default: url
@@ -1741,17 +1766,20 @@ spec:
                     type: object
                 type: object
               rebalance:
-                description: Spreads sessions over the nodes after scaling or a restart.
-                  Needs nodes of 0.5.0 or later. Off by default.
+                description: |-
+                  Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by
+                  default.
                 properties:
                   enabled:
                     default: false
-                    description: Makes clients of the fullest nodes reconnect whenever
-                      a node's sessions are more than 20% from the mean.
+                    description: |-
+                      Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the
+                      mean.
                     type: boolean
                   percentPerMinute:
-                    description: Largest share of the cluster's sessions that is closed
-                      per minute, also by `tim rebalance`. Defaults to 30.
+                    description: |-
+                      Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults
+                      to 30.
                     format: int64
                     maximum: 100
                     minimum: 5
@@ -1759,15 +1787,16 @@ spec:
                 type: object
               replicas:
                 default: 1
-                description: Desired number of nodes. 0 stops all nodes and keeps
-                  the data. `kubectl scale` and an HPA write this field.
+                description: |-
+                  Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this
+                  field.
                 format: int32
                 maximum: 1000
                 type: integer
               restore:
                 description: |-
-                  Fills the empty databases of a new cluster from a backup before any node starts. The storage key must be provided.
-                  Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
+                  Fills the empty databases of a new cluster from a backup before any node starts. The storage key must
+                  be provided. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
                 properties:
                   backupName:
                     description: Name of the backup under the bucket's prefix, as
@@ -1799,8 +1828,9 @@ spec:
                         - Instance
                         type: string
                       credentialsSecretRef:
-                        description: Secret that contains the access keys, for Static
-                          credentials. Nodes reload its content without a restart.
+                        description: |-
+                          Secret that contains the access keys, for Static credentials. Nodes reload its content without a
+                          restart.
                         properties:
                           accessKeyIdKey:
                             default: AWS_ACCESS_KEY_ID
@@ -1839,8 +1869,9 @@ spec:
                         maxLength: 63
                         type: string
                       virtualHostedStyle:
-                        description: Addresses the bucket as `BUCKET.HOST` instead
-                          of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.
+                        description: |-
+                          Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require
+                          this.
                         type: boolean
                     required:
                     - bucket
@@ -1872,15 +1903,15 @@ spec:
                       maxErrorPercent:
                         default: 1
                         description: |-
-                          Highest share of server errors during the soak time. It applies to the cluster's messages, and separately to the
-                          canary's own messages, logins and other requests.
+                          Highest share of server errors during the soak time. It applies to the cluster's messages, and
+                          separately to the canary's own messages, logins and other requests.
                         maximum: 100
                         minimum: 0
                         type: integer
                       minMessages:
                         description: |-
-                          Extends the soak time until the canary has stored this many messages of its own clients. If unset, a canary
-                          without traffic passes, and the CanaryUntested condition reports it.
+                          Extends the soak time until the canary has stored this many messages of its own clients. If unset, a
+                          canary without traffic passes, and the CanaryUntested condition reports it.
                         maximum: 1000000000
                         minimum: 1
                         type: integer
@@ -1892,9 +1923,9 @@ spec:
                         type: integer
                     type: object
                   copySecrets:
-                    description: Whether the Secret `NAME-last-working` keeps copies
-                      of the storage key and outbound credentials, for pods that start
-                      while one is wrong. Defaults to true; false deletes the copies.
+                    description: |-
+                      Whether the Secret `NAME-last-working` keeps copies of the storage key and outbound credentials, for
+                      pods that start while one is wrong. Defaults to true; false deletes the copies.
                     type: boolean
                   maintenanceWindows:
                     description: Periods in which a drain for an update may begin.
@@ -1947,8 +1978,9 @@ spec:
                     whenDeleted: Retain
                     whenScaled: Retain
                   size: 1Gi
-                description: Per-node volume. Holds the control group (Raft) state
-                  and, if no databases are declared, the SQLite files.
+                description: |-
+                  Per-node volume. Holds the control group (Raft) state and, if no databases are declared, the SQLite
+                  files.
                 properties:
                   retain:
                     default:
@@ -1959,8 +1991,9 @@ spec:
                       whenDeleted:
                         default: Retain
                         description: |-
-                          Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if `databases`
-                          is empty, because declared databases outlive the cluster and are unreadable without the key.
+                          Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if
+                          `databases` is empty, because declared databases outlive the cluster and are unreadable without the
+                          key.
                         enum:
                         - Retain
                         - Delete
@@ -1976,14 +2009,15 @@ spec:
                   size:
                     default: 1Gi
                     description: |-
-                      Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to
-                      `status.storageSize` after a failed expansion.
+                      Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back
+                      to `status.storageSize` after a failed expansion.
                     maxLength: 16
                     pattern: ^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$
                     type: string
                   storageClassName:
-                    description: StorageClass of new volumes. If unset, the default
-                      class is used. `kubectl tim replace` moves a node to it.
+                    description: |-
+                      StorageClass of new volumes. If unset, the default class is used. `kubectl tim replace` moves a node
+                      to it.
                     maxLength: 253
                     type: string
                 type: object
@@ -1993,8 +2027,9 @@ spec:
                   rule: has(self.storageClassName) || !has(oldSelf.storageClassName)
               storageKeySecretRef:
                 description: |-
-                  Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset, the
-                  operator generates the Secret NAME-storage. A change triggers a rolling restart and must not change the key.
+                  Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset,
+                  the operator generates the Secret NAME-storage. A change triggers a rolling restart and must not
+                  change the key.
                 properties:
                   key:
                     default: storage.key
@@ -2016,8 +2051,8 @@ spec:
                 properties:
                   otlpEndpoint:
                     description: |-
-                      OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,
-                      export is disabled.
+                      OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without
+                      them, export is disabled.
                     maxLength: 512
                     pattern: ^(https?://.+)?$
                     type: string
@@ -2399,13 +2434,15 @@ spec:
                   `spec.federation`.
                 properties:
                   bootstrapAddress:
-                    description: The value for `bootstrap[].address` of other clusters.
-                      Absent until the directory's load balancer has an address.
+                    description: |-
+                      The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has
+                      an address.
                     maxLength: 400
                     type: string
                   id:
-                    description: The cluster's ID, derived from the key in Secret
-                      NAME-federation. Other clusters list it in `allow` or `deny`.
+                    description: |-
+                      The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or
+                      `deny`.
                     maxLength: 64
                     type: string
                 required:
@@ -2685,9 +2722,9 @@ spec:
                     minimum: 0
                     type: integer
                   generation:
-                    description: Number of keys in the Secret. To rotate, set the
-                      annotation timcluster.io/storage-key-generation to the next
-                      number.
+                    description: |-
+                      Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to
+                      the next number.
                     minimum: 0
                     type: integer
                   message:
@@ -2710,8 +2747,9 @@ spec:
                 - phase
                 type: object
               storageSize:
-                description: Size of the smallest volume, or 0 if none is provisioned.
-                  `spec.storage.size` can be lowered to this value.
+                description: |-
+                  Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this
+                  value.
                 maxLength: 32
                 type: string
               targetImage:
@@ -2856,8 +2894,9 @@ spec:
             properties:
               cancel:
                 default: false
-                description: Cancels the repartition, deleting the copy and leaving
-                  the source unchanged. Has no effect after the cutover.
+                description: |-
+                  Cancels the repartition, deleting the copy and leaving the source unchanged. Has no effect after the
+                  cutover.
                 type: boolean
               clusterRef:
                 description: TimCluster to repartition, in the same namespace.
@@ -2881,8 +2920,9 @@ spec:
                     type: boolean
                   policy:
                     default: Automatic
-                    description: With Automatic, the cutover starts as soon as the
-                      copy is verified. With Manual, it also waits for `approved`.
+                    description: |-
+                      With Automatic, the cutover starts as soon as the copy is verified. With Manual, it also waits for
+                      `approved`.
                     enum:
                     - Automatic
                     - Manual
@@ -2983,8 +3023,9 @@ spec:
                   rule: '(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge)
                     ? 1 : 0) == 1'
               paused:
-                description: Suspends the copy and the cleanup, and keeps their progress.
-                  A cutover, rollback window or rollback continues.
+                description: |-
+                  Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback
+                  continues.
                 type: boolean
               rollback:
                 description: Keeps the source up to date after the cutover, so that
@@ -2993,8 +3034,8 @@ spec:
                   requested:
                     default: false
                     description: |-
-                      Returns the range to the source, including writes made since the cutover. Before the cutover, it cancels the
-                      repartition. Cannot be undone.
+                      Returns the range to the source, including writes made since the cutover. Before the cutover, it
+                      cancels the repartition. Cannot be undone.
                     type: boolean
                   windowSeconds:
                     default: 0

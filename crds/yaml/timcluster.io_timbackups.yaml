@@ -30,7 +30,7 @@ spec:
                   name: {description: "Name of the TimCluster.", maxLength: 40, minLength: 1, type: string}
                 required: [name]
                 type: object
-              deleteData: {default: false, description: "Stops the backup, deletes it from the bucket and then deletes this object. Retention sets this field. Cannot be undone.", type: boolean}
+              deleteData: {default: false, description: "Stops the backup, deletes it from the bucket and then deletes this object. Retention sets this field.\nCannot be undone.", type: boolean}
             required: [clusterRef]
             type: object
             x-kubernetes-validations:
@@ -43,7 +43,7 @@ spec:
               backupName: {description: "Name of the backup in the bucket, for `spec.restore.backupName`.", maxLength: 253, type: string}
               completionTime: {description: "Time at which the backup completed or failed.", format: date-time, type: string}
               conditions:
-                description: "Standard Kubernetes status conditions: `Complete`, `LacksData`, `Failed` and `Waiting`. Only the one that is true is listed."
+                description: "Standard Kubernetes status conditions: `Complete`, `LacksData`, `Failed` and `Waiting`. Only the one\nthat is true is listed."
                 items:
                   description: "Condition contains details for one aspect of the current state of this API Resource."
                   properties:
@@ -61,7 +61,7 @@ spec:
                 x-kubernetes-list-type: map
               location: {description: "`s3://BUCKET/PREFIX/NAME`. Set once complete.", maxLength: 1100, type: string}
               loss:
-                description: "Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs version 0.3.0."
+                description: "Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs\nversion 0.3.0."
                 properties:
                   damagedAttachments: {description: "Number of files that do not decrypt.", format: int64, type: integer}
                   damagedRows: {description: "Number of database rows that do not decrypt.", format: int64, type: integer}

@@ -23,9 +23,9 @@ spec:
           spec:
             description: "A cluster of chat nodes, defined by its replica count, image and databases."
             properties:
-              acknowledgedRewind: {description: "The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the nodes delete the lost\naccounts for good, and the condition and the alert end. Any other value has no effect. Needs nodes of 0.5.0 or later.", format: int64, minimum: 1.0, type: integer}
+              acknowledgedRewind: {description: "The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the\nnodes delete the lost accounts for good, and the condition and the alert end. Any other value has no\neffect. Needs nodes of 0.5.0 or later.", format: int64, minimum: 1.0, type: integer}
               attachments:
-                description: "The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads are disabled. A change\ntriggers a rolling restart and does not move existing files."
+                description: "The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads\nare disabled. A change triggers a rolling restart and does not move existing files."
                 properties:
                   s3:
                     description: "Stores attachments in a bucket of S3 or a compatible server."
@@ -34,7 +34,7 @@ spec:
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
                       credentials: {description: "Source of the credentials for a bucket.", enum: [Static, WebIdentity, Container, Instance], type: string}
                       credentialsSecretRef:
-                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a restart."
+                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart."
                         properties:
                           accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}
                           name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
@@ -44,7 +44,7 @@ spec:
                       endpoint: {description: "`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.", maxLength: 300, pattern: "^(https?://.+)?$", type: string}
                       prefix: {description: "Prefix of all object names.", maxLength: 512, type: string}
                       region: {description: "Region of the bucket. If omitted, `us-east-1`.", maxLength: 63, type: string}
-                      virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.", type: boolean}
+                      virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require\nthis.", type: boolean}
                     required: [bucket]
                     type: object
                     x-kubernetes-validations:
@@ -61,13 +61,13 @@ spec:
                     required: [keepLast]
                     type: object
                   s3:
-                    description: "Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups where they are."
+                    description: "Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups\nwhere they are."
                     properties:
                       bucket: {description: "Name of an existing bucket.", maxLength: 255, minLength: 1, pattern: "^[^/]*$", type: string}
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
                       credentials: {description: "Source of the credentials for a bucket.", enum: [Static, WebIdentity, Container, Instance], type: string}
                       credentialsSecretRef:
-                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a restart."
+                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart."
                         properties:
                           accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}
                           name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
@@ -77,21 +77,21 @@ spec:
                       endpoint: {description: "`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.", maxLength: 300, pattern: "^(https?://.+)?$", type: string}
                       prefix: {description: "Prefix of all object names.", maxLength: 512, type: string}
                       region: {description: "Region of the bucket. If omitted, `us-east-1`.", maxLength: 63, type: string}
-                      virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.", type: boolean}
+                      virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require\nthis.", type: boolean}
                     required: [bucket]
                     type: object
                     x-kubernetes-validations:
                     - {message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}
-                  schedule: {description: "Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted, backups are taken\nonly on request.", maxLength: 128, pattern: "^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$", type: string}
-                  timeoutSeconds: {default: 21600, description: "Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup is overdue.", maximum: 604800.0, minimum: 60.0, type: integer}
-                  verifyIntervalHours: {description: "Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0 disables them.", maximum: 8760.0, minimum: 0.0, type: integer}
+                  schedule: {description: "Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,\nbackups are taken only on request.", maxLength: 128, pattern: "^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$", type: string}
+                  timeoutSeconds: {default: 21600, description: "Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup\nis overdue.", maximum: 604800.0, minimum: 60.0, type: integer}
+                  verifyIntervalHours: {description: "Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0\ndisables them.", maximum: 8760.0, minimum: 0.0, type: integer}
                 required: [s3]
                 type: object
               calls:
-                description: "The TURN server for voice and video calls. Without one, calls need a direct path between the devices. A change triggers a\nrolling restart."
+                description: "The TURN server for voice and video calls. Without one, calls need a direct path between the devices.\nA change triggers a rolling restart."
                 properties:
                   turn:
-                    description: "Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy it."
+                    description: "Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy\nit."
                     properties:
                       secretRef:
                         description: "Secret that contains the shared secret. Nodes reload its content without a restart."
@@ -109,9 +109,9 @@ spec:
                     required: [secretRef, urls]
                     type: object
                 type: object
-              clusterId: {description: "Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to NAMESPACE.NAME.", maxLength: 105, minLength: 1, pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", type: string}
+              clusterId: {description: "Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to\nNAMESPACE.NAME.", maxLength: 105, minLength: 1, pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", type: string}
               commonMetadata:
-                description: "Labels and annotations for every generated object, including pods and volume claims. A change restarts no node."
+                description: "Labels and annotations for every generated object, including pods and volume claims. A change restarts\nno node."
                 properties:
                   annotations:
                     additionalProperties: {maxLength: 4096, type: string}
@@ -132,7 +132,7 @@ spec:
               config:
                 description: "Node configuration overrides."
                 properties:
-                  inline: {description: "Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section\n(`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses and\npaths. A change triggers a rolling restart.", type: object, x-kubernetes-preserve-unknown-fields: true}
+                  inline: {description: "Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section\n(`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses\nand paths. A change triggers a rolling restart.", type: object, x-kubernetes-preserve-unknown-fields: true}
                   secretRefs:
                     description: "Secrets that contain additional TOML configuration. Later entries override earlier ones."
                     items:
@@ -151,14 +151,14 @@ spec:
                 description: "Replication with the clusters of other data centres."
                 properties:
                   members:
-                    description: "All data centres, including this one and retired ones. At most 8 may be in service. A change triggers a\nrolling restart."
+                    description: "All data centres, including this one and retired ones. At most 8 may be in service. A change triggers\na rolling restart."
                     items:
                       description: "One data centre."
                       properties:
-                        address: {description: "HOST:PORT of its border listener. Defaults to the TimCluster of that name in the same namespace or `.tim`\ndirectory. On Kubernetes, the default assumes that its listeners use the same ports as this cluster's.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}
-                        clientUrl: {description: "The `ws://` or `wss://` URL that clients fail over to. Defaults like `address`, unless that names another host.", maxLength: 512, pattern: "^wss?://[^ ]+$", type: string}
+                        address: {description: "HOST:PORT of its border listener. Defaults to the TimCluster of that name in the same namespace or\n`.tim` directory. On Kubernetes, the default assumes that its listeners use the same ports as this\ncluster's.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}
+                        clientUrl: {description: "The `ws://` or `wss://` URL that clients fail over to. Defaults like `address`, unless that names\nanother host.", maxLength: 512, pattern: "^wss?://[^ ]+$", type: string}
                         name: {description: "Name of the data centre.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}
-                        number: {description: "Permanent number. The lowest number in service registers all accounts, so give 1 to a cluster that already\nhas data.", maximum: 255.0, minimum: 1.0, type: integer}
+                        number: {description: "Permanent number. The lowest number in service registers all accounts, so give 1 to a cluster that\nalready has data.", maximum: 255.0, minimum: 1.0, type: integer}
                         retired: {default: false, description: "Drops the backlog for this data centre and refuses its connections. Cannot be undone.", type: boolean}
                       required: [name, number]
                       type: object
@@ -174,9 +174,9 @@ spec:
                     - {message: "TIM-C104 dataCenter.members: retirement cannot be undone. try: add a member with a new name and number", rule: "oldSelf.all(old, !old.retired || self.all(m, m.name != old.name || m.retired))"}
                     - {message: "TIM-C104 dataCenter.members: a new member needs a higher number than all existing ones", rule: "self.all(m, oldSelf.exists(old, old.name == m.name || old.number == m.number) || oldSelf.all(old, old.number < m.number))"}
                   name: {description: "The member that this cluster is. Immutable.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}
-                  resync: {default: 0, description: "Raise this after restoring a backup. The nodes then stay unready until they have caught up with the peers.", maximum: 1000000.0, minimum: 0.0, type: integer}
+                  resync: {default: 0, description: "Raise this after restoring a backup. The nodes then stay unready until they have caught up with the\npeers.", maximum: 1000000.0, minimum: 0.0, type: integer}
                   secretRef:
-                    description: "Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints one. If\nthe manifests do not define it, `tim up` generates it."
+                    description: "Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints\none. If the manifests do not define it, `tim up` generates it."
                     properties:
                       name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
                     required: [name]
@@ -188,13 +188,13 @@ spec:
                 - {message: "TIM-C104 dataCenter.resync cannot be lowered", rule: "self.resync >= oldSelf.resync"}
                 - {message: "TIM-C102 dataCenter.name must be a member that is not retired. try: list it in members, or delete the TimCluster of a retired data centre", rule: "self.members.exists(m, m.name == self.name && !m.retired)"}
               databases:
-                description: "Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file on its\nvolume."
+                description: "Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file\non its volume."
                 items:
                   description: "A database that holds partitions."
                   properties:
-                    capacity: {description: "In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it is full.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
+                    capacity: {description: "In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it\nis full.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
                     dsnSecretRef:
-                      description: "Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it, `tim up`\nuses a SQLite file."
+                      description: "Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it,\n`tim up` uses a SQLite file."
                       properties:
                         key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
                         name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
@@ -202,7 +202,7 @@ spec:
                       type: object
                     name: {description: "Database name used in the partition map.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}
                     spare: {description: "In Balanced mode, keeps the database empty until another one nears its `capacity`.", type: boolean}
-                    weight: {description: "In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties it.", maximum: 100.0, minimum: 0.0, type: integer}
+                    weight: {description: "In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties\nit.", maximum: 100.0, minimum: 0.0, type: integer}
                   required: [dsnSecretRef, name]
                   type: object
                 maxItems: 16
@@ -221,7 +221,7 @@ spec:
                 properties:
                   connectionsPerSecond: {default: 500, description: "Connections closed per second. Limits the reconnect load on the remaining nodes.", format: int64, maximum: 100000.0, minimum: 1.0, type: integer}
                   onTimeout: {default: Force, description: "Action to take when the drain times out.", enum: [Force, Wait], type: string}
-                  settleSeconds: {default: 5, description: "Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers time to\nupdate.", format: int64, maximum: 3600.0, minimum: 0.0, type: integer}
+                  settleSeconds: {default: 5, description: "Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers\ntime to update.", format: int64, maximum: 3600.0, minimum: 0.0, type: integer}
                   timeoutSeconds: {default: 300, description: "Drain timeout, in seconds.", format: int64, maximum: 86400.0, minimum: 1.0, type: integer}
                 type: object
               federation:
@@ -231,7 +231,7 @@ spec:
                     description: "The addresses at which other clusters and clients reach this cluster."
                     properties:
                       border: {description: "HOST:PORT of the border listener.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}
-                      clientUrl: {description: "The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the border\nlistener is exposed and the client listener has no load balancer.", maxLength: 256, pattern: "^wss?://[^ ]+$", type: string}
+                      clientUrl: {description: "The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the\nborder listener is exposed and the client listener has no load balancer.", maxLength: 256, pattern: "^wss?://[^ ]+$", type: string}
                       directory: {description: "HOST:PORT of the directory listener.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}
                     type: object
                   allow:
@@ -240,7 +240,7 @@ spec:
                     maxItems: 1000
                     type: array
                   bootstrap:
-                    description: "Clusters through which this one first joins the directory. None is built in; an empty list starts a network."
+                    description: "Clusters through which this one first joins the directory. None is built in; an empty list starts a\nnetwork."
                     items:
                       description: "A cluster that is already in the network. Set one of the two fields."
                       properties:
@@ -259,7 +259,7 @@ spec:
                     type: array
                   network: {description: "Name of the network. Only clusters with the same name connect. Immutable.", maxLength: 63, minLength: 1, pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", type: string}
                   privateNetworks:
-                    description: "Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that are\ndialled, so list only what the network needs."
+                    description: "Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that\nare dialled, so list only what the network needs."
                     items: {maxLength: 64, minLength: 1, type: string}
                     maxItems: 32
                     type: array
@@ -296,14 +296,14 @@ spec:
                     minItems: 1
                     type: array
                   timeouts:
-                    description: "Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which may cut off\nattachment transfers."
+                    description: "Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which\nmay cut off attachment transfers."
                     properties:
                       request: {description: "Time limit for a request and its whole response, such as 90s or 1h30m. 0s disables it.", maxLength: 28, pattern: "^([0-9]{1,5}(h|m|s|ms)){1,4}$", type: string}
                     required: [request]
                     type: object
                 required: [parentRefs]
                 type: object
-              image: {description: "Node container image. Defaults to the operator's default image at cluster creation; upgrading the operator\ndoes not change it. Ignored by `tim up`.", maxLength: 512, minLength: 1, type: string}
+              image: {description: "Node container image. Defaults to the operator's default image at cluster creation; upgrading the\noperator does not change it. Ignored by `tim up`.", maxLength: 512, minLength: 1, type: string}
               imagePullSecrets:
                 description: "Secrets with credentials for the registries of the pods' images. A change triggers a rolling restart."
                 items:
@@ -326,7 +326,7 @@ spec:
                     - {message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}
                   host: {description: "Host name that clients connect to.", maxLength: 253, pattern: "^(\\*\\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$", type: string}
                   ingressClassName: {description: "Name of the IngressClass. If unset, the default class is used.", maxLength: 253, minLength: 1, type: string}
-                  tlsSecretName: {description: "TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls` section.", maxLength: 253, minLength: 1, type: string}
+                  tlsSecretName: {description: "TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`\nsection.", maxLength: 253, minLength: 1, type: string}
                 required: [host]
                 type: object
               listeners:
@@ -339,12 +339,12 @@ spec:
                   port: 5082
                   service: {type: ClusterIP}
                   tls: false
-                description: "Client, admin, border and directory listeners. One that is left out has its default port, which no other may use."
+                description: "Client, admin, border and directory listeners. One that is left out has its default port, which no\nother may use."
                 items:
                   description: "A listener on every node."
                   properties:
                     certificateSecretRef:
-                      description: "TLS Secret with a certificate that clients trust, as created by cert-manager or `kubectl create secret tls`.\nReloaded without a restart. If the manifests do not define it, `tim up` uses the node certificate."
+                      description: "TLS Secret with a certificate that clients trust, as created by cert-manager or\n`kubectl create secret tls`. Reloaded without a restart. If the manifests do not define it, `tim up`\nuses the node certificate."
                       properties:
                         name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
                       required: [name]
@@ -382,7 +382,7 @@ spec:
                       x-kubernetes-validations:
                       - {message: "TIM-C102 service: externalTrafficPolicy and nodePort require type NodePort or LoadBalancer", rule: "self.type != 'ClusterIP' || !has(self.externalTrafficPolicy) && !has(self.nodePort)"}
                       - {message: "TIM-C102 service: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer", rule: "self.type == 'LoadBalancer' || !has(self.loadBalancerClass) && !has(self.loadBalancerSourceRanges)"}
-                    tls: {default: false, description: "Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate, which\nbrowsers do not trust.", type: boolean}
+                    tls: {default: false, description: "Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate,\nwhich browsers do not trust.", type: boolean}
                   required: [name, port]
                   type: object
                 maxItems: 4
@@ -399,7 +399,7 @@ spec:
                 description: "A NetworkPolicy for the nodes."
                 properties:
                   adminFrom:
-                    description: "Sources allowed to connect to the admin port, in addition to all pods. Requires `enabled`. `kubectl tim status`\nconnects from the API server, which usually needs an `ipBlock`."
+                    description: "Sources allowed to connect to the admin port, in addition to all pods. Requires `enabled`.\n`kubectl tim status` connects from the API server, which usually needs an `ipBlock`."
                     items:
                       description: "A traffic source: pods, namespaces or an IP range."
                       properties:
@@ -503,7 +503,7 @@ spec:
                           type: object
                         maxItems: 16
                         type: array
-                      spareThresholdPercent: {description: "A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults to 80.", maximum: 100.0, minimum: 1.0, type: integer}
+                      spareThresholdPercent: {description: "A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults\nto 80.", maximum: 100.0, minimum: 1.0, type: integer}
                     type: object
                     x-kubernetes-validations:
                     - {message: "TIM-C102 partitioning.balance.approvedPlan has no effect without approval: Manual", rule: "!has(self.approvedPlan) || self.approval == 'Manual'"}
@@ -511,11 +511,11 @@ spec:
                     description: "Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode."
                     properties:
                       cutover: {default: Automatic, description: "With Manual, each step that moves data waits for approval before its cutover.", enum: [Automatic, Manual], type: string}
-                      rollbackWindowSeconds: {default: 0, description: "Seconds after each cutover during which the step can be rolled back. The next step waits for the window,\nin Balanced mode for at most 300 seconds.", maximum: 604800.0, minimum: 0.0, type: integer}
+                      rollbackWindowSeconds: {default: 0, description: "Seconds after each cutover during which the step can be rolled back. The next step waits for the\nwindow, in Balanced mode for at most 300 seconds.", maximum: 604800.0, minimum: 0.0, type: integer}
                       rowsPerSecond: {default: 0, description: "Maximum rows copied per second; 0 is unlimited.", maximum: 1000000000.0, minimum: 0.0, type: integer}
                     type: object
                   layout:
-                    description: "Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly among\nthe databases at cluster creation."
+                    description: "Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly\namong the databases at cluster creation."
                     items:
                       description: "A range of slots, by its lower bound, and the database that holds it."
                       properties:
@@ -529,7 +529,7 @@ spec:
                     x-kubernetes-list-type: map
                     x-kubernetes-validations:
                     - {message: "TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database", rule: "size(self) == 0 || self.exists_one(r, r.from == 0)"}
-                  mode: {description: "With Manual (the default), `layout` applies only at cluster creation, and later edits only set the\nLayoutDiffers condition. With Declarative, the operator moves data until the partition map matches `layout`.\nWith Balanced, it derives the layout from the databases' weights and measured data; that needs nodes of 0.6.0 or later.", enum: [Manual, Declarative, Balanced], type: string}
+                  mode: {description: "With Manual (the default), `layout` applies only at cluster creation, and later edits only set the\nLayoutDiffers condition. With Declarative, the operator moves data until the partition map matches\n`layout`. With Balanced, it derives the layout from the databases' weights and measured data; that\nneeds nodes of 0.6.0 or later.", enum: [Manual, Declarative, Balanced], type: string}
                 type: object
                 x-kubernetes-validations:
                 - {message: "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map", rule: "!has(self.mode) || self.mode != 'Declarative' || has(self.layout) && size(self.layout) > 0"}
@@ -540,10 +540,10 @@ spec:
                 default: {terminationGracePeriodSeconds: 360}
                 description: "Pod settings."
                 properties:
-                  overlay: {description: "Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge. Containers,\nvolumes and environment variables merge by name, other fields by key. `$patch: delete` removes an object.\nThe node container is named `node`.", type: object, x-kubernetes-preserve-unknown-fields: true}
+                  overlay: {description: "Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge.\nContainers, volumes and environment variables merge by name, other fields by key. `$patch: delete`\nremoves an object. The node container is named `node`.", type: object, x-kubernetes-preserve-unknown-fields: true}
                   platformAssignsIds: {description: "Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.", type: boolean}
                   resources:
-                    description: "Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless that\nresource is set here."
+                    description: "Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless\nthat resource is set here."
                     properties:
                       limits:
                         additionalProperties: {pattern: "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$", x-kubernetes-int-or-string: true}
@@ -574,13 +574,13 @@ spec:
                   terminationGracePeriodSeconds: {default: 360, description: "Seconds that Kubernetes gives a node to drain and stop.", format: int64, maximum: 86400.0, minimum: 1.0, type: integer}
                 type: object
               presence:
-                description: "The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling restart."
+                description: "The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling\nrestart."
                 properties:
                   redis:
-                    description: "Keeps sessions in Redis or Valkey, which can be one server, a primary that sentinels monitor, or a Redis Cluster."
+                    description: "Keeps sessions in Redis or Valkey, which can be one server, a primary that sentinels monitor, or a\nRedis Cluster."
                     properties:
                       urlSecretRef:
-                        description: "Secret that contains the `redis://`, `redis+sentinel://` or `redis+cluster://` URL, with `rediss` for TLS. Nodes reload its content without a restart."
+                        description: "Secret that contains the `redis://`, `redis+sentinel://` or `redis+cluster://` URL, with `rediss` for\nTLS. Nodes reload its content without a restart."
                         properties:
                           key: {default: url, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
                           name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
@@ -590,14 +590,14 @@ spec:
                     type: object
                 type: object
               rebalance:
-                description: "Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by default."
+                description: "Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by\ndefault."
                 properties:
-                  enabled: {default: false, description: "Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the mean.", type: boolean}
-                  percentPerMinute: {description: "Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults to 30.", format: int64, maximum: 100.0, minimum: 5.0, type: integer}
+                  enabled: {default: false, description: "Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the\nmean.", type: boolean}
+                  percentPerMinute: {description: "Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults\nto 30.", format: int64, maximum: 100.0, minimum: 5.0, type: integer}
                 type: object
-              replicas: {default: 1, description: "Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this field.", format: int32, maximum: 1000.0, type: integer}
+              replicas: {default: 1, description: "Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this\nfield.", format: int32, maximum: 1000.0, type: integer}
               restore:
-                description: "Fills the empty databases of a new cluster from a backup before any node starts. The storage key must be provided.\nIts completion triggers one rolling restart. Refused by `tim up`; use `tim restore`."
+                description: "Fills the empty databases of a new cluster from a backup before any node starts. The storage key must\nbe provided. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`."
                 properties:
                   backupName: {description: "Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup.", maxLength: 253, pattern: "^[-A-Za-z0-9_][-A-Za-z0-9_.]*$", type: string}
                   s3:
@@ -607,7 +607,7 @@ spec:
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
                       credentials: {description: "Source of the credentials for a bucket.", enum: [Static, WebIdentity, Container, Instance], type: string}
                       credentialsSecretRef:
-                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a restart."
+                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart."
                         properties:
                           accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}
                           name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
@@ -617,7 +617,7 @@ spec:
                       endpoint: {description: "`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.", maxLength: 300, pattern: "^(https?://.+)?$", type: string}
                       prefix: {description: "Prefix of all object names.", maxLength: 512, type: string}
                       region: {description: "Region of the bucket. If omitted, `us-east-1`.", maxLength: 63, type: string}
-                      virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require this.", type: boolean}
+                      virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require\nthis.", type: boolean}
                     required: [bucket]
                     type: object
                     x-kubernetes-validations:
@@ -631,11 +631,11 @@ spec:
                   canary:
                     description: "Observes the first updated node before the update continues."
                     properties:
-                      maxErrorPercent: {default: 1, description: "Highest share of server errors during the soak time. It applies to the cluster's messages, and separately to the\ncanary's own messages, logins and other requests.", maximum: 100.0, minimum: 0.0, type: integer}
-                      minMessages: {description: "Extends the soak time until the canary has stored this many messages of its own clients. If unset, a canary\nwithout traffic passes, and the CanaryUntested condition reports it.", maximum: 1000000000.0, minimum: 1.0, type: integer}
+                      maxErrorPercent: {default: 1, description: "Highest share of server errors during the soak time. It applies to the cluster's messages, and\nseparately to the canary's own messages, logins and other requests.", maximum: 100.0, minimum: 0.0, type: integer}
+                      minMessages: {description: "Extends the soak time until the canary has stored this many messages of its own clients. If unset, a\ncanary without traffic passes, and the CanaryUntested condition reports it.", maximum: 1000000000.0, minimum: 1.0, type: integer}
                       soakSeconds: {default: 300, description: "Seconds for which the node must stay ready.", maximum: 604800.0, minimum: 1.0, type: integer}
                     type: object
-                  copySecrets: {description: "Whether the Secret `NAME-last-working` keeps copies of the storage key and outbound credentials, for pods that start while one is wrong. Defaults to true; false deletes the copies.", type: boolean}
+                  copySecrets: {description: "Whether the Secret `NAME-last-working` keeps copies of the storage key and outbound credentials, for\npods that start while one is wrong. Defaults to true; false deletes the copies.", type: boolean}
                   maintenanceWindows:
                     description: "Periods in which a drain for an update may begin. If empty, at any time."
                     items:
@@ -658,22 +658,22 @@ spec:
                 default:
                   retain: {whenDeleted: Retain, whenScaled: Retain}
                   size: "1Gi"
-                description: "Per-node volume. Holds the control group (Raft) state and, if no databases are declared, the SQLite files."
+                description: "Per-node volume. Holds the control group (Raft) state and, if no databases are declared, the SQLite\nfiles."
                 properties:
                   retain:
                     default: {whenDeleted: Retain, whenScaled: Retain}
                     description: "Retention policy for unused volumes."
                     properties:
-                      whenDeleted: {default: Retain, description: "Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if `databases`\nis empty, because declared databases outlive the cluster and are unreadable without the key.", enum: [Retain, Delete], type: string}
+                      whenDeleted: {default: Retain, description: "Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if\n`databases` is empty, because declared databases outlive the cluster and are unreadable without the\nkey.", enum: [Retain, Delete], type: string}
                       whenScaled: {default: Retain, description: "Policy when `replicas` is reduced.", enum: [Retain, Delete], type: string}
                     type: object
-                  size: {default: "1Gi", description: "Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back to\n`status.storageSize` after a failed expansion.", maxLength: 16, pattern: "^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$", type: string}
-                  storageClassName: {description: "StorageClass of new volumes. If unset, the default class is used. `kubectl tim replace` moves a node to it.", maxLength: 253, type: string}
+                  size: {default: "1Gi", description: "Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back\nto `status.storageSize` after a failed expansion.", maxLength: 16, pattern: "^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$", type: string}
+                  storageClassName: {description: "StorageClass of new volumes. If unset, the default class is used. `kubectl tim replace` moves a node\nto it.", maxLength: 253, type: string}
                 type: object
                 x-kubernetes-validations:
                 - {message: "TIM-C104 storage.storageClassName cannot be removed. try: the name of the default class", rule: "has(self.storageClassName) || !has(oldSelf.storageClassName)"}
               storageKeySecretRef:
-                description: "Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset, the\noperator generates the Secret NAME-storage. A change triggers a rolling restart and must not change the key."
+                description: "Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset,\nthe operator generates the Secret NAME-storage. A change triggers a rolling restart and must not\nchange the key."
                 properties:
                   key: {default: storage.key, description: "Key in the Secret. Its value has one line per generation, each with 32 bytes in base64.", maxLength: 253, minLength: 1, type: string}
                   name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
@@ -682,7 +682,7 @@ spec:
               telemetry:
                 description: "Export of traces, metrics and logs."
                 properties:
-                  otlpEndpoint: {description: "OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without them,\nexport is disabled.", maxLength: 512, pattern: "^(https?://.+)?$", type: string}
+                  otlpEndpoint: {description: "OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without\nthem, export is disabled.", maxLength: 512, pattern: "^(https?://.+)?$", type: string}
                 type: object
               tls:
                 default: {mode: SelfManaged}
@@ -819,8 +819,8 @@ spec:
               federation:
                 description: "The cluster's identity in its network. Set only with `spec.federation`."
                 properties:
-                  bootstrapAddress: {description: "The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has an address.", maxLength: 400, type: string}
-                  id: {description: "The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or `deny`.", maxLength: 64, type: string}
+                  bootstrapAddress: {description: "The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has\nan address.", maxLength: 400, type: string}
+                  id: {description: "The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or\n`deny`.", maxLength: 64, type: string}
                 required: [id]
                 type: object
               layoutPlan:
@@ -925,12 +925,12 @@ spec:
                 properties:
                   activeGeneration: {description: "Oldest key that any database uses for writes, or 0 if unknown.", minimum: 0.0, type: integer}
                   completedGeneration: {description: "Oldest key that a row may have, or 0 if unknown.", minimum: 0.0, type: integer}
-                  generation: {description: "Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to the next number.", minimum: 0.0, type: integer}
+                  generation: {description: "Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to\nthe next number.", minimum: 0.0, type: integer}
                   message: {description: "Current step of the rotation, or the reason for a refusal.", maxLength: 512, type: string}
                   phase: {description: "Phase of the latest rotation.", enum: [Activating, Reencrypting, Complete, Refused], type: string}
                 required: [activeGeneration, completedGeneration, generation, phase]
                 type: object
-              storageSize: {description: "Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this value.", maxLength: 32, type: string}
+              storageSize: {description: "Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this\nvalue.", maxLength: 32, type: string}
               targetImage: {description: "Desired node image.", maxLength: 512, type: string}
               updateRevision: {description: "Desired revision (image and configuration).", maxLength: 64, type: string}
               updatedReplicas: {default: 0, description: "Number of nodes at the desired revision.", format: int32, type: integer}

@@ -22,7 +22,7 @@ spec:
           spec:
             description: "An online data migration between databases. `clusterRef`, `operation` and `cutover.policy` are immutable."
             properties:
-              cancel: {default: false, description: "Cancels the repartition, deleting the copy and leaving the source unchanged. Has no effect after the cutover.", type: boolean}
+              cancel: {default: false, description: "Cancels the repartition, deleting the copy and leaving the source unchanged. Has no effect after the\ncutover.", type: boolean}
               clusterRef:
                 description: "TimCluster to repartition, in the same namespace."
                 properties:
@@ -34,7 +34,7 @@ spec:
                 description: "Policy for the cutover to the target database."
                 properties:
                   approved: {description: "Allows a Manual cutover. Can be set before the copy is complete.", type: boolean}
-                  policy: {default: Automatic, description: "With Automatic, the cutover starts as soon as the copy is verified. With Manual, it also waits for `approved`.", enum: [Automatic, Manual], type: string}
+                  policy: {default: Automatic, description: "With Automatic, the cutover starts as soon as the copy is verified. With Manual, it also waits for\n`approved`.", enum: [Automatic, Manual], type: string}
                 type: object
                 x-kubernetes-validations:
                 - {message: "TIM-C102 cutover.approved has no effect without policy: Manual", rule: "!has(self.approved) || !self.approved || self.policy == 'Manual'"}
@@ -85,11 +85,11 @@ spec:
                 type: object
                 x-kubernetes-validations:
                 - {message: "TIM-C105 operation: exactly one of [split, move, merge] is required", rule: "(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge) ? 1 : 0) == 1"}
-              paused: {description: "Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback continues.", type: boolean}
+              paused: {description: "Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback\ncontinues.", type: boolean}
               rollback:
                 description: "Keeps the source up to date after the cutover, so that the repartition can be rolled back."
                 properties:
-                  requested: {default: false, description: "Returns the range to the source, including writes made since the cutover. Before the cutover, it cancels the\nrepartition. Cannot be undone.", type: boolean}
+                  requested: {default: false, description: "Returns the range to the source, including writes made since the cutover. Before the cutover, it\ncancels the repartition. Cannot be undone.", type: boolean}
                   windowSeconds: {default: 0, description: "Seconds after the cutover during which a rollback is possible. Set it to 0 to close the window early.", maximum: 604800.0, minimum: 0.0, type: integer}
                 type: object
                 x-kubernetes-validations:
