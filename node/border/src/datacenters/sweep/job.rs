@@ -81,7 +81,7 @@ impl Sweeping<'_> {
         let is_whole = start.is_none();
         // After a restore, old passwords work until the accounts are compared. So a node's first pass does
         // that before it continues at the stored position.
-        let is_first = self.is_first_pass.swap(false, Ordering::Relaxed);
+        let is_first = self.is_first_pass.load(Ordering::Relaxed);
         driver.sweep = start.take_if(|_| !is_first).map_or_else(Sweep::marking, resumed);
         // A comparison that fails is halved until the slot to skip is found.
         let mut slots = SLOT_COUNT;
@@ -108,6 +108,8 @@ impl Sweeping<'_> {
                 && next != range
             {
                 run.advance(&(next.kind as u8, next.from));
+                // Until now, a retry would have continued at the stored position.
+                self.is_first_pass.store(false, Ordering::Relaxed);
             }
             run.reached(range.from, result.unwrap_or_default()).await?;
         }
