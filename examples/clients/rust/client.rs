@@ -1,7 +1,5 @@
 //! A chat client: registers, logs in, becomes friends, sends, receives, and comes back after a break.
-//!
-//! `cargo run -p tim-client --example client -- ws://127.0.0.1:5080/tim,ws://… NAME PASSWORD
-//! [FRIEND'S-ADDRESS MESSAGES]`
+//! `cargo run -p tim-client --example client -- URL,URL NAME PASSWORD [FRIEND'S-ADDRESS MESSAGES]`
 #![allow(clippy::print_stdout, reason = "a program that people look at")]
 
 use anyhow::Context as _;
@@ -50,8 +48,7 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sends one after the other; a break in between is mended by the client, which sends again under the same
-/// id.
+/// Sends one message at a time. After a reconnect, the client resends it with the same ID.
 async fn send(client: &Client, friend: &str, messages: u32) -> anyhow::Result<()> {
     for number in 1..=messages {
         println!("sent {number}");
