@@ -126,8 +126,9 @@ impl Record<'_> {
         if is_lasting && self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             self.warned_at = Some(Instant::now());
             tracing::warn!(code, task = self.name, subject = self.subject, "{report}");
-        } else {
-            tracing::debug!(code, task = self.name, subject = self.subject, "{report}");
+        } else if self.failures.is_power_of_two() {
+            let error = report.observed();
+            tracing::debug!(task = self.name, subject = self.subject, error, "a step failed");
         }
         if is_lasting {
             let failure = Failure {
