@@ -238,7 +238,8 @@ async fn poll(runtime: &Runtime) -> Result<(), Report> {
     let written_after_ms = clock::wall_ms() - POLL_WINDOW_MS;
     let mut result = Ok(());
     for name in databases.migrated() {
-        if databases.error_at(&name).is_some() {
+        if let Some(report) = databases.error_at(&name) {
+            result = Err(report);
             continue;
         }
         match databases.list_blocks(&name, written_after_ms, LISTED_MAX).await {
