@@ -72,9 +72,7 @@ async fn repeat_in(runtime: &Runtime, job: &dyn Job, database: Option<DatabaseNa
     let mut backoff = Duration::ZERO;
     let mut was_owner = false;
     loop {
-        let database = database
-            .clone()
-            .unwrap_or_else(|| runtime.databases.place_slot(Slot(0)).0);
+        let database = database.clone().unwrap_or_else(|| cluster_database(runtime));
         let conditions = Conditions::of(runtime, job, &database);
         if was_owner && !conditions.may_run {
             job.handed_over();
@@ -101,4 +99,14 @@ async fn repeat_in(runtime: &Runtime, job: &dyn Job, database: Option<DatabaseNa
         drop(run);
         conditions.changed(runtime, job, &database, pause).await;
     }
+}
+
+/// Returns the database that holds the records of the cluster's jobs. A node that has started during its
+/// outage uses another, because some jobs can do without it.
+fn cluster_database(runtime: &Runtime) -> DatabaseName {
+    let (first, _) = runtime.databases.place_slot(Slot(0));
+    if runtime.databases.is_open(&first) {
+        return first;
+    }
+    runtime.databases.migrated().pop().unwrap_or(first)
 }
