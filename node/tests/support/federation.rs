@@ -346,7 +346,9 @@ impl Federation {
 
     /// As [`Self::dial`], for a cluster that may have a signing key.
     pub async fn dial_as(&self, identity: &Identity, site: usize) -> io::Result<Channel> {
-        let port = self[site].nodes[self.running(site)[0]].border_port;
+        // A node on the test's own runtime does not count as running.
+        let index = self.running(site).first().copied().unwrap_or(0);
+        let port = self[site].nodes[index].border_port;
         let stream = TcpStream::connect(("127.0.0.1", port)).await?;
         stream.set_nodelay(true)?;
         open_channel(identity.connect(self.id(site), stream).await?.1).await

@@ -4,16 +4,17 @@ mod check;
 mod table;
 mod world;
 
-use super::{direct, roster, send, start, start_with, user};
-use crate::support::{eventually, sqlite};
+use super::{direct, launch, roster, send, start, start_with, user};
+use crate::support::database::{self, Server};
+use crate::support::{TestCluster, Wait, eventually, sqlite};
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
 use tim_core::conversation::{EntryKind, Operation, SentMessages};
 use tim_core::id::{DatabaseName, Slot};
 use tim_node_runtime::clock;
-use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
+use tim_node_runtime::jobs::{Job, Kind, Pass, Probe as _, Run, Stopped};
 use tim_node_service::Service;
 use tim_node_service::accounts::deletion;
 
@@ -140,4 +141,34 @@ async fn deletion_and_retention_run_on_a_full_disk() {
     let databases = &service.runtime.databases;
     let error = databases.error_at(&databases.migrated()[0]).unwrap();
     assert_eq!(*error.cause(), storage::DISK_FULL);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn full_four_million_delivered_events_expire_on_postgresql() {
+    let server = Server::start_on_disk(database::Kind::Postgres).unwrap();
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.use_server(&server);
+    let mut node = launch(&cluster, |_| {}).await;
+    let service = node.ready().await.unwrap();
+    let name = server
+        .sql("SELECT datname FROM pg_database ORDER BY oid DESC LIMIT 1")
+        .unwrap();
+    let sql = |text| server.sql_in(name.trim(), text).unwrap().trim().to_owned();
+    sql(
+        "INSERT INTO tim_outbox SELECT n % 1000 * 1000, int8send(n) || int8send(n), 1, 1, n, '', 2 \
+         FROM generate_series(1, 4000000) n",
+    );
+
+    let probe = Arc::new(check::Handover::never(Kind::RowExpiry));
+    service.runtime.jobs.attach(Arc::clone(&probe) as _);
+    let began = tokio::time::Instant::now();
+    let oldest = || sql("SELECT made_ns FROM tim_outbox ORDER BY target, sent, made_ns LIMIT 1");
+    let mut wait = Wait::start();
+    while !oldest().is_empty() {
+        assert!(wait.progresses(oldest), "{:?}", service.runtime.jobs.status());
+        tokio::time::sleep(Duration::from_secs(5)).await;
+    }
+    println!("deleted in {:?}", began.elapsed());
+    assert_eq!(probe.meter().largest(), 1_024);
 }

@@ -72,8 +72,17 @@ impl Handover {
         }
     }
 
+    /// The job begins at once, and keeps its duty.
+    pub(super) fn never(kind: Kind) -> Self {
+        Self {
+            is_owner: true.into(),
+            has_happened: true.into(),
+            ..Self::new(kind)
+        }
+    }
+
     fn is_due(&self) -> bool {
-        !self.has_happened.load(Relaxed) && !self.awaits_position.load(Relaxed)
+        self.may_run() && !self.has_happened.load(Relaxed) && !self.awaits_position.load(Relaxed)
     }
 }
 
@@ -112,6 +121,9 @@ impl Probe for Handover {
 impl Case {
     pub(super) async fn check(self) {
         let probe = &self.world.probe;
+        // The runner polls for the duty once a second, and may have begun a run before it had the probe.
+        sleep(Duration::from_secs(2)).await;
+        probe.positions.lock().unwrap().clear();
         let has_position = self.resumes == Resumes::AtPosition;
         probe.awaits_position.store(has_position, Relaxed);
         probe.is_owner.store(true, Relaxed);

@@ -5,9 +5,8 @@ use super::check::{Case, Fault, Items, Resumes};
 use super::world::{ITEMS, PADDING, World};
 use crate::service::user;
 use crate::support::authority::base64_key;
-use crate::support::datacenters::{EAST, WEST};
+use crate::support::datacenters::WEST;
 use crate::support::messenger::with_peer;
-use crate::support::rewind::Snapshot;
 use crate::support::{TestCluster, eventually, http, replace_file};
 use futures::future::LocalBoxFuture;
 use std::collections::BTreeSet;
@@ -239,7 +238,7 @@ async fn rewind_repair(kind: Kind) -> Case {
         .pad("tim_conversation", 10_240, &["last_timestamp_ns"])
         .await;
     world.execute("DELETE FROM tim_account_conversation").await;
-    Snapshot::take(&world.file()).await.promote().await;
+    world.rewind().await;
     Case {
         world,
         rows_max: 1_024,
@@ -251,7 +250,7 @@ async fn rewind_repair(kind: Kind) -> Case {
 
 async fn lost_accounts(kind: Kind) -> Case {
     let world = World::alone(kind, "").await;
-    Snapshot::take(&world.file()).await.promote().await;
+    world.rewind().await;
     let databases = world.databases();
     eventually("the rewind", async || {
         databases.store().rewind_summary().repair.completed > 0
@@ -375,26 +374,18 @@ async fn tenant_crossings(kind: Kind) -> Case {
 
 async fn data_center_sweep(kind: Kind) -> Case {
     let world = World::with_peer(kind).await;
-    world.users().await;
-    eventually("replication", async || {
-        world.query("SELECT 1 FROM tim_owed").is_empty()
-    })
-    .await;
-    // The peer's own sweep would find the differences too.
-    world.deployment().cut_calls(WEST, EAST);
-    world.execute("DELETE FROM peer.tim_account").await;
-    world.pad("tim_account", 9_000, &[]).await;
+    world.chats().await;
+    world.pad("tim_account_conversation", 5_000, &[]).await;
+    let padding = format!("SELECT * FROM main.tim_account_conversation WHERE version = {PADDING}");
     world
-        .execute(&format!(
-            "INSERT INTO peer.tim_account SELECT * FROM main.tim_account WHERE version = {PADDING}"
-        ))
+        .execute(&format!("INSERT INTO peer.tim_account_conversation {padding}"))
         .await;
     Case {
         world,
         rows_max: 4_096,
         resumes: Resumes::AtPosition,
-        items: Items::Unfinished("tim_account WHERE slot NOT IN (SELECT slot FROM peer.tim_account)"),
-        fault: Fault::Refused("INSERT ON tim_owed"),
+        items: Items::Read("tim_account WHERE TRUE"),
+        fault: Fault::Damaged("tim_account", "credential"),
     }
 }
 

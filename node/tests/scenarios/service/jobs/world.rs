@@ -6,6 +6,7 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::federation::test_peer::TestPeer;
 use crate::support::federation::users::{Master, join};
 use crate::support::federation::{ALPHA, Federation};
+use crate::support::rewind::Snapshot;
 use crate::support::{TestCluster, sqlite};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -123,7 +124,7 @@ impl World {
         &self.service.runtime.databases
     }
 
-    pub(super) fn file(&self) -> PathBuf {
+    fn file(&self) -> PathBuf {
         file_of(self.cluster())
     }
 
@@ -141,6 +142,14 @@ impl World {
         tokio::task::spawn_blocking(move || sqlite::query(&file, &text))
             .await
             .unwrap();
+    }
+
+    /// Makes the database look like a promoted standby. Like [`Self::execute`], it uses another thread.
+    pub(super) async fn rewind(&self) {
+        let file = self.file();
+        let runtime = tokio::runtime::Handle::current();
+        let promote = move || runtime.block_on(async { Snapshot::take(&file).await.promote().await });
+        tokio::task::spawn_blocking(promote).await.unwrap();
     }
 
     /// Returns the first column of the result.
