@@ -317,6 +317,7 @@ impl Databases {
         gap: &mut Option<Slot>,
     ) -> (Option<Arc<PartitionMap>>, bool) {
         // Before the fences, which then cannot be older unless a database has gone back.
+        let known = self.known_map();
         let present = self.map();
         let seen = read_fences(&self.store, &self.declared()).await;
         self.end_stuck_closings(&seen.fences, closings).await;
@@ -325,7 +326,7 @@ impl Databases {
             return (None, seen.error.is_none());
         }
         let map = seen.map(&self.map(), false);
-        self.report_gap(map.as_ref().err().copied(), gap);
+        self.report_gap(known.as_deref(), map.as_ref().err().copied(), gap);
         self.record_missing(&seen);
         let map = map.ok().and_then(|map| self.adopt(map));
         (map, seen.error.is_none())
@@ -366,8 +367,9 @@ impl Databases {
     }
 
     /// Reports a slot that no fence has covered twice in a row. A single read may have overlapped a cutover.
-    fn report_gap(&self, found: Option<Slot>, previous: &mut Option<Slot>) {
-        let lasting = found.filter(|_| found == *previous).zip(self.known_map());
+    /// `known` is the map from before the read. Without one, the cluster may not have been founded yet.
+    fn report_gap(&self, known: Option<&PartitionMap>, found: Option<Slot>, previous: &mut Option<Slot>) {
+        let lasting = found.filter(|_| found == *previous).zip(known);
         let report = lasting.map(|(slot, map)| {
             let database = &map.range_of(slot).database;
             let last = map.end_of(slot).0 - 1;
