@@ -12,7 +12,8 @@ export class Device {
      */
     constructor(host: any, account: string, device_id: string, state?: Uint8Array | null);
     /**
-     * Repairs what a rewind of the server has lost, and returns the status as JSON, as the operation `sync` does.
+     * Repairs what a rewind of the server has lost, and returns the status as JSON, as the operation `sync`
+     * does.
      */
     rewound(): Promise<string>;
     /**

@@ -37,7 +37,8 @@ export class Device {
         return this;
     }
     /**
-     * Repairs what a rewind of the server has lost, and returns the status as JSON, as the operation `sync` does.
+     * Repairs what a rewind of the server has lost, and returns the status as JSON, as the operation `sync`
+     * does.
      * @returns {Promise<string>}
      */
     rewound() {
@@ -275,12 +276,8 @@ function __wbg_get_imports() {
         __wbg__wbg_cb_unref_d9b87ff7982e3b21: function(arg0) {
             arg0._wbg_cb_unref();
         },
-        __wbg_callMailbox_89abe6b5075a5e2a: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
+        __wbg_callMailbox_a0f788c23b953576: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
             const ret = arg0.callMailbox(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4));
-            return ret;
-        }, arguments); },
-        __wbg_call_32587967183bc08d: function() { return handleError(function (arg0, arg1, arg2) {
-            const ret = arg0.call(getStringFromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
         __wbg_call_389efe28435a9388: function() { return handleError(function (arg0, arg1) {
@@ -291,10 +288,14 @@ function __wbg_get_imports() {
             const ret = arg0.call(arg1, arg2);
             return ret;
         }, arguments); },
+        __wbg_call_584300de3259133e: function() { return handleError(function (arg0, arg1, arg2) {
+            const ret = arg0.call(getStringFromWasm0(arg1, arg2));
+            return ret;
+        }, arguments); },
         __wbg_getRandomValues_a8ddca022803a145: function() { return handleError(function (arg0, arg1) {
             globalThis.crypto.getRandomValues(getArrayU8FromWasm0(arg0, arg1));
         }, arguments); },
-        __wbg_mailboxInfo_5cb5ae08aba44029: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_mailboxInfo_e33f67223b815d05: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.mailboxInfo(getStringFromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
@@ -320,11 +321,11 @@ function __wbg_get_imports() {
             const ret = new Function(getStringFromWasm0(arg0, arg1));
             return ret;
         },
-        __wbg_now_2735c904f3d78c3d: function() {
+        __wbg_now_60d203408092f626: function() {
             const ret = Date.now();
             return ret;
         },
-        __wbg_put_f819dea70e242a15: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5, arg6) {
+        __wbg_put_0f566413155ed2a4: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5, arg6) {
             const ret = arg0.put(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4), getStringFromWasm0(arg5, arg6));
             return ret;
         }, arguments); },
@@ -339,7 +340,7 @@ function __wbg_get_imports() {
             const ret = Promise.resolve(arg0);
             return ret;
         },
-        __wbg_save_ce4c68d85e57e9a5: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_save_570bb715f45af955: function() { return handleError(function (arg0, arg1, arg2) {
             var v0 = getArrayU8FromWasm0(arg1, arg2).slice();
             wasm.__wbindgen_free(arg1, arg2 * 1, 1);
             const ret = arg0.save(v0);
@@ -369,7 +370,7 @@ function __wbg_get_imports() {
             const ret = arg0.then(arg1);
             return ret;
         },
-        __wbg_url_718d9da42d6cf85c: function(arg0, arg1) {
+        __wbg_url_cf945b0fdff106d3: function(arg0, arg1) {
             const ret = arg1.url();
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_malloc, wasm.__wbindgen_realloc);
             const len1 = WASM_VECTOR_LEN;
