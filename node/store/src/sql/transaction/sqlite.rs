@@ -9,6 +9,8 @@
 //! After an error it is rolled back explicitly, to keep the connection: while another process writes to the
 //! file, `BEGIN` fails many times a second.
 
+use std::time::Duration;
+
 use futures::TryStreamExt;
 use sea_orm::sea_query::Values;
 use sea_orm::{ConnAcquireErr, DatabaseConnection, DbErr, RuntimeErr, Statement};
@@ -22,6 +24,10 @@ use crate::sql::fence::Access;
 
 /// SQLite's error message if there is nothing to roll back.
 const NO_TRANSACTION: &str = "no transaction is active";
+/// Part of SQLite's error message for a table, column or index that does not exist.
+const MISSING_OBJECT: &str = "no such ";
+/// How long the rollback after such an error may take.
+const ROLLBACK_LIMIT: Duration = Duration::from_millis(500);
 
 /// One transaction. Its round trips are serialised.
 pub(super) struct SqliteTransaction {
@@ -110,10 +116,23 @@ impl Held {
 
     async fn turn(&mut self, statement: Statement) -> Result<Response, DbErr> {
         let answered = self.run(statement).await;
-        if answered.is_err() {
-            self.roll_back_after_error().await;
+        match &answered {
+            Ok(_) => {}
+            Err(error) if error.to_string().contains(MISSING_OBJECT) => self.roll_back_or_close().await,
+            Err(_) => self.roll_back_after_error().await,
         }
         answered
+    }
+
+    /// The thread of sqlx 0.9 can panic after it has reported that a cached statement no longer compiles. It
+    /// never responds to a statement that was queued meanwhile, and that timeout would hide the real error.
+    #[tim_macros::boxed]
+    async fn roll_back_or_close(&mut self) {
+        let _ = tokio::time::timeout(ROLLBACK_LIMIT, self.roll_back_after_error()).await;
+        if self.stage != Stage::Over {
+            self.stage = Stage::Over;
+            self.connection.close_on_drop();
+        }
     }
 
     /// Rolls back after an error. The transaction is unusable afterwards.
@@ -193,7 +212,7 @@ mod tests {
         let options = SqliteConnectOptions::new()
             .filename(folder.path().join("file"))
             .journal_mode(sqlx::sqlite::SqliteJournalMode::Wal)
-            .busy_timeout(std::time::Duration::from_millis(2))
+            .busy_timeout(Duration::from_millis(2))
             .create_if_missing(true);
         let pool = SqlitePoolOptions::new()
             .max_connections(1)
