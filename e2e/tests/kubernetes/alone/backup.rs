@@ -429,6 +429,8 @@ async fn compare(server: &Server, saved: &Saved) -> anyhow::Result<()> {
         .download(&chat, saved.attachment.0, .., &mut content)
         .await?;
     ensure!(content == saved.attachment.1, "the attachment differs");
+    // Later backups lack data until the skipped file's message is revoked.
+    author.revoke(author.node(), saved.attachment.0 - 1).await?;
     let compared: usize = restored.iter().map(|(_, history)| history.len()).sum();
     eprintln!(
         "figure: {} accounts and {} messages compared",
