@@ -6,6 +6,8 @@
 mod aws;
 #[path = "backups/model.rs"]
 mod model;
+#[path = "backups/revoked.rs"]
+mod revoked;
 
 use futures::TryStreamExt as _;
 use std::path::{Path, PathBuf};

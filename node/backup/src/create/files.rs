@@ -22,8 +22,9 @@ const CONCURRENT_FILES: usize = 8;
 #[derive(Default)]
 pub(super) struct FileTotals {
     pub(super) files: u64,
-    /// The attachments that have been deleted since the snapshot. The row of a lost file is restored, because
-    /// it holds the key of a file that may be found again.
+    /// The attachments without an intact file that have been deleted since the snapshot, or whose message is
+    /// erased. The row of a lost file is restored, because it holds the key of a file that may be found
+    /// again.
     pub(super) deleted: BTreeSet<[u8; 16]>,
     pub(super) findings: Findings,
 }
@@ -186,7 +187,7 @@ impl Run<'_> {
         }
     }
 
-    /// Copies a file even if it is damaged.
+    /// Copies a file even if it is damaged, unless its attachment has been deleted.
     #[crate::boxed]
     async fn copy_file(
         &self,
@@ -194,6 +195,7 @@ impl Run<'_> {
         attachment: Attachment,
     ) -> Result<(StoredFile, Outcome), Report> {
         let (file, row) = attachment;
+        let mut outcome = Outcome::Lost;
         if let Some(source) = source {
             // One request for all of it, because an open file outlasts its deletion.
             let opened = tim_blobs::download(&source.store, source.path(&object_name(file.id)), None).await;
@@ -204,17 +206,13 @@ impl Run<'_> {
                     check.update(&part);
                     writer.write(&part).await?;
                 }
-                return Ok((file, Outcome::Copied(self.finish(writer).await?, check)));
+                outcome = Outcome::Copied(self.finish(writer).await?, check);
             }
         }
-        let is_deleted = backup::is_attachment_deleted(&self.pool.store, &row).await;
-        Ok((
-            file,
-            if is_deleted {
-                Outcome::Deleted
-            } else {
-                Outcome::Lost
-            },
-        ))
+        let is_intact = matches!(&outcome, Outcome::Copied(_, check) if check.is_intact());
+        if !is_intact && backup::is_attachment_deleted(&self.pool.store, &row).await {
+            outcome = Outcome::Deleted;
+        }
+        Ok((file, outcome))
     }
 }

@@ -19,16 +19,17 @@ use std::collections::BTreeSet;
 
 use tim_core::feature::FeatureLevel;
 use tim_core::id::Slot;
-use tim_core::placement::SLOT_COUNT;
+use tim_core::placement::{self, SLOT_COUNT};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zeroize::Zeroizing;
 
 use crate::sql::entity::ATTACHMENT;
+use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::integrity::{authenticate_row, shown_key};
 use crate::sql::schema::{KEY_BYTES, Kind, Table};
-use crate::sql::store::Store;
-use crate::tables::attachment;
+use crate::sql::store::{Database, Store};
+use crate::tables::attachment::{self, Attachment, AttachmentState, MessageState};
 
 pub use crate::sql::statement::Cell;
 pub use lease::{Lease, Restore};
@@ -128,7 +129,9 @@ pub fn damaged_rows(store: &Store, batch: &Batch) -> Vec<String> {
     damaged
 }
 
-/// Returns whether the attachment in a row of a snapshot is known to have been deleted since.
+/// Returns whether the attachment in a row of a snapshot is known to have been deleted since. One whose
+/// message is erased counts as deleted, because its record can remain until the nodes' next scan.
+#[tim_macros::boxed]
 pub async fn is_attachment_deleted(store: &Store, row: &[Cell]) -> bool {
     let key = &[ATTACHMENT.key_of(row).to_vec()];
     let slot = Slot(row[0].as_number() as u32);
@@ -147,10 +150,51 @@ pub async fn is_attachment_deleted(store: &Store, row: &[Cell]) -> bool {
             })
             .await;
         if let Ok(Some(rows)) = read {
-            return rows.iter().all(|row| attachment::stored(store, row).is_none());
+            let current = rows.first().and_then(|row| attachment::of_cells(store, row));
+            let stored = current.filter(|record| matches!(record.state, AttachmentState::Stored { .. }));
+            return match stored {
+                Some(record) => is_message_erased(store, &record).await,
+                None => true,
+            };
         }
     }
     false
+}
+
+/// Returns whether an attachment's message is known to be erased. An absent one may still be in flight.
+async fn is_message_erased(store: &Store, record: &Attachment) -> bool {
+    for name in store.databases() {
+        let Ok(database) = store.database(&name) else {
+            continue;
+        };
+        if let Ok(Some(state)) = served_message_state(&database, record).await {
+            return state == MessageState::Erased;
+        }
+    }
+    false
+}
+
+/// Returns the highest state of an attachment's messages, or `None` if the database does not serve their
+/// conversation.
+#[tim_macros::boxed]
+async fn served_message_state(
+    database: &Database,
+    record: &Attachment,
+) -> Result<Option<MessageState>, StoreError> {
+    let slot = placement::slot(&record.conversation.0);
+    let fences = database.fences().await?;
+    let Some(fence) = fences
+        .iter()
+        .find(|fence| fence.is_serving() && fence.covers(slot))
+    else {
+        return Ok(None);
+    };
+    let mut state = MessageState::Absent;
+    for carrier in record.carriers() {
+        let found = attachment::message_state(database, fence.epoch, &record.conversation, *carrier).await?;
+        state = state.max(found);
+    }
+    Ok(Some(state))
 }
 
 /// Returns a hash that identifies a storage key; `None` if that generation is not loaded or is retired.

@@ -228,6 +228,18 @@ pub struct StoredFile {
 /// Returns the file of a row of the attachments' table, if the row is readable and the file is complete.
 #[must_use]
 pub fn stored(store: &Store, row: &[Cell]) -> Option<StoredFile> {
+    let attachment = of_cells(store, row)?;
+    let id = attachment.id;
+    let size = attachment.size;
+    match attachment.state {
+        AttachmentState::Stored { key, .. } => Some(StoredFile { id, key, size }),
+        _ => None,
+    }
+}
+
+/// Decodes a row of the attachments' table, without its version and the fields that are stored after the
+/// state.
+pub(crate) fn of_cells(store: &Store, row: &[Cell]) -> Option<Attachment> {
     let [_, account, attachment, _, sealed, _] = row else {
         return None;
     };
@@ -238,13 +250,7 @@ pub fn stored(store: &Store, row: &[Cell]) -> Option<StoredFile> {
         .seal
         .open(place(&keys), sealed.as_bytes().to_vec())
         .ok()?;
-    let attachment: Attachment = Fields(&plain).required().ok()?;
-    let id = attachment.id;
-    let size = attachment.size;
-    match attachment.state {
-        AttachmentState::Stored { key, .. } => Some(StoredFile { id, key, size }),
-        _ => None,
-    }
+    Fields(&plain).required().ok()
 }
 
 /// Returns a record.
