@@ -87,7 +87,8 @@ impl Cleanup {
                     Ok(false) => {
                         runtime.databases.removed_devices.push(account.clone(), |()| {});
                     }
-                    Err(Stopped::Failed(error)) if jobs::may_concern_one_item(&error) => {
+                    // Even in an outage: the next account's conversations may be in other databases.
+                    Err(Stopped::Failed(error)) => {
                         run.skip("an account", placement::slot(account.as_bytes()), &error);
                         continue;
                     }

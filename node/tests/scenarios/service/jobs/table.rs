@@ -1,7 +1,7 @@
 //! Every job has a row here, which shows that its statements do not grow with the data, that a new owner
 //! resumes it, and that it reports a failing item while the others finish.
 
-use super::check::{Case, Fault, Items, Resumes};
+use super::check::{Case, Fault, Handover, Items, Resumes};
 use super::world::{ITEMS, PADDING, World};
 use crate::service::user;
 use crate::support::authority::base64_key;
@@ -10,6 +10,9 @@ use crate::support::messenger::with_peer;
 use crate::support::{TestCluster, eventually, http, replace_file};
 use futures::future::LocalBoxFuture;
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::storage::DISK_FULL;
 use tim_core::account_keys::KeysUpdate;
 use tim_core::conversation::SentMessages;
 use tim_core::device::{Constraints, DeviceList, Identity};
@@ -338,6 +341,37 @@ async fn stale_cursors(kind: Kind) -> Case {
         items: Items::Unfinished("tim_member WHERE position = 1"),
         fault: Fault::Refused("DELETE ON tim_member"),
     }
+}
+
+#[tim_macros::scenario]
+async fn outage_of_one_account_does_not_block_the_cursor_cleanup_of_others() {
+    let case = row(Kind::StaleCursors).unwrap().await;
+    let world = &case.world;
+    let first = placement::slot(&placement::system_conversation(&accounts(1)[0]).0).0;
+    // A full disk counts as an outage. SQLite reports one when a table has used up its row IDs.
+    let fault = format!(
+        "CREATE TABLE disk (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO disk VALUES ({}); \
+         CREATE TRIGGER disk_full AFTER DELETE ON tim_member WHEN OLD.slot = {first} \
+         BEGIN INSERT INTO disk VALUES (NULL); END",
+        i64::MAX
+    );
+    world.execute(&fault).await;
+    let jobs = &world.service.runtime.jobs;
+    jobs.attach(Arc::new(Handover::never(Kind::StaleCursors)) as _);
+    // The accounts are due after a minute.
+    tokio::time::sleep(Duration::from_mins(1)).await;
+
+    let stale = format!("SELECT slot FROM tim_member WHERE position = 1 AND version <> {PADDING}");
+    eventually("the other accounts", async || {
+        world.numbers(&stale) == [u64::from(first)]
+    })
+    .await;
+    eventually("the report", async || {
+        jobs.status()
+            .iter()
+            .any(|job| job.skipped == 1 && job.problem.contains(DISK_FULL.code))
+    })
+    .await;
 }
 
 async fn stale_presence(kind: Kind) -> Case {
