@@ -39,6 +39,8 @@ pub struct Run<'a> {
     skipped: u64,
     /// Set if the next run is due early, to the limit of its backoff.
     pub(super) repeat_within: Option<Duration>,
+    /// The passes that [`Self::batch`] has stopped because items in a row timed out.
+    pub(super) timeout_stops: u32,
     has_record: bool,
     saved: Instant,
     batch_began: Instant,
@@ -67,6 +69,7 @@ impl<'a> Run<'a> {
             position: None,
             skipped: 0,
             repeat_within: None,
+            timeout_stops: 0,
             has_record: false,
             saved: Instant::now(),
             batch_began: Instant::now(),
@@ -84,6 +87,7 @@ impl<'a> Run<'a> {
     pub(super) async fn make_passes(&mut self, backoff_max: Duration) -> bool {
         let mut passes = 0_u32;
         let mut stops = 0_u32;
+        let mut timeout_backoffs = 0_u32;
         loop {
             let began = Instant::now();
             let conditions = Conditions::of(self.runtime, self.job, &self.database);
@@ -105,7 +109,12 @@ impl<'a> Run<'a> {
                     if began.elapsed() > RETRY_MAX {
                         stops = 0;
                     }
-                    (RETRY_MAX, &mut stops)
+                    if self.timeout_stops > timeout_backoffs {
+                        // Unlike a retry in an outage, each of these passes loads the database.
+                        (backoff_max, &mut timeout_backoffs)
+                    } else {
+                        (RETRY_MAX, &mut stops)
+                    }
                 }
             };
             self.checkpoint().await;

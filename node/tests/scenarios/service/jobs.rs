@@ -56,6 +56,51 @@ impl Job for Counting {
     }
 }
 
+/// Has one batch of 1,024 items. All time out in the first pass, and the first ten in every later one.
+#[derive(Default)]
+struct TimingOut {
+    /// The number of attempts in each pass.
+    attempts: Mutex<Vec<usize>>,
+    handled: Mutex<Vec<u16>>,
+}
+
+impl Job for TimingOut {
+    fn kind(&self) -> Kind {
+        Kind::Retention
+    }
+
+    fn may_run(&self, _: &DatabaseName) -> bool {
+        !self.handled.lock().unwrap().contains(&1_023) && self.attempts.lock().unwrap().len() < 10
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        self.attempts.lock().unwrap().push(0);
+        self.handle_all(run)
+    }
+}
+
+impl TimingOut {
+    #[tim_macros::boxed]
+    async fn handle_all(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let items = Vec::from_iter(0..1_024_u16);
+        run.batch("an item", &items, |_| Slot(0), &|part| {
+            Box::pin(std::future::ready(self.handle(part)))
+        })
+        .await?;
+        Ok(())
+    }
+
+    fn handle(&self, part: &[u16]) -> Result<(), Report> {
+        let mut attempts = self.attempts.lock().unwrap();
+        *attempts.last_mut().unwrap() += 1;
+        if attempts.len() == 1 || part[0] < 10 {
+            return Err(Report::new(&storage::TIMEOUT, "slow"));
+        }
+        self.handled.lock().unwrap().extend_from_slice(part);
+        Ok(())
+    }
+}
+
 fn sql(service: &Service, text: &str) -> Option<String> {
     let store = service.runtime.databases.store();
     let database = store.database(&store.databases()[0]).unwrap();
@@ -89,6 +134,19 @@ async fn next_owner_inherits_the_position_the_age_and_the_skipped_items() {
     assert!(is_finished && (15..=25).contains(&visited[0]), "{visited:?}");
     assert_eq!(visited, Vec::from_iter((visited[0]..30).chain(0..30)));
     assert_eq!(sql(&service, "SELECT due_ms FROM tim_job"), None);
+}
+
+#[tim_macros::scenario]
+async fn consecutive_timeouts_end_the_pass_but_do_not_stop_the_job() {
+    let (service, _node) = start().await;
+    let runtime = &*service.runtime;
+    let job = TimingOut::default();
+    let run = Run::new(runtime, &job, runtime.databases.migrated().remove(0), &[]);
+    assert!(!run.finish(Duration::ZERO).await);
+
+    let attempts = job.attempts.lock().unwrap().clone();
+    assert!(attempts[0] < 20, "{attempts:?}");
+    assert_eq!(*job.handled.lock().unwrap(), Vec::from_iter(10..1_024_u16));
 }
 
 #[tim_macros::scenario]
@@ -151,6 +209,9 @@ async fn full_four_million_delivered_events_expire_on_postgresql() {
     cluster.use_server(&server);
     let mut node = launch(&cluster, |_| {}).await;
     let service = node.ready().await.unwrap();
+    // A pass during the insert would find nothing, and the next one would follow minutes later.
+    let suspended = Arc::new(check::Handover::new(Kind::RowExpiry));
+    service.runtime.jobs.attach(suspended as _);
     let name = server
         .sql("SELECT datname FROM pg_database ORDER BY oid DESC LIMIT 1")
         .unwrap();
