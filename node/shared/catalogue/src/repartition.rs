@@ -137,9 +137,9 @@ causes! {
         name: "rollout_awaits_repartition",
         reason: "WaitingForRepartition",
         what: "The rolling update is waiting for a repartition.",
-        why: "Nodes are not restarted while data moves between databases.",
-        meaning: "The update continues when the repartition ends. Nodes that crash or cannot start are still replaced. Removed credentials do not wait.",
-        remedy: "wait for the repartition, or cancel or delete it",
+        why: "Nodes are not restarted during a cutover, which pauses writes.",
+        meaning: "The update continues after the cutover. Nodes that crash or cannot start are still replaced. Removed credentials do not wait.",
+        remedy: "wait for the cutover; if it does not end, check the repartition's status",
         severity: Retried,
     }
 
@@ -147,7 +147,7 @@ causes! {
         name: "repartition_feature_level_too_low",
         reason: "FeatureLevelTooLow",
         what: "The cluster's feature level does not allow this repartition.",
-        why: "Move, merge, pause, throttling, manual cutover and rollback write data that older nodes cannot read.",
+        why: "Move, merge, divide, pause, throttling, manual cutover and rollback write data that older nodes cannot read.",
         meaning: "Nothing was changed. A split without these options works at every level.",
         remedy: "upgrade all nodes and remove any feature level hold",
         severity: Retried,
@@ -313,6 +313,36 @@ causes! {
         severity: Retried,
     }
 
+    TARGET_FILLED = "TIM-R132" {
+        name: "repartition_filled_serving_target",
+        reason: "FilledServingTarget",
+        what: "The copy has filled a database that serves other ranges.",
+        why: "Its disk or quota ran out of space before the copy was complete.",
+        meaning: "The repartition fails and deletes its copy, so that chat has space again. The source still serves the range.",
+        remedy: "add space to the target or choose another one; in Balanced mode, set its capacity in spec.databases, and delete the failed step",
+        severity: Stays,
+    }
+
+    HELD = "TIM-R133" {
+        name: "repartition_held",
+        reason: "Held",
+        what: "The operator is holding the repartition.",
+        why: "The nodes run different versions, or its balanced plan is waiting for a maintenance window, an approval or a healthy cluster.",
+        meaning: "The repartition keeps its progress, and continues by itself afterwards.",
+        remedy: "wait, or meet the condition that the message names",
+        severity: Retried,
+    }
+
+    NOT_YIELDING = "TIM-R134" {
+        name: "repartition_not_yielding",
+        reason: "NotYielding",
+        what: "The repartition no longer slows down for a lagging standby.",
+        why: "Rows change so fast that it would never end if it paused.",
+        meaning: "The standby can fall further behind until the cutover, so a failover to it would lose more commits.",
+        remedy: "wait for the cutover, or pause the repartition and resume it when there is less traffic",
+        severity: Retried,
+    }
+
     UNEVEN = "TIM-R140" {
         name: "repartition_uneven",
         reason: "Uneven",
@@ -327,9 +357,9 @@ causes! {
         name: "repartition_over_capacity",
         reason: "OverCapacity",
         what: "The plan would fill a database beyond its capacity.",
-        why: "The weights give the database more data than its capacity in spec.databases.",
-        meaning: "The plan does not start, and the cluster keeps its partition map.",
-        remedy: "lower that database's weight, raise its capacity, or add a database",
+        why: "One of its steps would leave the database less than a tenth of its capacity in spec.databases.",
+        meaning: "No step begins or cuts over, and the cluster keeps its partition map.",
+        remedy: "raise that database's capacity or add a database; below feature level 6, upgrade the nodes, so that no slots have to move out and back",
         severity: Stays,
     }
 
@@ -340,6 +370,16 @@ causes! {
         why: "The table was emptied or replaced, and lacks most of a sample of the rows that the source still has.",
         meaning: "The cleanup waits, because the source's rows may be the only ones.",
         remedy: "copy the missing rows from the source; or, to give them up, run DELETE FROM tim_copy WHERE operation LIKE '/verified/%' in the target",
+        severity: Stays,
+    }
+
+    DATABASE_FULL = "TIM-R143" {
+        name: "repartition_database_full",
+        reason: "DatabaseFull",
+        what: "A database holds more data than it should.",
+        why: "Its data exceeds nine tenths of its capacity in spec.databases, or it must be emptied and the others have no room.",
+        meaning: "Its conversations fail once its disk is full. A plan moves as much of the excess as fits elsewhere.",
+        remedy: "let the plan run if there is one; otherwise add a database, or enlarge a disk and raise its capacity",
         severity: Stays,
     }
 }
