@@ -122,7 +122,12 @@ impl Server {
 
     /// As [`Self::start`], in [`crate::DISK_DIRECTORY`].
     pub fn start_on_disk(kind: Kind) -> Result<Self> {
-        Self::create(kind, new_directory_in(Path::new(crate::DISK_DIRECTORY))?)
+        Self::start_below(kind, Path::new(crate::DISK_DIRECTORY))
+    }
+
+    /// As [`Self::start`], in a new directory below `parent`.
+    pub fn start_below(kind: Kind, parent: &Path) -> Result<Self> {
+        Self::create(kind, new_directory_in(parent)?)
     }
 
     fn create(kind: Kind, directory: PathBuf) -> Result<Self> {

@@ -15,6 +15,7 @@ mod rewind;
 mod standbys;
 mod status;
 mod steps;
+mod target_space;
 
 pub(crate) use driver::{Driver, drive};
 pub(crate) use measurements::Recorder;

@@ -3,6 +3,7 @@
 use super::measurements::{Rate, Recorder};
 use super::pacing::{DrainTime, Pacing};
 use super::standbys::StandbyWait;
+use super::target_space::TargetSpace;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +31,7 @@ pub(super) struct Steps {
     failures: Counter,
     state: Mutex<State>,
     standbys: tokio::sync::Mutex<StandbyWait>,
+    space: tokio::sync::Mutex<TargetSpace>,
 }
 
 #[derive(Default)]
@@ -62,6 +64,7 @@ impl Steps {
             failures: counter(&names::REPARTITION_STEP_FAILURES),
             state: Mutex::default(),
             standbys: tokio::sync::Mutex::default(),
+            space: tokio::sync::Mutex::default(),
         }
     }
 
@@ -86,7 +89,12 @@ impl Steps {
         let result = match tokio::time::timeout(limit, self.execute(plan, term, step)).await {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
-                step_result(result)
+                let filled = self
+                    .space
+                    .lock()
+                    .await
+                    .observe(&self.databases, plan, step, &result);
+                filled.map_or_else(|| step_result(result), |reason| Err(StepError::Never(reason)))
             }
             Err(_) => {
                 self.state.lock().timeouts += 1;
@@ -163,6 +171,17 @@ impl Steps {
                 self.state.lock().delay = Some(reason);
                 return Ok(Done::Cleaned { finished: false });
             }
+        }
+        let is_write_pause = self.state.lock().closed.is_some();
+        if !is_write_pause
+            && !self
+                .space
+                .lock()
+                .await
+                .prepare(&self.databases, plan, step)
+                .await?
+        {
+            return Ok(Done::Cleaned { finished: false });
         }
         let streams = self.streams(plan, step);
         let done = Box::pin(repartition::run_step_in_streams(

@@ -130,6 +130,7 @@ mod operation {
     mod database_servers;
     mod databases;
     mod failures;
+    mod filled_target;
     mod full_maintenance;
     mod gauges;
     mod idle_sessions;

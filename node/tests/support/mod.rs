@@ -45,6 +45,7 @@ pub mod reference;
 pub mod repartition;
 pub mod rewind;
 mod running;
+pub mod small_disk;
 pub mod socket;
 pub mod split_network;
 pub mod sqlite;

@@ -28,6 +28,7 @@ mod join;
 mod open;
 mod prepare;
 mod recovery;
+mod reserve;
 mod rewind;
 mod sweep;
 mod vacuum;
@@ -53,8 +54,10 @@ pub use count::{Estimate, copied_rows, estimate_range, estimate_rows};
 pub use cutover::reopen_closing;
 pub use open::finish_move;
 pub use recovery::{highest_term, raise_terms, reconcile};
+pub use reserve::Reserve;
 pub(crate) use rewind::abort_repartitions_in;
 pub use rewind::{FenceRepair, abort_repartitions, clean_leftover, current_fences, leftovers, repair_fence};
+pub use vacuum::reclaim_space;
 
 /// Attempts to find a fence that is being split concurrently.
 const MAX_LOOKS: u32 = 3;

@@ -16,6 +16,7 @@ mod hosts;
 mod lease;
 mod pool;
 mod routing;
+mod session;
 mod sqlite;
 
 use std::time::Duration;
@@ -32,6 +33,7 @@ pub(crate) use handshake::Purpose;
 pub(crate) use hosts::Lineage;
 pub(crate) use lease::Lease;
 pub(crate) use pool::Pool;
+pub(crate) use session::Session;
 pub(crate) use sqlite::SqlitePools;
 
 /// Added to the server's statement timeout, so that its error arrives before the client gives up.

@@ -6,7 +6,6 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
 mod manual;
-mod small_disk;
 mod workload;
 
 use super::databases::outcome;
@@ -17,8 +16,8 @@ use crate::support::database::{Kind, Server};
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::auth;
 use crate::support::rewind::await_scanned;
+use crate::support::small_disk::SmallDisk;
 use crate::support::{CLUSTER, TestCluster, eventually, node_binary};
-use small_disk::SmallDisk;
 use tim_test_support::Proxy;
 use tim_test_support::proxy::Mode;
 use tim_wire::TimAuth;
@@ -353,7 +352,7 @@ async fn read_only_mode(case: Case) {
 }
 
 async fn disk_without_space(case: Case) {
-    let disk = SmallDisk::mount();
+    let disk = SmallDisk::mount(8);
     let server = postgres();
     let tablespace = format!("CREATE TABLESPACE small LOCATION '{}'", disk.path().display());
     server.sql(&tablespace).unwrap();

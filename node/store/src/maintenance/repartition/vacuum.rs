@@ -1,7 +1,8 @@
 //! Updates PostgreSQL's visibility maps while a verification compares a table's rows, so that its check of
 //! the keys reads only the indexes.
 //!
-//! Nothing waits for a vacuum. If it fails or is late, that check reads more pages, with the same result.
+//! Nothing waits for a vacuum. If it fails or is late, that check reads more pages, with the same result. A
+//! vacuum also frees the space of a deleted copy.
 
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use tokio::sync::Semaphore;
 use super::Move;
 use crate::sql::connection::{Speed, run_ddl};
 use crate::sql::dsn::Engine;
+use crate::sql::entity::MOVING;
 use crate::sql::schema::Table;
 use crate::sql::store::Database;
 
@@ -28,23 +30,32 @@ impl Move<'_> {
         };
         for database in self.target.iter().chain(&self.source) {
             if database.engine() == Engine::Postgres {
-                tokio::spawn(vacuum(database.clone(), table, speed));
+                // Truncating would lock the table.
+                let text = format!(
+                    "VACUUM (TRUNCATE off, PROCESS_TOAST off, PARALLEL 0) {}",
+                    table.name
+                );
+                tokio::spawn(vacuum(database.clone(), text, speed));
             }
         }
     }
 }
 
-async fn vacuum(database: Database, table: &'static Table, speed: Speed) {
+/// Starts to make the space of deleted rows available again. Other engines than PostgreSQL need no request.
+pub fn reclaim_space(database: &Database) {
+    if database.engine() == Engine::Postgres {
+        let tables = MOVING.map(|table| table.name).join(", ");
+        let text = format!("VACUUM (PARALLEL 0) {tables}");
+        tokio::spawn(vacuum(database.clone(), text, Speed::Autovacuum));
+    }
+}
+
+async fn vacuum(database: Database, text: String, speed: Speed) {
     let _permit = CONNECTIONS.acquire().await;
-    // Truncating would lock the table.
-    let text = format!(
-        "VACUUM (TRUNCATE off, PROCESS_TOAST off, PARALLEL 0) {}",
-        table.name
-    );
     let inner = &database.inner;
     let lineage = inner.timeline.lineage(database.engine());
     let result = run_ddl(&inner.dsn.target, lineage, inner.limits, LOCK_WAIT, speed, &text).await;
     if let Err(error) = result {
-        tracing::info!(database = %database.name(), table = table.name, %error, "a vacuum failed, so the verification may take longer");
+        tracing::info!(database = %database.name(), statement = text, %error, "a vacuum failed");
     }
 }

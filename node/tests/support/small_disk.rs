@@ -5,36 +5,43 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-const BYTES: usize = 8 << 20;
-
 /// It belongs to the user `postgres`.
-pub(super) struct SmallDisk(TempDir);
+pub struct SmallDisk(TempDir);
 
 impl SmallDisk {
-    pub(super) fn mount() -> Self {
+    pub fn mount(mebibytes: u64) -> Self {
         let directory = TempDir::new().unwrap();
         let mut mount = Command::new("mount");
         mount.args([
             "-t",
             "tmpfs",
             "-o",
-            &format!("size={BYTES},uid=postgres"),
+            &format!("size={mebibytes}m,uid=postgres"),
             "tmpfs",
         ]);
         assert!(mount.arg(directory.path()).status().unwrap().success());
         Self(directory)
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         self.0.path()
     }
 
-    pub(super) fn fill(&self) {
-        let written = std::fs::write(self.path().join("filler"), vec![1_u8; BYTES + 1]);
-        assert_eq!(written.unwrap_err().kind(), ErrorKind::StorageFull);
+    pub fn fill(&self) {
+        self.leave(0);
     }
 
-    pub(super) fn free(&self) {
+    /// Fills all but this many MiB.
+    pub fn leave(&self, mebibytes: u64) {
+        let mut filler = std::fs::File::create(self.path().join("filler")).unwrap();
+        let written = std::io::copy(&mut std::io::repeat(1), &mut filler);
+        assert_eq!(written.unwrap_err().kind(), ErrorKind::StorageFull);
+        filler
+            .set_len(filler.metadata().unwrap().len() - (mebibytes << 20))
+            .unwrap();
+    }
+
+    pub fn free(&self) {
         std::fs::remove_file(self.path().join("filler")).unwrap();
     }
 }

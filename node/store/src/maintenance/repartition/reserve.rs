@@ -1,0 +1,111 @@
+//! Disk space that a copy leaves for the chat of its target.
+//!
+//! PostgreSQL does not report its free space, and deleting rows returns none before a vacuum. So the
+//! coordinator occupies some space with a temporary table. The server deletes that table when the connection
+//! closes or the server restarts, which needs no statement on a full disk.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::sql::connection::Session;
+use crate::sql::dsn::{Engine, Target};
+use crate::sql::error::{DriverError, StoreError};
+use crate::sql::store::Database;
+
+/// The reserve is the database's size divided by this, within the limits below.
+const SIZE_DIVISOR: u64 = 20;
+const BYTES_MIN: u64 = 64 << 20;
+const BYTES_MAX: u64 = 1 << 30;
+/// What [`GROW`] adds: 2,048 pages with one row each.
+const STEP_BYTES: u64 = 16 << 20;
+/// How often a complete reserve is checked, and a missing one is retried.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+const SIZE: &str = "SELECT pg_database_size(current_database())::text";
+const CREATE: &str = "CREATE TEMPORARY TABLE space_reserve (filler text) WITH (fillfactor = 10)";
+const GROW: &str = "INSERT INTO space_reserve SELECT repeat('x', 1000) FROM generate_series(1, 2048)";
+
+/// The reserve in one database. Dropping it releases the space.
+#[derive(Default)]
+pub struct Reserve {
+    /// The session that has the table, and the table's size.
+    held: Option<(Session, u64)>,
+    /// The size that it should have. A reserve that was lost gets the same one again.
+    bytes: Option<u64>,
+    /// Nothing needs to be done before this time.
+    next_check: Option<Instant>,
+}
+
+impl Reserve {
+    /// Creates, enlarges or checks the reserve. Returns `false` if it needs a further call.
+    ///
+    /// There is no reserve on other engines than PostgreSQL, behind a pooler, or for a role that may not
+    /// create temporary tables.
+    ///
+    /// # Errors
+    /// [`StoreError::DiskFull`] if it does not fit, and [`StoreError::Unreachable`] during an outage.
+    #[tim_macros::boxed]
+    pub async fn keep(&mut self, database: &Database) -> Result<bool, StoreError> {
+        if database.engine() != Engine::Postgres || self.next_check.is_some_and(|time| Instant::now() < time)
+        {
+            return Ok(true);
+        }
+        let was_held = self.held.is_some();
+        match self
+            .advance(database)
+            .await
+            .map_err(|error| database.driver_error(error))
+        {
+            Ok(false) => return Ok(false),
+            Ok(true) => {}
+            Err(error @ StoreError::DiskFull { .. }) => return Err(error),
+            // Its session has ended, perhaps in a crash that the full disk has caused.
+            Err(StoreError::Unreachable { .. }) if was_held => return Ok(false),
+            Err(error @ StoreError::Unreachable { .. }) if self.bytes.is_some() => return Err(error),
+            Err(error) => {
+                tracing::info!(database = %database.name(), %error, "the copy continues without a reserve");
+            }
+        }
+        self.next_check = Some(Instant::now() + CHECK_INTERVAL);
+        Ok(true)
+    }
+
+    /// Makes the next call of [`Self::keep`] check that the server still has the reserve.
+    pub fn recheck(&mut self) {
+        self.next_check = None;
+    }
+
+    /// Returns whether nothing is left to do. An error or a cancellation closes the session.
+    async fn advance(&mut self, database: &Database) -> Result<bool, DriverError> {
+        let Some((mut session, size)) = self.held.take() else {
+            return self.create(database).await;
+        };
+        let is_complete = Some(size) >= self.bytes;
+        let (text, added) = if is_complete {
+            ("SELECT 1", 0)
+        } else {
+            (GROW, STEP_BYTES)
+        };
+        session.run(text).await?;
+        self.held = Some((session, size + added));
+        Ok(is_complete)
+    }
+
+    async fn create(&mut self, database: &Database) -> Result<bool, DriverError> {
+        let inner = &database.inner;
+        let Target::Server(server) = &inner.dsn.target else {
+            return Ok(true);
+        };
+        let lineage = inner.timeline.lineage(Engine::Postgres);
+        let Some(mut session) = Session::open(server, lineage, inner.limits).await? else {
+            return Ok(true);
+        };
+        let size = session.run(SIZE).await?.unwrap_or(0);
+        session.run(CREATE).await?;
+        self.bytes
+            .get_or_insert((size / SIZE_DIVISOR).clamp(BYTES_MIN, BYTES_MAX));
+        self.held = Some((session, 0));
+        Ok(false)
+    }
+}

@@ -1,0 +1,79 @@
+//! A copy runs out of space in a PostgreSQL database that also serves chat.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::database::{Kind, Server};
+use crate::support::person::{DIRECT_HISTORY, texts};
+use crate::support::repartition::{await_control_group, start, until_phase};
+use crate::support::small_disk::SmallDisk;
+use crate::support::{TestCluster, eventually, operator, replace_file};
+use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+
+const LARGE_MESSAGES: usize = 160;
+/// The smallest reserve, and less than the copy needs.
+const FREE_MEBIBYTES: u64 = 64 + 3;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and a database server"]
+async fn copy_that_fills_a_serving_target_gives_the_space_back() {
+    let disk = SmallDisk::mount(256);
+    let server = Server::start_below(Kind::Postgres, disk.path()).unwrap();
+    let target = server.create_database().unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    replace_file(&cluster.directory.path().join("dsn/d1"), &server.dsn(&target));
+    cluster.run_all().await;
+    await_control_group(&cluster).await;
+    let large = "x".repeat(50_000);
+    let number = |text: &str| server.sql_in(&target, text).unwrap().parse::<usize>().unwrap();
+    let size = || number("SELECT pg_total_relation_size('tim_message')");
+    let stored = || number("SELECT count(*) FROM tim_message WHERE length(sealed) > 1000");
+    let mut chats = Vec::new();
+    // The large messages in the source and in the target.
+    let mut sent = [0, 0];
+    while sent[0] < LARGE_MESSAGES || sent[1] == 0 {
+        let name = format!("sender{}", chats.len());
+        let (_, peer) = cluster.friends(&name, &format!("receiver{}", chats.len())).await;
+        let mut sender = cluster.login(0, &name).await;
+        sender.send_text(&peer, &large).await;
+        let side = usize::from(stored() > sent[1]);
+        sent[side] += 1;
+        while side == 0 && sent[0] < LARGE_MESSAGES {
+            sender.send_text(&peer, &large).await;
+            sent[0] += 1;
+        }
+        chats.push((sender, peer));
+    }
+    let size_before = size();
+
+    disk.leave(FREE_MEBIBYTES);
+    let mut control = operator::connect(&cluster, 0).await;
+    let request = StartRepartitionRequest {
+        operation_id: "move".to_owned(),
+        operation: RepartitionOperation::Move.into(),
+        target_database: "d1".to_owned(),
+        ..Default::default()
+    };
+    assert_eq!(start(&mut control, request.clone()).await, None);
+    let failed = until_phase(&mut control, "move", RepartitionPhase::Failed).await;
+    assert_eq!(failed.cause.unwrap().code, "TIM-R132");
+    for (sender, peer) in &mut chats {
+        sender.send_text(peer, &large).await;
+    }
+    eventually("the vacuum", async || size() < size_before + (2 << 20)).await;
+
+    disk.free();
+    let again = StartRepartitionRequest {
+        operation_id: "again".to_owned(),
+        ..request
+    };
+    assert_eq!(start(&mut control, again).await, None);
+    until_phase(&mut control, "again", RepartitionPhase::Succeeded).await;
+    assert_eq!(stored(), sent[0] + sent[1] + chats.len());
+    for (sender, peer) in &mut chats {
+        assert!(texts(sender.newest(DIRECT_HISTORY, peer, 2).await) == [large.as_str(); 2]);
+    }
+    eventually("the release of the reserve", async || {
+        number("SELECT count(*) FROM pg_class WHERE relname = 'space_reserve'") == 0
+    })
+    .await;
+}
