@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tim_catalogue::repartition::NOT_YIELDING;
 use tim_core::id::DatabaseName;
 use tim_core::repartition::{Plan, Step};
 use tim_store::{Store, Throttle};
@@ -39,6 +40,18 @@ impl Pacing {
     pub(super) fn streams(&self, plan: &Plan, step: &Step) -> usize {
         let streams = |name: &DatabaseName| self.0.get(name).map_or(1, Throttle::streams);
         loaded(plan, step).into_iter().map(streams).min().unwrap_or(1)
+    }
+
+    /// Returns the reason to report if the pauses are being skipped although a standby is far behind.
+    pub(super) fn ignored_lag(&self) -> Option<String> {
+        let (name, _) = self
+            .0
+            .iter()
+            .find(|(_, throttle)| throttle.has_lagging_standby())?;
+        let code = NOT_YIELDING.code;
+        Some(format!(
+            "{code} a standby of database {name} is behind, but rows change too fast to wait for it"
+        ))
     }
 
     /// Returns the wait after a step that took `worked`.

@@ -53,6 +53,8 @@ struct State {
     drain_time: DrainTime,
     /// The last drain has blocked the source's writers.
     slows_writers: bool,
+    /// Set while the scans skip their pauses although a standby is behind.
+    ignored_lag: Option<String>,
 }
 
 impl Steps {
@@ -74,6 +76,7 @@ impl Steps {
         state.is_limited = settings.rows_per_second > 0;
         state.rate = Rate::default();
         state.backlog = Rate::default();
+        state.ignored_lag = None;
         self.recorder.update(|measured| {
             measured.rows_per_second = 0;
             measured.backlog_growth_per_second = None;
@@ -141,11 +144,17 @@ impl Steps {
                 | Done::Cleaned { finished: false }
         );
         let may_pause = self.state.lock().drain_time.allows_pause_after(step, worked);
+        if matches!(done, Done::Copied { .. } | Done::Verified { .. }) {
+            self.state.lock().ignored_lag = None;
+        }
         if !continues || self.is_rate_limited(step) {
             return;
         }
         let mut pacing = self.state.lock().pacing.take().unwrap_or_default();
         let pause = pacing.pause(self.databases.store(), plan, step, worked).await;
+        if !may_pause {
+            self.state.lock().ignored_lag = pacing.ignored_lag();
+        }
         self.state.lock().pacing = Some(pacing);
         if may_pause {
             tokio::time::sleep(pause).await;
@@ -261,6 +270,8 @@ impl Steps {
             aborted || matches!(step, Step::OpenTarget | Step::UnmarkSource) || *done == Done::WindowClosed;
         let closed = self.state.lock().closed.take_if(|_| resumed);
         let delay = self.state.lock().delay.take();
+        let is_scanning = matches!(step, Step::CopyChunk | Step::Verify { .. } | Step::DrainChanges);
+        let delay = delay.or_else(|| self.state.lock().ignored_lag.clone().filter(|_| is_scanning));
         self.recorder.update(|measured| {
             measured.failure = None;
             if let Some(reason) = aborted.then(|| pause_exceeded(self.max_pause)).or(delay) {

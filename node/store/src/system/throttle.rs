@@ -60,6 +60,12 @@ impl Throttle {
         self.pace.pause(worked)
     }
 
+    /// Returns whether a standby was far behind in the last sample.
+    #[must_use]
+    pub fn has_lagging_standby(&self) -> bool {
+        self.pace.is_lagging()
+    }
+
     /// Returns how many batches may run at once.
     #[must_use]
     pub fn streams(&self) -> usize {

@@ -73,11 +73,8 @@ impl Pace {
         let latency = health.commits.mean_since(last.unwrap_or_default().commits);
         self.usual = self.usual.into_iter().chain(latency).min();
         let is_slow = latency > self.usual.map(|usual| usual * 3 / 2 + LATENCY_MARGIN);
-        let is_lagging = health
-            .standbys
-            .is_some_and(|(written, copied)| written.saturating_sub(copied) > LAG_MAX);
         // On an idle database, a slow statement belongs to a job.
-        if is_slow || is_lagging || (self.until_idle > 0 && health.oldest_request > SLOW_REQUEST) {
+        if is_slow || self.is_lagging() || (self.until_idle > 0 && health.oldest_request > SLOW_REQUEST) {
             return self.slow_down();
         }
         self.share = match self.until_idle {
@@ -85,6 +82,11 @@ impl Pace {
             _ if health.has_one_writer => (self.share + SHARE_STEP).min(50),
             _ => (self.share + SHARE_STEP).min(100),
         };
+    }
+
+    pub(super) fn is_lagging(&self) -> bool {
+        let standbys = self.last.and_then(|last| last.standbys);
+        standbys.is_some_and(|(written, copied)| written.saturating_sub(copied) > LAG_MAX)
     }
 
     fn slow_down(&mut self) {
