@@ -1,6 +1,7 @@
 //! State shared by all reconciliations.
 
 use crate::controllers::backoff::{ClusterRetries, Failures, objects_in_backoff};
+use crate::controllers::repartition_trace::RepartitionTraces;
 use crate::events::Events;
 use crate::gauges::FallbackNodes;
 use crate::node_links::NodeLinks;
@@ -28,6 +29,7 @@ pub(crate) struct Context {
     /// Actions that failed, by cluster.
     pub(crate) retries: Arc<ClusterRetries>,
     pub(crate) fallback_nodes: Arc<FallbackNodes>,
+    pub(crate) repartition_traces: RepartitionTraces,
     /// Kubernetes objects as they were last read.
     pub(crate) cache: Cache,
     /// Writes to the API server.
@@ -52,6 +54,7 @@ impl Context {
             failures,
             retries,
             fallback_nodes: Arc::default(),
+            repartition_traces: RepartitionTraces::default(),
             cache: Cache::default(),
             api_writes: tim_telemetry::counter(&names::OPERATOR_API_WRITES),
             reconcile_duration: tim_telemetry::histogram(&names::OPERATOR_RECONCILE_DURATION),

@@ -5,6 +5,7 @@ mod backup;
 mod cluster;
 mod queue;
 mod repartition;
+pub(crate) mod repartition_trace;
 mod requests;
 mod status;
 

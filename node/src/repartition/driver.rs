@@ -5,6 +5,7 @@ use super::measurements::{Measurements, Recorder};
 use super::rewind::{Duty, duty};
 use super::steps::Steps;
 use std::collections::VecDeque;
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -17,6 +18,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::health::HealthRegistry;
 use tim_node_runtime::periodic::Periodic;
+use tim_telemetry::{OperationTrace, RepeatSampler};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -125,6 +127,8 @@ impl Driver {
         steps.apply(known.settings);
         let mut coordinator = Coordinator::new(config);
         let mut tasks = JoinSet::new();
+        let trace = OperationTrace::of(&operation.0);
+        let mut sampler = RepeatSampler::default();
         let mut events = VecDeque::from([Event::Lead {
             term,
             progress: known.progress.clone(),
@@ -138,10 +142,18 @@ impl Driver {
                     if effect == Effect::Stop {
                         return;
                     }
+                    let phase = coordinator
+                        .progress()
+                        .map(|progress| discriminant(&progress.phase));
+                    let is_sampled = match &effect {
+                        Effect::Run { step, .. } => sampler.sample((phase, discriminant(step))),
+                        _ => false,
+                    };
                     let driver = self.clone();
                     let steps = Arc::clone(&steps);
                     let operation = operation.clone();
-                    tasks.spawn(async move { driver.perform(effect, &steps, operation, term).await });
+                    let work = async move { driver.perform(effect, &steps, operation, term).await };
+                    tasks.spawn(trace.scope(is_sampled, work));
                 }
             }
             let wait = coordinator.deadline().map_or(SLEEP_MAX, |deadline| {

@@ -1,6 +1,7 @@
 //! Reconciles a TimRepartition: starts the operation on the nodes, which do the work, and reports their
 //! progress.
 
+use super::repartition_trace::{OTHER_ERROR, error_type};
 use super::status;
 use crate::carry_out::{annotate, write_finalizer};
 use crate::context::Context;
@@ -52,6 +53,7 @@ pub(crate) async fn reconcile(
     if !plan.actions.contains(&planner::Action::RemoveFinalizer) {
         status::write_repartition(&context, &repartition, &plan.status).await?;
     }
+    context.repartition_traces.finish(&repartition, &plan.status);
     context
         .failures
         .lock()
@@ -168,53 +170,68 @@ async fn carry_out(
 ) -> Result<Option<(String, String)>, Failure> {
     for action in actions {
         tracing::info!(repartition = repartition.name_any(), ?action, "applying action");
-        let refused = match action {
-            planner::Action::AddFinalizer => {
-                write_finalizer(context, repartition, true).await?;
-                None
-            }
-            planner::Action::RemoveFinalizer => {
-                write_finalizer(context, repartition, false).await?;
-                None
-            }
-            planner::Action::Start(start) => {
-                let request = control_api::start_request(start);
-                let links = &context.links;
-                let (trust, node) = driver(nodes)?;
-                let start = links.call(trust, node, "start a repartition at", |mut control| async move {
-                    control.start_repartition(request).await
-                });
-                start.await?.cause
-            }
-            planner::Action::Update {
-                operation_id,
-                settings,
-            } => {
-                let request = control_api::update_request(operation_id, settings);
-                let links = &context.links;
-                let (trust, node) = driver(nodes)?;
-                let update = links.call(trust, node, "update a repartition at", |mut control| async move {
-                    control.update_repartition(request).await
-                });
-                update.await?.cause
-            }
-            planner::Action::Cancel { operation_id } => {
-                let request = CancelRepartitionRequest {
-                    operation_id: operation_id.clone(),
-                };
-                let links = &context.links;
-                let (trust, node) = driver(nodes)?;
-                let cancel = links.call(trust, node, "cancel a repartition at", |mut control| async move {
-                    control.cancel_repartition(request).await
-                });
-                cancel.await?.cause
-            }
-        };
-        if let Some(cause) = refused {
-            return Ok(Some((cause.code, cause.detail)));
+        let mut span = context.repartition_traces.call(repartition, action);
+        let refused = apply(context, repartition, nodes, action)
+            .await
+            .inspect_err(|_| span.fail(OTHER_ERROR))?;
+        if let Some((code, detail)) = refused {
+            span.fail(error_type(&code));
+            return Ok(Some((code, detail)));
         }
     }
     Ok(None)
+}
+
+/// Executes one action. Returns the error code and details if the nodes refuse it.
+async fn apply(
+    context: &Context,
+    repartition: &TimRepartition,
+    nodes: Option<&Nodes>,
+    action: &planner::Action,
+) -> Result<Option<(String, String)>, Failure> {
+    let refused = match action {
+        planner::Action::AddFinalizer => {
+            write_finalizer(context, repartition, true).await?;
+            None
+        }
+        planner::Action::RemoveFinalizer => {
+            write_finalizer(context, repartition, false).await?;
+            None
+        }
+        planner::Action::Start(start) => {
+            let request = control_api::start_request(start);
+            let links = &context.links;
+            let (trust, node) = driver(nodes)?;
+            let start = links.call(trust, node, "start a repartition at", |mut control| async move {
+                control.start_repartition(request).await
+            });
+            start.await?.cause
+        }
+        planner::Action::Update {
+            operation_id,
+            settings,
+        } => {
+            let request = control_api::update_request(operation_id, settings);
+            let links = &context.links;
+            let (trust, node) = driver(nodes)?;
+            let update = links.call(trust, node, "update a repartition at", |mut control| async move {
+                control.update_repartition(request).await
+            });
+            update.await?.cause
+        }
+        planner::Action::Cancel { operation_id } => {
+            let request = CancelRepartitionRequest {
+                operation_id: operation_id.clone(),
+            };
+            let links = &context.links;
+            let (trust, node) = driver(nodes)?;
+            let cancel = links.call(trust, node, "cancel a repartition at", |mut control| async move {
+                control.cancel_repartition(request).await
+            });
+            cancel.await?.cause
+        }
+    };
+    Ok(refused.map(|cause| (cause.code, cause.detail)))
 }
 
 fn driver(nodes: Option<&Nodes>) -> Result<(&OperatorTrust, &NodeAddress), Failure> {

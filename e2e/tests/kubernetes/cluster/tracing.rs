@@ -1,14 +1,17 @@
-//! One message, one trace, across two nodes.
+//! One trace for a message across two nodes, and one for a repartition from the operator to the databases.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use serde_json::json;
+use tim_crds::TimRepartition;
+use tim_crds::repartition::RepartitionPhase;
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::signals::{Signals, Span, read};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
+use tim_e2e::kubernetes::wait::until_there;
 use tim_test_support::Progress;
 
 /// The spans in the trace of a delivered message, in order of their start.
@@ -84,9 +87,56 @@ async fn one_trace_follows_a_message_from_the_senders_node_to_the_confirmation()
             // The collector's file must be polled.
             tokio::time::sleep(Duration::from_millis(500)).await;
         };
-        check(&complete(&signals, &names).context("the trace that was just seen")?)
+        check(&complete(&signals, &names).context("the trace that was just seen")?)?;
+        Box::pin(check_repartition(sandbox)).await
     })
     .await
+}
+
+/// Runs a merge, whose spans must all hang below the operator's root.
+async fn check_repartition(sandbox: &Sandbox) -> anyhow::Result<()> {
+    let merge = json!({
+        "apiVersion": tim_crds::API_VERSION,
+        "kind": "TimRepartition",
+        "metadata": {"name": "merge"},
+        "spec": {"clusterRef": {"name": "traced"}, "operation": {"merge": {"from": 524_288}}},
+    });
+    sandbox.apply(&merge.to_string()).await?;
+    let is_completed = |object: &TimRepartition| {
+        let status = object.status.as_ref();
+        status.is_some_and(|status| status.phase == RepartitionPhase::Completed)
+    };
+    let object = until_there(&sandbox.api::<TimRepartition>(), "merge", "its end", is_completed).await?;
+    let trace = object.metadata.uid.context("no UID")?.replace('-', "");
+    let wanted = [
+        "tim.operator.repartition",
+        "tim.operator.repartition call",
+        "tim.repartition copy",
+        "tim.repartition cutover",
+        "tim.repartition clean",
+    ];
+    let mut progress = Progress::start();
+    loop {
+        let mut spans = read(&sandbox.surroundings.collected().await?)?.spans;
+        spans.retain(|span| span.trace == trace);
+        let names: BTreeSet<&str> = spans.iter().map(|span| span.name.as_str()).collect();
+        if wanted.iter().all(|name| names.contains(name)) {
+            let root = spans
+                .iter()
+                .find(|span| span.name == wanted[0])
+                .context("no root")?;
+            let is_attached = |span: &Span| span.id == root.id || span.parent == root.id;
+            anyhow::ensure!(
+                root.parent.is_empty() && spans.iter().all(is_attached),
+                "{spans:?}"
+            );
+            eprintln!("one trace: {} spans, named {names:?}", spans.len());
+            return Ok(());
+        }
+        let seen = format!("the repartition's trace has only {names:?}");
+        progress.observe(&seen).context(seen)?;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
 }
 
 fn seen(signals: &Signals, nodes: &BTreeSet<String>) -> String {

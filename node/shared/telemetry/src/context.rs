@@ -27,6 +27,15 @@ impl TraceContext {
         (sampled && context.trace_id != [0; 16] && context.span_id != [0; 8]).then_some(context)
     }
 
+    /// Both IDs must be above zero.
+    pub(crate) fn sampled(trace_id: u128, span_id: u64) -> Self {
+        Self {
+            trace_id: trace_id.to_be_bytes(),
+            span_id: span_id.to_be_bytes(),
+            flags: TraceFlags::SAMPLED.to_u8(),
+        }
+    }
+
     pub(crate) fn of(context: &SpanContext) -> Option<Self> {
         Self::from_parts(
             &context.trace_id().to_bytes(),

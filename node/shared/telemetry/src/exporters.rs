@@ -2,6 +2,7 @@
 
 use crate::environment::Environment;
 use crate::ledger::ledger;
+use crate::operation::Ids;
 use crate::otlp::{Destination, HttpSender, Signal, Transport, grpc_channel};
 use crate::{Settings, StartError};
 use opentelemetry_otlp::{
@@ -49,6 +50,7 @@ pub(crate) fn tracer(
     let exporter = exporter!(SpanExporter, Signal::Traces, settings, environment)?;
     let mut provider = SdkTracerProvider::builder()
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
+        .with_id_generator(Ids::default())
         .with_resource(resource)
         .with_batch_exporter(exporter);
     if let Some(ledger) = ledger() {

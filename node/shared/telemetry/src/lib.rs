@@ -20,6 +20,7 @@ mod instruments;
 mod ledger;
 mod logs;
 pub mod names;
+mod operation;
 mod otlp;
 mod reference;
 mod resource;
@@ -33,6 +34,7 @@ pub use instruments::{
     observe_f64_counter, observe_i64, observe_u64, observe_u64_counter, up_down_counter,
 };
 pub use opentelemetry::KeyValue;
+pub use operation::{OperationTrace, RepeatSampler};
 pub use reference::reference_markdown;
 pub use settings::Settings;
 pub use span::{Kind, Span};

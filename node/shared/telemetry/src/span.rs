@@ -81,6 +81,14 @@ impl Span {
         Self::begin(name, kind, &Context::new(), None)
     }
 
+    /// Like [`Span::root_always`], with an earlier start time.
+    pub(crate) fn root_since(name: &SpanName, kind: Kind, start: SystemTime) -> Self {
+        if THRESHOLD.get().is_none() {
+            return Self::none();
+        }
+        Self::begin(name, kind, &Context::new(), Some(start))
+    }
+
     /// Starts a child of `parent`. Without a parent, the span records nothing.
     pub fn child(name: &SpanName, kind: Kind, parent: Option<TraceContext>) -> Self {
         parent.map_or_else(Self::none, |parent| {
@@ -138,6 +146,13 @@ impl Span {
 
     pub fn end(self) {
         drop(self);
+    }
+
+    /// Ends the span at another time than now.
+    pub fn end_at(mut self, time: SystemTime) {
+        if let Some(mut span) = self.0.take() {
+            span.end_with_timestamp(time);
+        }
     }
 }
 

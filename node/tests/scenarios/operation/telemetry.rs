@@ -5,11 +5,14 @@
 
 use crate::support::administered::Administered;
 use crate::support::collector::{Collector, Span};
+use crate::support::repartition::{await_control_group, split_request, start, until_phase};
 use crate::support::thrift_client::{ThriftClient, Value, texts};
 use crate::support::{self, TestCluster, WAIT_TIMEOUT, Wait, node_binary};
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
+use tim_proto::control::v1::RepartitionPhase;
+use tim_telemetry::OperationTrace;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
@@ -165,6 +168,41 @@ async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
         commit.attributes["error.type"],
         statement.attributes["error.type"]
     );
+}
+
+/// Only a process exports telemetry.
+#[tokio::test]
+async fn all_steps_of_a_repartition_are_in_the_trace_of_its_operation() {
+    let (collector, endpoint) = Collector::start().await;
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\n");
+    cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    let mut command = Command::new(node_binary());
+    command
+        .args(["run", "--config"])
+        .arg(cluster.nodes[0].directory.join("node.toml"))
+        .env("OTEL_BSP_SCHEDULE_DELAY", "20");
+    cluster.spawn_as(0, command);
+    cluster.ready(0).await;
+    await_control_group(&cluster).await;
+    let mut control = support::operator::connect(&cluster, 0).await;
+    assert_eq!(
+        start(&mut control, split_request("traced", 1, 60_000)).await,
+        None
+    );
+    until_phase(&mut control, "traced", RepartitionPhase::Succeeded).await;
+
+    for step in ["prepare", "mark", "copy", "verify", "cutover", "clean"] {
+        exported(&collector, &format!("tim.repartition {step}"), |_| true).await;
+    }
+    let root = OperationTrace::of("traced").context();
+    for span in collector.spans() {
+        if span.name.starts_with("tim.repartition ") {
+            assert_eq!(span.trace, root.trace_id(), "{span:?}");
+            assert_eq!(span.parent, root.span_id(), "{span:?}");
+            assert_eq!(span.attributes["tim.database.target"], "d1");
+        }
+    }
 }
 
 /// Returns the number of acknowledged messages and their total latency, from the first node's metrics.

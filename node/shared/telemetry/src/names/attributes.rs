@@ -278,6 +278,10 @@ attributes! {
         description: "reason of the condition, as in the object's status",
     }
 
+    BALANCE_STATE = "tim.operator.balance.state" {
+        description: "`Measuring`, `Balanced`, `Uneven`, `AwaitingApproval`, `Waiting`, `Moving`, `Halted`",
+    }
+
     RECONCILE_OUTCOME = "tim.reconcile.outcome" {
         description: "`unchanged`, `changed`, `failed`",
     }
@@ -292,6 +296,18 @@ attributes! {
 
     REPARTITION_ID = "tim.repartition.id" {
         description: "repartition ID",
+    }
+
+    REPARTITION_NAME = "tim.operator.repartition.name" {
+        description: "name of the TimRepartition",
+    }
+
+    REPARTITION_OUTCOME = "tim.operator.repartition.outcome" {
+        description: "`Completed`, `Canceled`, `Failed`, `RolledBack`",
+    }
+
+    REPARTITION_CALL = "tim.operator.repartition.call" {
+        description: "`start`, `update`, `cancel`",
     }
 
     SLOT_FROM = "tim.slot.from" {

@@ -104,7 +104,7 @@ spans! {
 
     REPARTITION = "tim.repartition STEP" {
         kind: "INTERNAL",
-        description: "one repartition step: `prepare`, `mark`, `copy`, `catch-up`, `verify`, `cutover` or `clean`",
+        description: "one repartition step: `prepare`, `mark`, `copy`, `catch-up`, `verify`, `cutover` or `clean`; child of `tim.operator.repartition`. Of a repeated step, the first 16 in a phase are traced, and then ever fewer",
         attributes: [REPARTITION_ID, SLOT_FROM, SLOT_TO, DATABASE_SOURCE, DATABASE_TARGET],
     }
 
@@ -148,6 +148,25 @@ spans! {
             RECONCILE_ACTION_COUNT,
             ERROR_TYPE,
         ],
+    }
+
+    OPERATOR_REPARTITION = "tim.operator.repartition" {
+        kind: "INTERNAL",
+        description: "a whole repartition, emitted when it has ended; root span. The trace ID is `status.operationId` without its hyphens",
+        attributes: [
+            K8S_NAMESPACE_NAME,
+            CLUSTER_NAME,
+            REPARTITION_NAME,
+            REPARTITION_ID,
+            REPARTITION_OUTCOME,
+            ERROR_TYPE,
+        ],
+    }
+
+    OPERATOR_REPARTITION_CALL = "tim.operator.repartition call" {
+        kind: "CLIENT",
+        description: "the operator's request to start, update or cancel a repartition; child of `tim.operator.repartition`",
+        attributes: [REPARTITION_CALL, REPARTITION_ID, ERROR_TYPE],
     }
 
     SIGN_ON = "tim.sign_on step" {

@@ -8,8 +8,8 @@ mod collector;
 use collector::{Collector, Identity};
 use libtest_mimic::{Arguments, Trial};
 use std::process::ExitCode;
-use std::time::Duration;
-use tim_telemetry::{Kind, Settings, Span, counter, names};
+use std::time::{Duration, UNIX_EPOCH};
+use tim_telemetry::{Kind, OperationTrace, Settings, Span, counter, names};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
@@ -19,6 +19,9 @@ const PROTOCOL: &str = "OTEL_EXPORTER_OTLP_PROTOCOL";
 const CERTIFICATE: &str = "OTEL_EXPORTER_OTLP_CERTIFICATE";
 const HOST: &str = "127.0.0.1";
 const FAR_FUTURE: i32 = 2999;
+const OPERATION: &str = "4bf92f35-77b3-4da6-a3ce-929d0e0e4736";
+/// Start and end of the operation, in Unix seconds.
+const OPERATION_PERIOD: [u64; 2] = [1_000, 2_000];
 
 const GRPC_PATHS: [&str; 3] = [
     "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
@@ -46,6 +49,7 @@ fn main() -> ExitCode {
         all_signals_arrive_over_mutual_tls_with_headers_and_resource,
         system_roots_and_self_signed_certificates_are_trusted,
         tls_failures_are_logged_with_their_cause,
+        an_operation_has_a_root_with_its_ids_and_times_and_only_sampled_steps,
         per_signal_variables_override_general_ones,
         unusable_settings_and_silent_collectors_do_not_stop_the_process,
     ];
@@ -59,6 +63,13 @@ async fn emit_all_signals() {
     };
     let telemetry = tim_telemetry::start(&settings).unwrap();
     Span::root(&names::FRAME_MESSAGE, Kind::Server).end();
+    let trace = OperationTrace::of(OPERATION);
+    for (is_sampled, name) in [(true, "tim.repartition copy"), (false, "tim.repartition verify")] {
+        let step = async { tracing::info_span!("step", otel.name = name).in_scope(|| ()) };
+        trace.scope(is_sampled, step).await;
+    }
+    let [start, end] = OPERATION_PERIOD.map(|seconds| UNIX_EPOCH + Duration::from_secs(seconds));
+    trace.root(&names::OPERATOR_REPARTITION, start).end_at(end);
     counter(&names::MESSAGE_ACCEPTED).add(1, &[]);
     tracing::warn!("a log record");
     telemetry.shutdown(Duration::from_secs(60)).await;
@@ -157,6 +168,21 @@ async fn tls_failures_are_logged_with_their_cause() {
         }
     }
     cases.join_all().await;
+}
+
+async fn an_operation_has_a_root_with_its_ids_and_times_and_only_sampled_steps() {
+    let collector = Collector::start(None).await;
+    export(&[(ENDPOINT, &collector.url)]).await;
+    let body = collector.requests().pop().unwrap().body;
+    let count = |part: &[u8]| body.windows(part.len()).filter(|window| *window == part).count();
+    assert_eq!(count(b"tim.repartition copy"), 1);
+    assert_eq!(count(b"tim.repartition verify"), 0);
+    // Once in the root span, and once in its child.
+    let root = OperationTrace::of(OPERATION).context();
+    assert_eq!([count(&root.trace_id()), count(&root.span_id())], [2, 2]);
+    for seconds in OPERATION_PERIOD {
+        assert_eq!(count(&(seconds * 1_000_000_000).to_le_bytes()), 1);
+    }
 }
 
 async fn per_signal_variables_override_general_ones() {
