@@ -8,6 +8,7 @@ use tim_proto::control::v1::{
     StartRepartitionRequest, StatusReply, UpdateRepartitionRequest,
 };
 
+use crate::databases::DatabaseCause;
 use crate::observed::{NodeReport, ReportedDrain, ReportedInput, ReportedRange, ReportedState};
 use crate::repartition::{Kind, OperationReport, Settings, Start};
 
@@ -101,7 +102,14 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
         database_causes: reply
             .databases
             .into_iter()
-            .filter_map(|database| database.cause.map(pair))
+            .filter_map(|database| {
+                let cause = database.cause?;
+                Some(DatabaseCause {
+                    database: database.name,
+                    code: cause.code,
+                    details: cause.detail,
+                })
+            })
             .collect(),
     }
 }

@@ -18,6 +18,17 @@ pub const LIST_FILE: &str = "databases.toml";
 /// Ranges or nodes named in one message.
 const NAMED_MAX: usize = 3;
 
+/// A node's reason for not using a database.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DatabaseCause {
+    /// Name of the database.
+    pub database: String,
+    /// Error code.
+    pub code: String,
+    /// The node's description, which names the database.
+    pub details: String,
+}
+
 /// What is known about the use of a cluster's databases.
 #[derive(Debug, Clone, Copy)]
 pub struct Usage<'a> {
@@ -46,8 +57,12 @@ impl Usage<'_> {
         list
     }
 
-    /// Explains why a retained database cannot be removed, if it is known to be in use.
+    /// Explains why a retained database cannot be removed, if it is known to be in use. Balanced mode
+    /// refuses nothing: it empties such a database like one with weight 0.
     pub fn refusal(&self, name: &str) -> Option<Report> {
+        if self.cluster.spec.partitioning.mode.is_balanced() {
+            return None;
+        }
         let (reason, remedy) = self.of(name)?;
         // A condition shows only the observation, so that names the remedy too.
         let observed = format!("databases: \"{name}\" stays in use until {reason}");
@@ -85,12 +100,6 @@ impl Usage<'_> {
             .filter_map(|(from, database)| (database == name).then_some(from))
             .collect();
         let first = starts.first()?;
-        if self.cluster.spec.partitioning.mode.is_balanced() {
-            return Some((
-                "the operator has emptied it".to_owned(),
-                format!("tim layout {cluster}"),
-            ));
-        }
         let ranges = if starts.len() == 1 {
             "range at slot"
         } else {
@@ -157,9 +166,8 @@ pub fn unopened<'a>(
     let waiting: BTreeMap<_, _> = nodes.into_iter().filter(|(_, report)| lacks(report)).collect();
     let names: Vec<&str> = waiting.keys().copied().collect();
     let mut causes = waiting.values().flat_map(|report| &report.database_causes);
-    let place = [format!("database {target} "), format!("database {target}:")];
-    let cause = causes.find(|(_, detail)| place.iter().any(|place| detail.contains(place)));
-    let cause = cause.map_or_else(String::new, |(code, detail)| format!(": {code} {detail}"));
+    let cause = causes.find(|cause| cause.database == target);
+    let cause = cause.map_or_else(String::new, |cause| format!(": {} {}", cause.code, cause.details));
     let observed = format!(
         "waiting for {} to open database {target}{cause}",
         enumerate(&names)

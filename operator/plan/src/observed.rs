@@ -405,8 +405,8 @@ pub struct NodeReport {
     pub voters: Vec<String>,
     /// Last applied index of the control group's log. The node with the highest has the most recent voters.
     pub applied_index: u64,
-    /// Error code and details for each unreachable database. The details name the database.
-    pub database_causes: Vec<(String, String)>,
+    /// Why each unreachable database cannot be used.
+    pub database_causes: Vec<crate::databases::DatabaseCause>,
     /// The kinds of request that keep failing. It is not among the causes, because it must delay nothing that
     /// may be its remedy.
     pub failing_requests: Option<String>,

@@ -7,7 +7,7 @@ use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
 use super::{facts, volumes};
 use crate::{
     action::{Action, SecretKind},
-    databases::Usage,
+    databases::{DatabaseCause, Usage},
     fields,
     intent::Intent,
     names, node_config,
@@ -470,7 +470,7 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
             )
         });
     };
-    if let Some((code, details)) = report.database_causes.first() {
+    if let Some(DatabaseCause { code, details, .. }) = report.database_causes.first() {
         // A timeout's remedy concerns the server, which is not at fault if another node reaches it.
         let cutoff = report
             .causes

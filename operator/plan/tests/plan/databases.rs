@@ -6,16 +6,18 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
-use tim_crds::cluster::{Database, Range};
+use tim_crds::cluster::{Database, PartitioningMode, Range};
 use tim_plan::{
     Action, Observed,
     action::ObjectId,
+    control_api::node_report,
     databases::{LIST_FILE, Usage, parse_list, unopened},
     intent::Intent,
     objects::{DatabaseSecrets, SecretData, desired},
     observed::{NodeReport, RepartitionSummary},
     plan,
 };
+use tim_proto::control::v1 as control;
 
 use crate::model::{Model, planned_condition, running};
 
@@ -184,6 +186,36 @@ fn database_in_use_is_retained_until_it_is_empty_and_its_repartition_has_ended()
 }
 
 #[test]
+fn deleted_entry_is_progress_in_balanced_mode() {
+    let mut cluster = Cluster::new();
+    let partitioning = &mut cluster.observed.cluster.spec.partitioning;
+    partitioning.mode = PartitioningMode::Balanced;
+    partitioning.layout.clear();
+    let expect_healthy = |cluster: &Cluster| {
+        for (type_, status) in [
+            ("Ready", "True"),
+            ("DatabasesReady", "True"),
+            ("Degraded", "False"),
+            ("Stalled", "False"),
+        ] {
+            let condition = planned_condition(&cluster.observed, type_);
+            assert!(condition.starts_with(status), "{type_}: {condition}");
+        }
+    };
+    assert_eq!(cluster.declare(&["d1"]), ["d0", "d1"]);
+    expect_healthy(&cluster);
+
+    cluster.move_everything_to_d1();
+    cluster.change_reports(|report| report.repartition_databases = vec!["d0".into(), "d1".into()]);
+    assert_eq!(cluster.reconcile(), ["d0", "d1"]);
+    expect_healthy(&cluster);
+
+    cluster.change_reports(|report| report.repartition_databases.clear());
+    assert_eq!(cluster.reconcile(), ["d1"]);
+    expect_healthy(&cluster);
+}
+
+#[test]
 fn database_is_dropped_only_on_a_current_map() {
     let outdate: [fn(&mut Cluster); 3] = [
         |cluster| cluster.observed.nodes.clear(),
@@ -253,20 +285,47 @@ fn sqlite_is_never_shared_by_several_pods() {
     assert!(cluster.condition().starts_with("False TIM-C107"));
 }
 
+/// Returns the report of a node that cannot open these databases, each with a code and details.
+fn failing(causes: &[(&str, &str, &str)]) -> NodeReport {
+    let databases = causes.iter().map(|&(name, code, detail)| control::Database {
+        name: name.into(),
+        cause: Some(control::Cause {
+            code: code.into(),
+            detail: detail.into(),
+        }),
+        ..control::Database::default()
+    });
+    node_report(control::StatusReply {
+        databases: databases.collect(),
+        ..control::StatusReply::default()
+    })
+}
+
 #[test]
 fn nodes_that_have_not_opened_the_target_are_named() {
     let open = NodeReport {
         open_databases: vec!["d2".into()],
         ..NodeReport::default()
     };
-    let denied = NodeReport {
-        database_causes: vec![("TIM-S104".into(), "database d2 (h:5432) denies access".into())],
-        ..NodeReport::default()
-    };
+    let denied = failing(&[("d2", "TIM-S104", "database d2 (h:5432) denies access")]);
     assert_eq!(unopened("d2", [("chat-0", &open)]), None);
     let report = unopened("d2", [("chat-0", &open), ("chat-1", &denied)]).expect("a wait");
     assert_eq!(
         report.condition_message(),
         "TIM-R106 waiting for chat-1 to open database d2: TIM-S104 database d2 (h:5432) denies access"
     );
+}
+
+#[test]
+fn wait_names_the_cause_of_its_own_database_whatever_the_wording() {
+    let report = failing(&[
+        ("eu1", "TIM-S103", "database eu2 shares its unreachable server"),
+        ("eu2", "TIM-S113", "eu2's DSN leads to d0's data"),
+    ]);
+    let wait = |target| unopened(target, [("chat-0", &report)]).expect("a wait");
+    assert_eq!(
+        wait("eu2").observed(),
+        "waiting for chat-0 to open database eu2: TIM-S113 eu2's DSN leads to d0's data"
+    );
+    assert_eq!(wait("eu3").observed(), "waiting for chat-0 to open database eu3");
 }
