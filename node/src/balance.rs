@@ -12,7 +12,7 @@ use tim_proto::control::v1::{BalanceReply, BalanceRequest, Cause, SlotUsage};
 use tim_store::sample::{self, Bucket, Periods, Sample};
 use tim_store::{Priority, StoreError};
 use tim_telemetry::{Kind, Span, names};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 const DAY_NS: i64 = 86_400_000_000_000;
@@ -34,6 +34,8 @@ pub(crate) struct Balancing {
     /// The operator's last status as JSON, and its expiry.
     status: Mutex<Option<(String, Instant)>>,
     wanted: Notify,
+    /// The operator changes it to get a new sample at once.
+    sample_key: watch::Sender<String>,
 }
 
 fn unexpired<T: Clone>(kept: &Mutex<Option<(T, Instant)>>) -> Option<T> {
@@ -59,6 +61,9 @@ pub(crate) fn exchange(
     if !control.status().borrow().is_leader {
         return BalanceReply::default();
     }
+    balancing
+        .sample_key
+        .send_if_modified(|key| std::mem::replace(key, request.sample_key) != *key);
     balancing.wanted.notify_waiters();
     let mut reply = unexpired(&balancing.reply).unwrap_or_default();
     if let Some(usage) = &mut reply.usage {
@@ -71,15 +76,23 @@ pub(crate) fn exchange(
 /// Samples the databases while the operator asks for it. Never returns.
 #[tim_macros::boxed]
 pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
+    let mut keys = balancing.sample_key.subscribe();
+    let mut is_requested = false;
     loop {
-        balancing.wanted.notified().await;
+        if !std::mem::take(&mut is_requested) {
+            balancing.wanted.notified().await;
+        }
+        let key = keys.borrow_and_update().clone();
         let began = Instant::now();
         let mut reply = BalanceReply::default();
         let mut pause = PAUSE_MIN;
         match Priority::Repair.scope(measure(&node)).await {
             Ok(None) => continue,
-            Ok(usage) => {
-                reply.usage = usage;
+            Ok(Some(usage)) => {
+                reply.usage = Some(SlotUsage {
+                    sample_key: Some(key),
+                    ..usage
+                });
                 pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
                 tracing::debug!(elapsed = ?began.elapsed(), "sampled the databases");
             }
@@ -93,7 +106,11 @@ pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
             }
         }
         *balancing.reply.lock() = Some((reply, Instant::now() + pause + SAMPLE_GRACE));
-        tokio::time::sleep(pause).await;
+        // Frequent edits cannot keep the databases busy with samples for more than half of the time.
+        let worked = began.elapsed();
+        tokio::time::sleep(worked).await;
+        let changed = tokio::time::timeout(pause.saturating_sub(worked), keys.changed());
+        is_requested = changed.await.is_ok();
     }
 }
 
@@ -147,6 +164,7 @@ fn usage(sample: &Sample, now_ns: i64) -> SlotUsage {
             .as_ref()
             .map(|room| room.as_str().to_owned())
             .unwrap_or_default(),
+        sampled_unix_ms: now_ns / 1_000_000,
         ..SlotUsage::default()
     }
 }

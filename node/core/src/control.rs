@@ -17,7 +17,8 @@ use crate::feature::Feature;
 use crate::id::Term;
 use crate::map::PartitionMap;
 use crate::repartition::{
-    MAX_ROLLBACK_WINDOW_SECONDS, MapChange, OperationId, Phase, Plan, Progress, Settings, is_default,
+    Hold, Kind, MAX_ROLLBACK_WINDOW_SECONDS, MapChange, OperationId, Phase, Plan, Progress, Settings,
+    is_default,
 };
 
 /// The maximum number of finished repartitions that are kept.
@@ -64,6 +65,14 @@ impl Repartition {
     pub fn is_paused(&self) -> bool {
         let phase = &self.progress.phase;
         self.settings.paused && phase.can_pause() && !(self.cancel && phase.can_cancel())
+    }
+
+    /// Returns whether [`Hold::Copy`] keeps the current phase from advancing.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        let phase = &self.progress.phase;
+        self.settings.hold == Hold::Copy
+            && ((phase.can_cancel() && !self.cancel) || *phase == Phase::Cleaning)
     }
 }
 
@@ -151,12 +160,17 @@ impl Command {
     /// coordinator's commands need no check: they use new forms only for a repartition that has passed it.
     #[must_use]
     pub fn required_feature(&self) -> Option<Feature> {
-        let is_new = match self {
-            Self::Start(start) => !start.plan.is_plain_split() || !is_default(&start.settings),
-            Self::Update { .. } => true,
-            _ => false,
-        };
-        is_new.then_some(Feature::RepartitionControl)
+        match self {
+            Self::Start(start) if start.plan.kind == Kind::Divide => Some(Feature::DividedRanges),
+            Self::Start(Start { settings, .. }) | Self::Update { settings, .. }
+                if settings.hold != Hold::None =>
+            {
+                Some(Feature::RepartitionHolds)
+            }
+            Self::Start(start) if start.plan.is_plain_split() && is_default(&start.settings) => None,
+            Self::Start(_) | Self::Update { .. } => Some(Feature::RepartitionControl),
+            _ => None,
+        }
     }
 }
 

@@ -90,6 +90,10 @@ pub enum Feature {
     /// Background jobs store their positions, and rooms have an index of the accounts that their entries
     /// name.
     Jobs,
+    /// A range can be divided within its database.
+    DividedRanges,
+    /// A repartition can be held while it keeps copying recent changes.
+    RepartitionHolds,
 }
 
 impl Feature {
@@ -134,6 +138,7 @@ impl Feature {
             | Self::ImportedViews
             | Self::SignOn
             | Self::Jobs => FeatureLevel(5),
+            Self::DividedRanges | Self::RepartitionHolds => FeatureLevel(6),
         }
     }
 }
@@ -146,7 +151,7 @@ impl FeatureLevel {
     /// The level of a new database, and of a node that reports none.
     pub const BASE: Self = Self(1);
     /// The highest level that this build can read.
-    pub const SUPPORTED: Self = Self(5);
+    pub const SUPPORTED: Self = Self(6);
 
     /// Converts a stored or received number, clamping it to the valid range.
     #[must_use]

@@ -10,8 +10,8 @@
 //! source returns to `open` and the cutover is retried later.
 //!
 //! A reversible plan keeps the source up to date after the cutover, and a rollback is a second cutover on
-//! [`Plan::reversed`]. A merge ends by joining two fences. [`Step`] specifies what each step does to the
-//! fences.
+//! [`Plan::reversed`]. A merge ends by joining two fences, and a divide only cuts one in two. [`Step`]
+//! specifies what each step does to the fences.
 
 mod backlog;
 mod cutover;
@@ -29,7 +29,7 @@ use crate::id::Term;
 
 pub use machine::Coordinator;
 pub(crate) use plan::is_default;
-pub use plan::{Direction, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, Settings};
+pub use plan::{Direction, Hold, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, Settings};
 pub use progress::{Ending, Phase, Progress, Rollback, Statistics};
 pub use step::{Done, Step, StepError};
 
@@ -98,7 +98,7 @@ pub enum Effect {
 /// A change that the fences have made and the partition map must follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MapChange {
-    /// The range is in the target.
+    /// The slots are a range of their own in the target.
     Move,
     /// The range is back in the source.
     MoveBack,

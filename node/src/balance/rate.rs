@@ -31,6 +31,7 @@ fn measured(held: &Repartition) -> Option<u64> {
         Phase::Switched | Phase::Cleaning | Phase::Completed
     ) && held.settings.rows_per_second == 0
         && !held.settings.manual_cutover
+        && !progress.statistics.was_held
         && held.options.started_ms > 0
         && progress.rows_copied >= TIMED_ROWS_MIN;
     if !is_timed {
@@ -92,6 +93,9 @@ mod tests {
         all[1].progress.rows_copied = 500;
         all[3].settings.rows_per_second = 50_000;
         assert_eq!(rows_per_second(all.iter()), 5_000);
+        all[2].progress.statistics.was_held = true;
+        assert_eq!(rows_per_second(all.iter()), ASSUMED_ROWS_PER_SECOND);
+        all[2].progress.statistics.was_held = false;
         all[2].progress.phase = Phase::Copying;
         assert_eq!(rows_per_second(all.iter()), ASSUMED_ROWS_PER_SECOND);
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tim_catalogue::{Report, repartition as causes};
 use tim_core::control::Repartition;
 use tim_core::id::Slot;
-use tim_core::repartition::{Ending, Kind, OperationId, Phase, Settings};
+use tim_core::repartition::{Ending, Hold, Kind, OperationId, Phase, Settings};
 use tim_proto::control::v1 as api;
 
 /// The width of the fence's `operation` column.
@@ -34,7 +34,7 @@ pub(super) async fn estimate(node: &Layers, message: api::StartRepartitionReques
     planned.set_phase(api::RepartitionPhase::Pending);
     planned.eta_seconds = Some(estimate.seconds);
     planned.standbys_unknown = estimate.standbys_unknown;
-    if estimate.repartition.progress.plan.kind != Kind::Merge {
+    if matches!(estimate.repartition.progress.plan.kind, Kind::Split | Kind::Move) {
         planned.target_database = message.target_database;
     }
     api::RepartitionReply {
@@ -50,6 +50,11 @@ pub(super) async fn update(node: &Layers, message: api::UpdateRepartitionRequest
         rows_per_second: message.rows_per_second,
         rollback_window_seconds: message.rollback_window_seconds,
         rollback: message.rollback,
+        hold: match message.hold() {
+            api::RepartitionHold::Unspecified => Hold::None,
+            api::RepartitionHold::Cutover => Hold::Cutover,
+            api::RepartitionHold::Copy => Hold::Copy,
+        },
         ..Settings::default()
     };
     let operation = OperationId(message.operation_id.clone());
@@ -85,7 +90,7 @@ fn reply(node: &Layers, operation: &str, result: Result<(), Report>) -> api::Rep
 }
 
 fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
-    use api::RepartitionOperation::{Merge, Move, Split, Unspecified};
+    use api::RepartitionOperation::{Divide, Merge, Move, Split, Unspecified};
     let at = Slot(message.at);
     let target = message.target_database.clone();
     let invalid = |detail: &str| Err(Report::new(&causes::REQUEST_INVALID, detail));
@@ -100,6 +105,8 @@ fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
         Ok(Move) => Operation::Move { target },
         Ok(Merge) if target.is_empty() => Operation::Merge,
         Ok(Merge) => return invalid("a merge takes no target; it uses the database of the range below"),
+        Ok(Divide) if target.is_empty() => Operation::Divide { at },
+        Ok(Divide) => return invalid("a divide takes no target; use a split to move the upper part"),
         Err(_) => {
             let detail = format!("operation {} is unknown to this node", message.operation);
             return Err(Report::new(&causes::OPERATION_UNSUPPORTED, detail));
@@ -129,6 +136,12 @@ fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
         Kind::Split => api::RepartitionOperation::Split,
         Kind::Move => api::RepartitionOperation::Move,
         Kind::Merge => api::RepartitionOperation::Merge,
+        Kind::Divide => api::RepartitionOperation::Divide,
+    };
+    let hold = match settings.hold {
+        Hold::None => api::RepartitionHold::Unspecified,
+        Hold::Cutover => api::RepartitionHold::Cutover,
+        Hold::Copy => api::RepartitionHold::Copy,
     };
     let is_before_window = progress.phase.can_cancel() || progress.phase == Phase::CuttingOver;
     let saturate = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
@@ -172,6 +185,7 @@ fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
         manual_cutover: settings.manual_cutover,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: settings.rollback,
+        hold: hold.into(),
         rollback_deadline_unix_ms: status.rollback_deadline_unix_ms.unwrap_or(0),
         reversible: settings.rollback_window_seconds > 0 && (is_before_window || progress.can_roll_back()),
         standbys_unknown: false,
@@ -188,7 +202,9 @@ fn phase(phase: &Phase) -> api::RepartitionPhase {
         Phase::ReadyToCutOver => api::RepartitionPhase::ReadyToCutOver,
         Phase::CuttingOver | Phase::Publishing => api::RepartitionPhase::CuttingOver,
         Phase::Switched => api::RepartitionPhase::Switched,
-        Phase::ClosingWindow | Phase::Joining | Phase::Cleaning => api::RepartitionPhase::Cleaning,
+        Phase::ClosingWindow | Phase::Joining | Phase::Dividing | Phase::Cleaning => {
+            api::RepartitionPhase::Cleaning
+        }
         Phase::Completed => api::RepartitionPhase::Succeeded,
         Phase::Undoing(_) => api::RepartitionPhase::Cancelling,
         Phase::Ended(Ending::Canceled) => api::RepartitionPhase::Cancelled,

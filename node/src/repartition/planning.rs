@@ -10,7 +10,7 @@ use tim_core::repartition::{Direction, Kind, OperationId, Plan, Settings};
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
     pub(crate) id: OperationId,
-    /// First slot of the range to split, move or merge.
+    /// First slot of the range that the operation names.
     pub(crate) from: Slot,
     pub(crate) operation: Operation,
     /// Write pause limit of the cutover; `None` for the default.
@@ -30,6 +30,10 @@ pub(crate) enum Operation {
         target: String,
     },
     Merge,
+    /// Start a new range at `at`, in the same database.
+    Divide {
+        at: Slot,
+    },
 }
 
 impl Request {
@@ -38,22 +42,23 @@ impl Request {
             Operation::Split { .. } => Kind::Split,
             Operation::Move { .. } => Kind::Move,
             Operation::Merge => Kind::Merge,
+            Operation::Divide { .. } => Kind::Divide,
         }
     }
 
     /// Returns the first slot that moves.
     fn first_slot(&self) -> Slot {
         match self.operation {
-            Operation::Split { at, .. } => at,
+            Operation::Split { at, .. } | Operation::Divide { at } => at,
             Operation::Move { .. } | Operation::Merge => self.from,
         }
     }
 
-    /// Returns the target that the request names; a merge names none.
+    /// Returns the target that the request names; a merge and a divide name none.
     pub(super) fn target(&self) -> Option<&str> {
         match &self.operation {
             Operation::Split { target, .. } | Operation::Move { target } => Some(target),
-            Operation::Merge => None,
+            Operation::Merge | Operation::Divide { .. } => None,
         }
     }
 
@@ -75,7 +80,7 @@ impl Request {
     /// Refuses slots that do not fit the map.
     pub(super) fn check_slots(&self, map: &PartitionMap) -> Result<(), Report> {
         let slot = self.first_slot();
-        let is_split = self.kind() == Kind::Split;
+        let is_split = matches!(self.kind(), Kind::Split | Kind::Divide);
         let cause = if is_split {
             &causes::SLOT_INVALID
         } else {
@@ -102,6 +107,9 @@ impl Request {
     /// Returns the database that receives the slots, which must have passed [`Self::check_slots`].
     pub(super) fn target_in(&self, map: &PartitionMap) -> Result<DatabaseName, Report> {
         let slot = self.first_slot();
+        if self.kind() == Kind::Divide {
+            return Ok(map.range_of(slot).database.clone());
+        }
         let Some(name) = self.target() else {
             let below = map.range_below(slot).map(|below| below.database.clone());
             return below
@@ -147,6 +155,7 @@ pub(super) fn kind_name(kind: Kind) -> &'static str {
         Kind::Split => "split",
         Kind::Move => "move",
         Kind::Merge => "merge",
+        Kind::Divide => "divide",
     }
 }
 

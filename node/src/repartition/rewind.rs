@@ -123,7 +123,12 @@ pub(super) fn check_confirmed(plan: &Plan, summary: &Summary) -> Result<(), Repo
 fn outcome(running: &Repartition, map: &PartitionMap) -> Phase {
     let plan = &running.progress.plan;
     let range = map.range_of(plan.from);
-    let has_arrived = range.database == plan.target && (plan.kind != Kind::Merge || range.from < plan.from);
+    let has_its_bounds = match plan.kind {
+        Kind::Split | Kind::Move => true,
+        Kind::Merge => range.from < plan.from,
+        Kind::Divide => range.from == plan.from,
+    };
+    let has_arrived = range.database == plan.target && has_its_bounds;
     match &running.progress.phase {
         Phase::Undoing(ending) if !has_arrived => Phase::Ended(ending.clone()),
         Phase::RollingBack(_) if range.database == plan.source => Phase::RolledBack,
@@ -324,6 +329,11 @@ mod tests {
                 assert_eq!(outcomes, [at_source.clone(), at_target.clone()], "{phase:?}");
             }
         }
+        let divided = |serving| ended(Kind::Divide, Phase::Dividing, false, serving);
+        assert_eq!(
+            [divided(&["d1"]), divided(&["d1", "d1"])],
+            [failed("d1"), Phase::Completed]
+        );
         // A merge is complete only once the ranges are joined.
         assert_eq!(
             ended(Kind::Merge, Phase::Joining, false, &["d1", "d1"]),

@@ -12,7 +12,8 @@ use tim_cluster::control::ControlGroup;
 use tim_core::control::Repartition;
 use tim_core::repartition::{Ending, Phase, Progress};
 
-/// The value of the phase metric while a repartition is paused. The alerts on a stalled phase ignore it.
+/// The value of the phase metric while a repartition is paused or its copy is held. The alerts on a stalled
+/// phase ignore it.
 const PAUSED: u64 = 15;
 
 /// The `repartition` object of `/status`.
@@ -20,7 +21,7 @@ const PAUSED: u64 = 15;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Status {
     pub(crate) operation_id: String,
-    /// `split`, `move` or `merge`.
+    /// `split`, `move`, `merge` or `divide`.
     pub(crate) operation: &'static str,
     pub(crate) phase: &'static str,
     /// The value of the metric `tim.repartition.phase`.
@@ -88,8 +89,8 @@ impl Status {
             .rows_estimated
             .max(measured.rows_estimated)
             .max(rows_copied);
-        let is_copying =
-            progress.phase == Phase::Copying && is_current && !held.is_paused() && failure.is_none();
+        let is_suspended = held.is_paused() || held.is_held();
+        let is_copying = progress.phase == Phase::Copying && is_current && !is_suspended && failure.is_none();
         let limit = held.settings.rows_per_second;
         // A throttle waits after each chunk. The measurements have the last chunk's rows, but not yet its
         // wait.
@@ -103,7 +104,7 @@ impl Status {
             operation_id: plan.operation.0.clone(),
             operation: kind_name(plan.kind),
             phase,
-            phase_number: if held.is_paused() { PAUSED } else { phase_number },
+            phase_number: if is_suspended { PAUSED } else { phase_number },
             paused: held.is_paused(),
             from: plan.from.0,
             until: plan.until.0,
@@ -160,7 +161,10 @@ fn reason(held: &Repartition, failure: Option<String>) -> Option<String> {
         Phase::CatchingUp if held.progress.cutovers > 0 && failure.is_none() => {
             Some(pause_exceeded(Duration::from_millis(limits(held).max_pause_ms)))
         }
-        _ if held.is_paused() => failure.filter(|reason| !reason.starts_with(causes::SLOWING_WRITERS.code)),
+        _ if held.is_paused() => failure.filter(|reason| {
+            !reason.starts_with(causes::SLOWING_WRITERS.code)
+                && !reason.starts_with(causes::NOT_YIELDING.code)
+        }),
         _ => failure,
     }
 }
@@ -173,7 +177,7 @@ fn phase_name(phase: &Phase) -> (&'static str, u64) {
         Phase::CatchingUp => ("catchingUp", 3),
         Phase::Verifying => ("verifying", 4),
         Phase::CuttingOver | Phase::Publishing => ("cuttingOver", 5),
-        Phase::ClosingWindow | Phase::Joining | Phase::Cleaning => ("cleaning", 6),
+        Phase::ClosingWindow | Phase::Joining | Phase::Dividing | Phase::Cleaning => ("cleaning", 6),
         Phase::Completed => ("succeeded", 7),
         Phase::Undoing(_) => ("cancelling", 8),
         Phase::Ended(Ending::Canceled) => ("cancelled", 9),
@@ -195,7 +199,7 @@ fn percent(phase: &Phase, copied: u64, total: u64, verified: u64) -> u32 {
         Phase::Verifying => 60 + share(verified, 25),
         Phase::ReadyToCutOver | Phase::CuttingOver => 85,
         Phase::Publishing | Phase::Switched => 90,
-        Phase::ClosingWindow | Phase::Joining | Phase::Cleaning => 95,
+        Phase::ClosingWindow | Phase::Joining | Phase::Dividing | Phase::Cleaning => 95,
         Phase::Completed => 100,
         Phase::Preparing
         | Phase::Undoing(_)
@@ -211,7 +215,7 @@ mod tests {
     use tim_core::control::StartOptions;
     use tim_core::id::{DatabaseName, Epoch, Slot, Term};
     use tim_core::map::HomePlacement;
-    use tim_core::repartition::{Direction, Kind, OperationId, Plan, Settings};
+    use tim_core::repartition::{Direction, Hold, Kind, OperationId, Plan, Settings};
 
     /// The status of a copy with 4,000 of 10,000 rows done at 2,000 rows per second, after `change`.
     fn copying(change: impl FnOnce(&mut Repartition, &mut Measurements)) -> Status {
@@ -266,6 +270,7 @@ mod tests {
         assert_eq!(shown(underestimated), (4_000, 2_000, Some(0)));
         for stopped in [
             copying(|held, _| held.settings.paused = true),
+            copying(|held, _| held.settings.hold = Hold::Copy),
             copying(|held, _| held.term = Term(4)),
             copying(|held, _| held.progress.phase = Phase::CatchingUp),
             copying(|_, measured| measured.fail("TIM-R122 copying timed out")),

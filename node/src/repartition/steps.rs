@@ -281,7 +281,7 @@ impl Steps {
                 measured.write_pause_ms = u64::try_from(closed.elapsed().as_millis()).unwrap_or(u64::MAX);
             }
         });
-        if resumed || *step == Step::Join {
+        if resumed || matches!(step, Step::Join | Step::Divide) {
             // Refused writers are waiting for the new map.
             self.databases.need_map.notify_one();
         }
@@ -308,7 +308,8 @@ fn timed_out(plan: &Plan, step: &Step) -> String {
         | Step::UnmarkSource
         | Step::Close { .. }
         | Step::Move { .. }
-        | Step::Reopen { .. } => {
+        | Step::Reopen { .. }
+        | Step::Divide => {
             format!("updating the fence in database {source}")
         }
         Step::OpenTarget | Step::Join => format!("updating the fence in database {target}"),

@@ -99,6 +99,7 @@ async fn update_split(cluster: &TestCluster, settings: SplitSettings) {
         rows_per_second: settings.rows_per_second,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: false,
+        ..UpdateRepartitionRequest::default()
     };
     let reply = operator::connect(cluster, 0)
         .await

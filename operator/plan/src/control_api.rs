@@ -188,6 +188,7 @@ pub fn balance_request(cluster: &tim_crds::TimCluster) -> Option<control::Balanc
             status_json: status
                 .and_then(|status| serde_json::to_string(status).ok())
                 .unwrap_or_default(),
+            ..control::BalanceRequest::default()
         })
 }
 
@@ -221,6 +222,7 @@ pub fn update_request(operation_id: &str, settings: &Settings) -> UpdateRepartit
         rows_per_second: settings.rows_per_second,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: settings.rollback,
+        ..UpdateRepartitionRequest::default()
     }
 }
 

@@ -15,7 +15,9 @@ pub(super) fn check_plan(map: &PartitionMap, plan: &Plan) -> Result<(), Refused>
     }
     let range = map.range_of(plan.from);
     match (plan.kind, range.from == plan.from) {
-        (Kind::Split, true) => return bad(format!("a range already starts at slot {}", plan.from)),
+        (Kind::Split | Kind::Divide, true) => {
+            return bad(format!("a range already starts at slot {}", plan.from));
+        }
         (Kind::Move | Kind::Merge, false) => {
             return bad(format!(
                 "no range starts at slot {}; its range starts at {}",
@@ -37,10 +39,16 @@ pub(super) fn check_plan(map: &PartitionMap, plan: &Plan) -> Result<(), Refused>
             plan.from, range.database, range.epoch
         ));
     }
-    if plan.kind == Kind::Merge {
-        check_merge(map, plan)?;
-    } else if !plan.moves_data() {
-        return bad("source and target are the same database");
+    match plan.kind {
+        Kind::Merge => check_merge(map, plan)?,
+        Kind::Divide if plan.moves_data() => return bad("a divide has no target"),
+        Kind::Divide if plan.is_reversible() => {
+            return bad("a divide moves nothing, so there is nothing to roll back; omit the rollback window");
+        }
+        Kind::Split | Kind::Move if !plan.moves_data() => {
+            return bad("source and target are the same database");
+        }
+        Kind::Split | Kind::Move | Kind::Divide => {}
     }
     if plan.target_epoch <= plan.source_epoch {
         return bad("the target's epoch must be higher than the source's");

@@ -2,7 +2,7 @@
 //! cutover.
 
 use super::machine::{Running, Waiting};
-use super::{Phase, Rollback, Step};
+use super::{Hold, Phase, Rollback, Step};
 use crate::time::Moment;
 
 /// A scan may proceed with this many times the backlog that a cutover allows.
@@ -35,6 +35,11 @@ impl Running {
     /// them in memory.
     pub(super) fn in_turns(&mut self, scan: Step) -> Step {
         let backlog = &mut self.position.backlog;
+        if self.settings.hold == Hold::Copy {
+            self.progress.statistics.was_held = true;
+            backlog.is_draining = true;
+            return Step::DrainChanges;
+        }
         let is_over = self.now.since_ms(*backlog.turn.get_or_insert(self.now)) >= self.config.turn_ms;
         // Another step's success would hide the cause of a failure, and reset its backoff.
         if is_over && self.position.failures == 0 {
@@ -51,21 +56,26 @@ impl Running {
     /// Catching up is not paced, because it must outrun the writers.
     pub(super) fn drained(&mut self, left: u64) {
         let is_small = left <= self.config.cutover_backlog.saturating_mul(SCAN_BACKLOG_FACTOR);
+        let is_drained = left <= self.config.cutover_backlog;
         if self.position.backlog.is_draining {
             if is_small {
                 self.position.backlog = Backlog::default();
             }
+            if is_drained && self.settings.hold == Hold::Copy {
+                return self.follow();
+            }
             return self.proceed();
         }
-        if self.requested_phase().is_some() || (self.settings.paused && self.progress.phase.can_pause()) {
+        if self.requested_phase().is_some() || self.is_suspended() {
             return self.proceed();
         }
+        self.progress.statistics.was_held |=
+            self.progress.phase == Phase::ReadyToCutOver && self.settings.hold != Hold::None;
         let awaits_cutover = match self.progress.phase {
             Phase::Verifying | Phase::ReadyToCutOver => self.settings.allows_cutover(),
             Phase::RollingBack(Rollback::CatchingUp) => true,
             _ => false,
         };
-        let is_drained = left <= self.config.cutover_backlog;
         let is_stalled = self.is_stalled(left);
         let backlog = &mut self.position.backlog;
         backlog.is_exclusive = awaits_cutover && (backlog.is_exclusive || (is_stalled && !is_drained));
@@ -74,9 +84,14 @@ impl Running {
             _ if awaits_cutover => self.proceed(),
             Phase::CatchingUp if is_small || is_stalled => self.enter(Phase::Verifying),
             Phase::Verifying if is_drained || is_stalled => self.enter(Phase::ReadyToCutOver),
-            _ if is_drained => self.wait(Waiting::Until(self.now.plus_ms(self.config.follow_interval_ms))),
+            _ if is_drained => self.follow(),
             _ => self.proceed(),
         }
+    }
+
+    /// Waits for further changes.
+    fn follow(&mut self) {
+        self.wait(Waiting::Until(self.now.plus_ms(self.config.follow_interval_ms)));
     }
 
     /// Returns whether a period has ended in which the backlog has not fallen by a tenth. It lasts a

@@ -2,7 +2,7 @@
 
 use super::backlog::Backlog;
 use super::cutover::Cutover;
-use super::{Config, Effect, Event, Phase, Progress, Settings, Step, StepError};
+use super::{Config, Effect, Event, Hold, Phase, Progress, Settings, Step, StepError};
 use crate::backoff::Backoff;
 use crate::id::Term;
 use crate::time::Moment;
@@ -208,12 +208,20 @@ impl Running {
     pub(super) fn proceed(&mut self) {
         if let Some(phase) = self.requested_phase() {
             self.enter(phase);
-        } else if self.settings.paused && self.progress.phase.can_pause() {
+        } else if self.is_suspended() {
             self.position.backlog = Backlog::default();
             self.waiting = Waiting::Settings;
         } else {
             self.act();
         }
+    }
+
+    /// Returns whether nothing runs until the settings change. A hold suspends only the phases that have no
+    /// backlog.
+    pub(super) fn is_suspended(&self) -> bool {
+        let phase = &self.progress.phase;
+        let has_no_backlog = matches!(phase, Phase::Preparing | Phase::Marking | Phase::Cleaning);
+        (self.settings.paused && phase.can_pause()) || (self.settings.hold == Hold::Copy && has_no_backlog)
     }
 
     /// Proceeds once the wait is over.

@@ -29,6 +29,9 @@ pub enum Kind {
     /// Moves a whole range to the database of the range below it, unless it is already there, and joins the
     /// two.
     Merge,
+    /// Makes the upper part of a range a range of its own in the same database, so that the lower part can
+    /// move alone.
+    Divide,
 }
 
 /// Whether a plan can be rolled back, or is itself a rollback.
@@ -64,7 +67,7 @@ pub struct Plan {
     pub target_epoch: Epoch,
     /// How homes are chosen in the moved range.
     pub homes: HomePlacement,
-    /// Split, move or merge.
+    /// Split, move, merge or divide.
     #[serde(default, skip_serializing_if = "is_default")]
     pub kind: Kind,
     /// Whether it can be rolled back.
@@ -91,7 +94,7 @@ impl Plan {
         self.direction == Direction::Reverse
     }
 
-    /// Returns `false` for a merge of two ranges in one database.
+    /// Returns `false` for a divide, and for a merge of two ranges in one database.
     #[must_use]
     pub fn moves_data(&self) -> bool {
         self.source != self.target
@@ -115,7 +118,7 @@ impl Plan {
                 Direction::OneWay | Direction::Reverse => self.homes,
             },
             kind: match self.kind {
-                Kind::Split => Kind::Merge,
+                Kind::Split | Kind::Divide => Kind::Merge,
                 Kind::Move | Kind::Merge => Kind::Move,
             },
             direction: Direction::Reverse,
@@ -127,6 +130,17 @@ impl Plan {
     pub fn joined_epoch(&self) -> Epoch {
         Epoch(self.target_epoch.0.saturating_add(self.moves_data().into()))
     }
+}
+
+/// What a repartition leaves for later. Unlike a pause, a hold keeps the backlog of changes small.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hold {
+    #[default]
+    None,
+    /// The cutover waits.
+    Cutover,
+    /// The copy, the verification and the cleanup wait too.
+    Copy,
 }
 
 /// The administrator's desired state. The default is an automatic cutover without a rollback window.
@@ -147,6 +161,8 @@ pub struct Settings {
     pub rollback_window_seconds: u32,
     /// Requests a rollback. It cannot be unset.
     pub rollback: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub hold: Hold,
 }
 
 impl Settings {
@@ -159,6 +175,6 @@ impl Settings {
     /// Returns whether the cutover may begin.
     #[must_use]
     pub fn allows_cutover(&self) -> bool {
-        !self.manual_cutover || self.approved
+        self.hold == Hold::None && (!self.manual_cutover || self.approved)
     }
 }

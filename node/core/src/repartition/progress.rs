@@ -40,6 +40,8 @@ pub enum Phase {
     RollingBack(Rollback),
     /// The source serves the range again, with every write that the target accepted.
     RolledBack,
+    /// A divide cuts the fence in two and publishes the map.
+    Dividing,
 }
 
 /// The stages of a rollback. Each is the phase of the same name, run on [`Plan::reversed`].
@@ -144,6 +146,9 @@ pub struct Statistics {
     pub write_pause_ms: u64,
     /// Unix time at which it finished, in milliseconds.
     pub finished_ms: i64,
+    /// Whether a hold has delayed the cutover, so that the duration says nothing about the speed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub was_held: bool,
 }
 
 impl Progress {

@@ -77,6 +77,10 @@ pub enum Step {
     /// the plan's first slot and the open fence that ends there with one unmarked fence at the plan's joined
     /// epoch. Succeeds without a change if the slot's fence already has that epoch or a higher one.
     Join,
+    /// Source: replaces the open, unmarked fence over the plan's slots with two. The upper one starts at the
+    /// plan's first slot and has its target epoch; the lower one keeps its epoch. Succeeds without a change
+    /// if the slot's fence already has that epoch or a higher one.
+    Divide,
     /// Source: deletes a chunk of the moved rows, and stops accepting a reverse copy. Refused while the
     /// target is still marked for this operation. Returns [`Done::Cleaned`].
     CleanSource,

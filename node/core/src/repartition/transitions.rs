@@ -39,7 +39,7 @@ impl Running {
         let first_part = !self.position.first_part_done;
         let step = match self.progress.phase {
             Phase::Preparing | Phase::ReadyToCutOver if !self.progress.plan.moves_data() => {
-                return self.await_join();
+                return self.await_change_in_place();
             }
             Phase::Preparing => Step::PrepareTarget,
             Phase::Marking => Step::MarkSource,
@@ -58,6 +58,8 @@ impl Running {
             Phase::RollingBack(Rollback::Publishing) => return self.publish(MapChange::MoveBack),
             Phase::Joining | Phase::RollingBack(Rollback::Joining) if first_part => Step::Join,
             Phase::Joining | Phase::RollingBack(Rollback::Joining) => return self.publish(MapChange::Join),
+            Phase::Dividing if first_part => Step::Divide,
+            Phase::Dividing => return self.publish(MapChange::Move),
             Phase::Cleaning | Phase::RollingBack(Rollback::Cleaning) => Step::CleanSource,
             Phase::ClosingWindow => Step::UnmarkSource,
             Phase::Undoing(_) if first_part => Step::UnmarkSource,
@@ -67,10 +69,13 @@ impl Running {
         self.run(step);
     }
 
-    /// A merge within one database has nothing to copy, and its join is its cutover.
-    fn await_join(&mut self) {
+    /// An operation within one database has nothing to copy, and the change of its fences is its cutover.
+    fn await_change_in_place(&mut self) {
         if self.settings.allows_cutover() {
-            self.enter(Phase::Joining);
+            self.enter(match self.progress.plan.kind {
+                Kind::Divide => Phase::Dividing,
+                Kind::Split | Kind::Move | Kind::Merge => Phase::Joining,
+            });
         } else if self.progress.phase == Phase::ReadyToCutOver {
             self.waiting = Waiting::Settings;
         } else {
@@ -92,7 +97,7 @@ impl Running {
             Phase::Publishing if plan.is_reversible() => Phase::Switched,
             Phase::Publishing => self.after_window(),
             Phase::Joining if plan.moves_data() => Phase::Cleaning,
-            Phase::Joining => Phase::Completed,
+            Phase::Joining | Phase::Dividing => Phase::Completed,
             Phase::RollingBack(Rollback::Publishing) if plan.kind == Kind::Split => {
                 Phase::RollingBack(Rollback::Joining)
             }
@@ -103,7 +108,7 @@ impl Running {
     fn after_window(&self) -> Phase {
         match self.progress.plan.kind {
             Kind::Merge => Phase::Joining,
-            Kind::Split | Kind::Move => Phase::Cleaning,
+            Kind::Split | Kind::Move | Kind::Divide => Phase::Cleaning,
         }
     }
 

@@ -544,10 +544,10 @@ pub struct StartRepartitionRequest {
     /// First slot of the range to split, move or merge. A split is refused unless that range contains `at`.
     #[prost(uint32, tag = "3")]
     pub from: u32,
-    /// Split only, otherwise 0. First slot of the new range: from here to the end of the old range moves.
+    /// Split and divide only, otherwise 0. First slot of the new range, which a split moves.
     #[prost(uint32, tag = "4")]
     pub at: u32,
-    /// Empty for a merge.
+    /// Empty for a merge and a divide.
     #[prost(string, tag = "5")]
     pub target_database: ::prost::alloc::string::String,
     /// Longest write pause at cut-over. 0 means 1000; a node never pauses for more than 2000.
@@ -583,6 +583,8 @@ pub struct UpdateRepartitionRequest {
     /// Requests a rollback while the window is open. Cannot be revoked: false keeps an earlier request.
     #[prost(bool, tag = "6")]
     pub rollback: bool,
+    #[prost(enumeration = "RepartitionHold", tag = "7")]
+    pub hold: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RepartitionStatusRequest {
@@ -706,12 +708,18 @@ pub struct Repartition {
     /// How fast `n_changes_pending` has recently changed; negative while it falls. Absent until it has been measured.
     #[prost(sint64, optional, tag = "65")]
     pub backlog_growth_per_second: ::core::option::Option<i64>,
+    /// The hold in effect; see UpdateRepartitionRequest.
+    #[prost(enumeration = "RepartitionHold", tag = "66")]
+    pub hold: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BalanceRequest {
     /// The TimCluster's `status.balance` as JSON, which the node shows in its console. Empty if there is none yet.
     #[prost(string, tag = "1")]
     pub status_json: ::prost::alloc::string::String,
+    /// When it changes, the leader takes a new sample at once.
+    #[prost(string, tag = "2")]
+    pub sample_key: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BalanceReply {
@@ -742,6 +750,11 @@ pub struct SlotUsage {
     /// The ID of the room that dominates the largest bucket. Empty if there is none.
     #[prost(string, tag = "6")]
     pub largest_room: ::prost::alloc::string::String,
+    /// The latest request's `sample_key` when the sample began. Nodes of 0.6.0 omit it and the time.
+    #[prost(string, optional, tag = "7")]
+    pub sample_key: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(sint64, tag = "8")]
+    pub sampled_unix_ms: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockAccountRequest {
@@ -990,6 +1003,8 @@ pub enum RepartitionOperation {
     Move = 2,
     /// Joins the range at `from` to the range below it, moving its data to that range's database if needed.
     Merge = 3,
+    /// Divides the range at `from` at the slot `at`. Both parts stay in their database. From feature level 6.
+    Divide = 4,
 }
 impl RepartitionOperation {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1002,6 +1017,7 @@ impl RepartitionOperation {
             Self::Split => "REPARTITION_OPERATION_SPLIT",
             Self::Move => "REPARTITION_OPERATION_MOVE",
             Self::Merge => "REPARTITION_OPERATION_MERGE",
+            Self::Divide => "REPARTITION_OPERATION_DIVIDE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1011,6 +1027,39 @@ impl RepartitionOperation {
             "REPARTITION_OPERATION_SPLIT" => Some(Self::Split),
             "REPARTITION_OPERATION_MOVE" => Some(Self::Move),
             "REPARTITION_OPERATION_MERGE" => Some(Self::Merge),
+            "REPARTITION_OPERATION_DIVIDE" => Some(Self::Divide),
+            _ => None,
+        }
+    }
+}
+/// What a repartition leaves for later. Unlike a pause, a hold keeps copying recent changes. From feature level 6.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RepartitionHold {
+    Unspecified = 0,
+    /// The cutover waits in READY_TO_CUT_OVER.
+    Cutover = 1,
+    /// The copy, the verification and the cleanup wait too.
+    Copy = 2,
+}
+impl RepartitionHold {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REPARTITION_HOLD_UNSPECIFIED",
+            Self::Cutover => "REPARTITION_HOLD_CUTOVER",
+            Self::Copy => "REPARTITION_HOLD_COPY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REPARTITION_HOLD_UNSPECIFIED" => Some(Self::Unspecified),
+            "REPARTITION_HOLD_CUTOVER" => Some(Self::Cutover),
+            "REPARTITION_HOLD_COPY" => Some(Self::Copy),
             _ => None,
         }
     }

@@ -23,6 +23,7 @@ mod copy;
 mod count;
 mod cutover;
 mod delete;
+mod divide;
 mod guard;
 mod join;
 mod open;
@@ -179,9 +180,12 @@ fn span(plan: &Plan, step: &Step) -> tracing::Span {
         Step::CopyChunk => "tim.repartition copy",
         Step::DrainChanges | Step::DrainExclusively { .. } => "tim.repartition catch-up",
         Step::Verify { .. } => "tim.repartition verify",
-        Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::OpenTarget | Step::Join => {
-            "tim.repartition cutover"
-        }
+        Step::Close { .. }
+        | Step::Move { .. }
+        | Step::Reopen { .. }
+        | Step::OpenTarget
+        | Step::Join
+        | Step::Divide => "tim.repartition cutover",
         Step::CleanSource | Step::UnmarkSource | Step::CleanTarget => "tim.repartition clean",
     };
     tracing::info_span!(
@@ -211,6 +215,7 @@ impl Move<'_> {
             Step::Reopen { attempt } => self.reopen(u64::from(*attempt)).await,
             Step::OpenTarget => self.open_target().await,
             Step::Join => self.join().await,
+            Step::Divide => self.divide().await,
             Step::CleanSource => self.clean_source().await,
             Step::UnmarkSource => self.unmark_source().await,
             Step::CleanTarget => self.clean_target().await,

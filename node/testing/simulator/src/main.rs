@@ -123,8 +123,12 @@ impl Sum {
             self.faults += chat.faults;
             let ended = chat.repartitions;
             self.written += ended.writes;
-            self.repartitions +=
-                ended.splits + ended.moves + ended.merges + ended.rollbacks + ended.cancellations;
+            self.repartitions += ended.splits
+                + ended.moves
+                + ended.merges
+                + ended.divides
+                + ended.rollbacks
+                + ended.cancellations;
         }
         if let Some(streams) = &outcome.streams {
             self.events += streams.events;

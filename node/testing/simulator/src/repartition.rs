@@ -39,6 +39,8 @@ pub struct Counts {
     pub moves: u64,
     /// Completed merges.
     pub merges: u64,
+    /// Completed divides.
+    pub divides: u64,
     /// Rolled back.
     pub rollbacks: u64,
     /// Cancelled.
@@ -226,6 +228,7 @@ impl World {
             (Phase::Completed, Kind::Split) => state.counts.splits += 1,
             (Phase::Completed, Kind::Move) => state.counts.moves += 1,
             (Phase::Completed, Kind::Merge) => state.counts.merges += 1,
+            (Phase::Completed, Kind::Divide) => state.counts.divides += 1,
             (Phase::RolledBack, _) => state.counts.rollbacks += 1,
             _ => state.counts.cancellations += 1,
         }

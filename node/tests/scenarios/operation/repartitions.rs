@@ -4,13 +4,14 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::database::{Kind, Server};
-use crate::support::load::{Pair, more_of_each};
+use crate::support::load::{Pair, more_of_each, pace_each};
 use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
 use crate::support::{TestCluster, eventually, operator, replace_file, sqlite};
 use std::time::Duration;
 use tim_proto::control::v1::{
     CancelRepartitionRequest, ListRepartitionsRequest, RecoverControlGroupRequest, Repartition,
-    RepartitionOperation, RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest,
+    RepartitionHold, RepartitionOperation, RepartitionPhase, StartRepartitionRequest,
+    UpdateRepartitionRequest,
 };
 
 /// A cluster with all slots in d0, an empty d1, and a control group that has a leader.
@@ -226,6 +227,54 @@ async fn held_feature_level_allows_only_a_plain_split() {
     assert_eq!(update(&mut control, pause).await.as_deref(), Some("TIM-R115"));
     assert_eq!(update(&mut control, settings("split")).await, None);
     until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+}
+
+#[tim_macros::scenario]
+async fn interval_moves_alone_under_chat_and_its_hold_keeps_the_backlog_small() {
+    let cluster = cluster(2).await;
+    let pairs = (0..3).map(|number| Pair::begin(&cluster, number, Duration::from_millis(100)));
+    let pairs = futures::future::join_all(pairs).await;
+    more_of_each(&pairs, 3).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let divide = StartRepartitionRequest {
+        operation: RepartitionOperation::Divide.into(),
+        target_database: String::new(),
+        ..split_request("divide", 786_432, 0)
+    };
+    assert_eq!(start(&mut control, divide).await, None);
+    until_phase(&mut control, "divide", RepartitionPhase::Succeeded).await;
+    more_of_each(&pairs, 3).await;
+
+    let split = StartRepartitionRequest {
+        rows_per_second: 1,
+        ..split_request("split", 1, 0)
+    };
+    assert_eq!(start(&mut control, split).await, None);
+    until(&mut control, "split", |found| found.n_rows_copied > 0).await;
+    let hold = |hold: RepartitionHold| UpdateRepartitionRequest {
+        hold: hold.into(),
+        ..settings("split")
+    };
+    assert_eq!(update(&mut control, hold(RepartitionHold::Copy)).await, None);
+    more_of_each(&pairs, 10).await;
+    pace_each(&pairs, Duration::from_secs(3_600));
+    let source = cluster.directory.path().join("data/d0.db");
+    eventually("an empty backlog", async || {
+        sqlite::query(&source, "SELECT 1 FROM tim_change").is_empty()
+    })
+    .await;
+    let held = until_phase(&mut control, "split", RepartitionPhase::Copying).await;
+    assert_eq!((held.hold(), held.until), (RepartitionHold::Copy, 786_432));
+
+    pace_each(&pairs, Duration::from_millis(100));
+    assert_eq!(update(&mut control, hold(RepartitionHold::Cutover)).await, None);
+    until_phase(&mut control, "split", RepartitionPhase::ReadyToCutOver).await;
+    assert_eq!(update(&mut control, settings("split")).await, None);
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    more_of_each(&pairs, 3).await;
+    for (number, pair) in pairs.into_iter().enumerate() {
+        pair.check_stored(&cluster, number).await;
+    }
 }
 
 #[tim_macros::scenario]

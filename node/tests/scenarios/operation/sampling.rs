@@ -30,3 +30,24 @@ async fn failed_sample_withdraws_the_measurements_until_the_next_one_succeeds() 
     sqlite::query(&file, "ALTER TABLE renamed RENAME TO tim_trimmed");
     await_reply(&cluster, "a further sample", is_measured).await;
 }
+
+#[tim_macros::scenario]
+async fn new_key_causes_a_sample_before_the_pause_is_over() {
+    let cluster = TestCluster::start(1, &["d0"]).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let mut times = Vec::new();
+    for key in ["first", "second"] {
+        eventually("a sample with the key", async || {
+            let request = BalanceRequest {
+                sample_key: key.to_owned(),
+                ..BalanceRequest::default()
+            };
+            let usage = control.balance(request).await.unwrap().into_inner().usage;
+            let usage = usage.filter(|usage| usage.sample_key.as_deref() == Some(key));
+            times.extend(usage.as_ref().map(|usage| usage.sampled_unix_ms));
+            usage.is_some()
+        })
+        .await;
+    }
+    assert!((0..10_000).contains(&(times[1] - times[0])), "{times:?}");
+}

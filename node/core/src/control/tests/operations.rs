@@ -186,3 +186,37 @@ fn plain_split_is_encoded_as_in_the_first_release() {
     let held: Repartition = serde_json::from_str(&stored).unwrap();
     assert_eq!(Some(&held), started(plan("a").into()).running());
 }
+
+#[test]
+fn divide_adds_a_range_in_place_and_needs_its_feature_like_a_hold() {
+    let divide = Plan {
+        kind: Kind::Divide,
+        target: name("d0"),
+        ..plan("a")
+    };
+    let command = Command::Start(divide.clone().into());
+    assert_eq!(command.required_feature(), Some(Feature::DividedRanges));
+    let mut state = started(divide.clone().into());
+    assert_eq!(
+        publish(&mut state, &[MapChange::Move]),
+        ["0 d0 1", "1000 d0 2", "524288 d1 1"]
+    );
+    let elsewhere = Plan {
+        target: name("d1"),
+        ..divide.clone()
+    };
+    for start in [
+        whole(Kind::Divide, "d1").into(),
+        elsewhere.into(),
+        reversible(divide),
+    ] {
+        assert!(matches!(with_map().check_start(&start), Err(Refused::BadPlan(_))));
+    }
+    let settings = Settings {
+        hold: Hold::Cutover,
+        ..Settings::default()
+    };
+    let operation = id();
+    let command = Command::Update { operation, settings };
+    assert_eq!(command.required_feature(), Some(Feature::RepartitionHolds));
+}

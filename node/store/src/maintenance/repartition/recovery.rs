@@ -7,7 +7,7 @@ use futures::future::join_all;
 use tim_core::control::{ControlState, StartOptions};
 use tim_core::id::{DatabaseName, Term};
 use tim_core::map::PartitionMap;
-use tim_core::repartition::{Direction, Ending, Phase, Plan, Progress, Rollback, Settings};
+use tim_core::repartition::{Direction, Ending, Kind, Phase, Plan, Progress, Rollback, Settings};
 
 use super::{MAX_LOOKS, raise_at};
 use crate::sql::error::StoreError;
@@ -72,6 +72,12 @@ pub async fn reconcile(
             .find(|record| record.plan.operation == known.plan.operation)
         {
             Some(record) => snapshot.resume(known, record),
+            // A divide leaves no record in its fences.
+            None if known.plan.kind == Kind::Divide
+                && map.range_of(known.plan.from).from == known.plan.from =>
+            {
+                known.phase = Phase::Completed;
+            }
             None => {
                 let superseded = record::newest_epoch(&map) >= known.plan.target_epoch
                     || records.iter().any(|record| record.stage == Stage::Marked);

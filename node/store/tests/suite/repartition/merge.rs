@@ -1,4 +1,4 @@
-//! Moves of whole ranges and merges, alone and in sequence.
+//! Moves of whole ranges, merges and divides, alone and in sequence.
 
 use tim_core::conversation::FenceRefusal;
 use tim_core::id::{Epoch, Slot, Term};
@@ -14,6 +14,7 @@ use crate::support::{EPOCH, Engine, Fresh, Pair, Raw, database_name, on_every_en
 on_every_engine!(
     #[ignore = "slow"]
     full_ranges_move_roll_back_and_merge_under_load,
+    divided_range_lets_its_lower_part_move_alone,
     join_refuses_old_epochs_and_busy_ranges,
     join_waits_for_transactions_on_either_fence,
 );
@@ -97,6 +98,56 @@ async fn run_sequence(engines: [Engine; 3]) {
         (upper_rows(&split.target).await, upper_rows(&third).await),
         (0, 0)
     );
+}
+
+async fn divided_range_lets_its_lower_part_move_alone(engine: Engine) {
+    let mut split = Split::new(engine, engine).await;
+    let store = split.node().await;
+    let filled = pairs(4);
+    fill(&store, &filled).await;
+    // Another node, which has cached the single range.
+    let other = split.source.node().await;
+    let [lower, upper] = lower_and_upper("alice");
+    lower.befriend(&other).await;
+    upper.befriend(&other).await;
+    let plan = Plan {
+        operation: tim_core::repartition::OperationId("divide".to_owned()),
+        target: database_name("d0"),
+        kind: Kind::Divide,
+        ..split.plan.clone()
+    };
+    let divide = async |term| repartition::run_step(&store, &plan, Term(term), &Step::Divide).await;
+
+    split.copied(&store).await;
+    assert!(matches!(divide(1).await, Err(StoreError::StepRefused { .. })));
+    split.step(&store, Step::UnmarkSource).await;
+    while split.step(&store, Step::CleanTarget).await != (Done::Cleaned { finished: true }) {}
+    assert!(matches!(divide(0).await, Err(StoreError::StaleTerm { .. })));
+    assert_eq!(divide(1).await.unwrap(), Done::Ok);
+    assert_eq!(send_at(&other, EPOCH, &upper).await, Err(FenceRefusal::Stale));
+    send_at(&other, Epoch(2), &upper).await.unwrap();
+    send_at(&other, EPOCH, &lower).await.unwrap();
+
+    let staying = upper_rows(&split.source).await;
+    split.plan = Plan {
+        from: Slot(0),
+        until: HALF,
+        target_epoch: Epoch(3),
+        kind: Kind::Move,
+        ..split.plan.clone()
+    };
+    split.copied(&store).await;
+    split.finish(&store).await;
+    assert_eq!(divide(1).await.unwrap(), Done::Ok, "a late step");
+    let map = map_of_fences(&store).await;
+    let ranges = map.ranges().iter();
+    let ranges: Vec<_> = ranges
+        .map(|range| (range.from, range.database.as_str()))
+        .collect();
+    assert_eq!(ranges, [(Slot(0), "d1"), (HALF, "d0")]);
+    assert_eq!(upper_rows(&split.source).await, staying);
+    assert_eq!(upper_rows(&split.target).await, 0);
+    check_filled_in(&store, &map, &filled).await;
 }
 
 /// Gives d0 two adjacent fences at [`EPOCH`], and returns the plan that joins them at epoch 2.

@@ -103,6 +103,31 @@ async fn split_completes_from_a_stale_or_missing_record() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn divide_completes_from_a_stale_record() {
+    for has_divided in [false, true] {
+        let mut split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
+        split.plan.kind = Kind::Divide;
+        split.plan.target = database_name("d0");
+        let store = split.node().await;
+        tim_store::migration::prepare(&store.database(&database_name("d1")).unwrap())
+            .await
+            .unwrap();
+        if has_divided {
+            split.step(&store, Step::Divide).await;
+        }
+        let stale = surviving_state(&split.plan, Some(Phase::Preparing));
+        let state = repartition::reconcile(&store, stale, map_of_fences(&store).await)
+            .await
+            .unwrap();
+        let phase = match state.running() {
+            Some(_) => resume(&store, &state).await,
+            None => state.repartitions[&split.plan.operation].progress.phase.clone(),
+        };
+        assert_eq!((phase, fences(&store, "d0").await.len()), (Phase::Completed, 2));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn split_that_was_being_undone_is_cleaned_up() {
     let split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
     let store = split.node().await;

@@ -3,7 +3,7 @@
 use tim_core::control::{Command, Repartition, Response, Start};
 use tim_core::id::{Epoch, Slot};
 use tim_core::map::PartitionMap;
-use tim_core::repartition::{Direction, Event, Kind, OperationId, Plan, Progress, Settings};
+use tim_core::repartition::{Direction, Event, Hold, Kind, OperationId, Plan, Progress, Settings};
 
 use crate::world::World;
 
@@ -17,6 +17,11 @@ impl World {
             None if !self.calm => self.start_repartition(),
             None => {}
         }
+    }
+
+    /// The other seeds spend more of their time on copies and cutovers.
+    fn divides_and_holds(&self) -> bool {
+        matches!(self.options.seed % 5, 0 | 3)
     }
 
     fn start_repartition(&mut self) {
@@ -51,7 +56,15 @@ impl World {
             (0 | 1, Some(below)) => (Kind::Merge, range.from, self.database_index(&below.database)),
             (0..4, _) if ranges.len() < RANGES_MAX && until.0 - range.from.0 > 1 => {
                 let at = self.between(u64::from(range.from.0) + 1, u64::from(until.0) - 1);
-                (Kind::Split, Slot(at as u32), other)
+                if self.divides_and_holds() && self.chance(0.4) {
+                    (
+                        Kind::Divide,
+                        Slot(at as u32),
+                        self.database_index(&range.database),
+                    )
+                } else {
+                    (Kind::Split, Slot(at as u32), other)
+                }
             }
             _ => (Kind::Move, range.from, other),
         };
@@ -84,6 +97,7 @@ impl World {
         match self.random_choice(40) {
             _ if self.calm => {
                 settings.paused = false;
+                settings.hold = Hold::None;
                 settings.approved = true;
                 settings.rows_per_second = 0;
             }
@@ -97,8 +111,11 @@ impl World {
             2..5 => settings.paused = true,
             5..8 => settings.rows_per_second = self.between(0, 40),
             8..18 => settings.rollback = true,
+            18 if self.divides_and_holds() => settings.hold = Hold::Cutover,
+            19 if self.divides_and_holds() => settings.hold = Hold::Copy,
             _ => {
                 settings.paused = false;
+                settings.hold = Hold::None;
                 settings.approved = settings.approved || self.chance(0.3);
             }
         }

@@ -60,7 +60,7 @@ impl Move<'_> {
         let target = self.databases[self.target].down;
         match step {
             Step::Close { .. } | Step::Move { .. } | Step::Reopen { .. } | Step::UnmarkSource => source,
-            Step::PrepareTarget | Step::Join => target,
+            Step::PrepareTarget | Step::Join | Step::Divide => target,
             _ => source || target,
         }
     }
@@ -75,6 +75,7 @@ impl Move<'_> {
             | Step::Close { .. }
             | Step::Move { .. }
             | Step::Reopen { .. }
+            | Step::Divide
             | Step::UnmarkSource => self.databases[self.source].is_held(from),
             Step::Join => target.is_held(from) || target.is_held(Slot(from.0 - 1)),
             _ => false,
@@ -101,6 +102,7 @@ impl Move<'_> {
             Step::Reopen { attempt } => self.reopen(*attempt),
             Step::OpenTarget => self.open(),
             Step::Join => self.join(),
+            Step::Divide => self.divide(),
             Step::CleanSource => self.clean_source(),
             Step::UnmarkSource => self.unmark(),
             Step::CleanTarget => self.clean_target(),
@@ -383,6 +385,21 @@ impl Move<'_> {
         let lower = lower.filter(|lower| idle(lower) && idle(&upper) && lower.until == upper.from);
         let from = lower.ok_or_else(|| refused("the fences cannot be joined"))?.from;
         target.put_fence(Fence::open(from, plan.until, plan.joined_epoch(), term));
+        Ok(Done::Ok)
+    }
+
+    fn divide(&mut self) -> Outcome {
+        let plan = self.plan;
+        let term = self.term;
+        let fence = self.fence(self.source)?;
+        if fence.epoch >= plan.target_epoch {
+            return Ok(Done::Ok);
+        }
+        if fence.state != State::Open || fence.marked || fence.until != plan.until {
+            return Err(refused("the fence cannot be divided"));
+        }
+        *fence = Fence::open(fence.from, fence.until, fence.epoch, term);
+        self.databases[self.source].put_fence(Fence::open(plan.from, plan.until, plan.target_epoch, term));
         Ok(Done::Ok)
     }
 

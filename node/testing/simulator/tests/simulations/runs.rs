@@ -35,13 +35,14 @@ fn full_another_seed_gives_another_trace() {
 
 #[test]
 fn chat_invariants_hold_under_faults() {
-    assert_invariants(1..=1);
+    assert_invariants(3..=3);
 }
 
 #[test]
 #[ignore = "slow"]
 fn full_chat_invariants_hold_under_faults_for_more_seeds() {
-    assert_invariants(2..=5);
+    assert_invariants(1..=2);
+    assert_invariants(4..=5);
 }
 
 /// A frozen node stores a friend request after its client has resent a later message through another node.
@@ -102,7 +103,8 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
             !ended.contains(&0) && ran.pauses > 0 && ran.failovers > 0,
             "{ran:?}"
         );
-        let completed = ran.splits + ran.moves + ran.merges;
+        assert_eq!(ran.divides > 0, matches!(seed % 5, 0 | 3), "seed {seed}: {ran:?}");
+        let completed = ran.splits + ran.moves + ran.merges + ran.divides;
         assert!(
             ran.writes > 1_000 && completed > 10 && ran.cancellations > 3 && ran.failovers > 10,
             "{ran:?}"

@@ -120,6 +120,7 @@ impl<'a> Mover<'a> {
             rows_per_second: (stage == Stage::Copying).into(),
             rollback_window_seconds: if has_window { WINDOW_SECONDS } else { 0 },
             rollback: stage == Stage::RollingBack,
+            ..UpdateRepartitionRequest::default()
         };
         let reply = Box::pin(self.control.update_repartition(settings)).await.unwrap();
         let cause = reply.into_inner().cause;

@@ -163,7 +163,7 @@ fn plan(map: &PartitionMap, kind: Kind, end: End) -> Plan {
     Plan {
         operation: OperationId(format!("{kind:?}-{end:?}")),
         from: match kind {
-            Kind::Split => Slot(last.from.0 + AT),
+            Kind::Split | Kind::Divide => Slot(last.from.0 + AT),
             Kind::Move | Kind::Merge => last.from,
         },
         until: Slot(SLOT_COUNT),
@@ -172,6 +172,7 @@ fn plan(map: &PartitionMap, kind: Kind, end: End) -> Plan {
         target: match kind {
             Kind::Split | Kind::Move => name(next.unwrap()),
             Kind::Merge => map.range_below(last.from).unwrap().database.clone(),
+            Kind::Divide => last.database.clone(),
         },
         target_epoch: Epoch(map.version() + 1),
         homes: HOMES,
@@ -187,6 +188,9 @@ fn plan(map: &PartitionMap, kind: Kind, end: End) -> Plan {
 fn steps(plan: &Plan, end: End) -> Vec<(Plan, Step)> {
     let of =
         |plan: &Plan, steps: &[Step]| Vec::from_iter(steps.iter().map(|step| (plan.clone(), step.clone())));
+    if plan.kind == Kind::Divide {
+        return of(plan, &[Step::Divide]);
+    }
     let cutover = [
         Step::Close { attempt: 1 },
         Step::Move { attempt: 1 },
@@ -194,7 +198,7 @@ fn steps(plan: &Plan, end: End) -> Vec<(Plan, Step)> {
     ];
     let cleanup = |plan: &Plan| match plan.kind {
         Kind::Merge => of(plan, &[Step::Join, Step::CleanSource]),
-        Kind::Split | Kind::Move => of(plan, &[Step::CleanSource]),
+        Kind::Split | Kind::Move | Kind::Divide => of(plan, &[Step::CleanSource]),
     };
     let back = plan.reversed();
     let rest = match end {
@@ -227,7 +231,7 @@ async fn repartitions_need_no_repair_except_to_finish_a_cutover() {
     // A node may have any earlier map.
     let mut maps = vec![first];
     for end in [End::Completed, End::RolledBack, End::Cancelled, End::WindowClosed] {
-        for kind in [Kind::Split, Kind::Move, Kind::Merge] {
+        for kind in [Kind::Split, Kind::Move, Kind::Merge, Kind::Divide] {
             for (plan, step) in steps(&plan(maps.last().unwrap(), kind, end), end) {
                 repartition::run_step(&store, &plan, Term(1), &step)
                     .await
