@@ -108,8 +108,8 @@ pub struct ClusterRef {
 /// Operation to perform. Set exactly one.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge) ? 1 : 0) == 1").message(
-    "TIM-C105 operation: exactly one of [split, move, merge] is required"
+#[x_kube(validation = Rule::new("(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge) ? 1 : 0) + (has(self.divide) ? 1 : 0) == 1").message(
+    "TIM-C105 operation: exactly one of [split, move, merge, divide] is required"
 ))]
 pub struct Operation {
     /// Splits a range in two and moves the upper part to another database.
@@ -121,6 +121,10 @@ pub struct Operation {
     /// Joins a range to the one below it, moving its data to that range's database if needed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merge: Option<Merge>,
+    /// Divides a range into two on the same database, so that the lower one can move alone. It copies
+    /// nothing, and needs feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divide: Option<Divide>,
 }
 
 impl Operation {
@@ -153,6 +157,27 @@ impl Operation {
             ..Self::default()
         }
     }
+
+    /// Divides the range that starts at `from`, so that another one starts at `at`.
+    pub fn divide(from: u32, at: u32) -> Self {
+        Self {
+            divide: Some(Divide { from, at }),
+            ..Self::default()
+        }
+    }
+}
+
+/// Divides a range into two on the same database.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("self.at > self.from").message("TIM-C102 divide.at must be greater than divide.from and inside the range"))]
+pub struct Divide {
+    /// First slot of the range, as listed in the TimCluster's `status.partitions`.
+    #[schemars(range(min = 0, max = 1048575))]
+    pub from: u32,
+    /// First slot of the new upper range.
+    #[schemars(range(min = 1, max = 1048575))]
+    pub at: u32,
 }
 
 /// Moves a whole range to another database.

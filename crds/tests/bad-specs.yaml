@@ -182,12 +182,16 @@
   spec: {clusterId: Chat}
 - name: repartition without an operation
   kind: TimRepartition
-  message: "TIM-C105 operation: exactly one of [split, move, merge] is required"
+  message: "TIM-C105 operation: exactly one of [split, move, merge, divide] is required"
   spec: {clusterRef: {name: chat}, operation: {}}
 - name: split at its lower bound
   kind: TimRepartition
   message: "TIM-C102 split.at must be greater than split.from and inside the range"
   spec: {clusterRef: {name: chat}, operation: {split: {from: 5, at: [5], targets: [{database: d2}]}}}
+- name: divide at its lower bound
+  kind: TimRepartition
+  message: "TIM-C102 divide.at must be greater than divide.from and inside the range"
+  spec: {clusterRef: {name: chat}, operation: {divide: {from: 5, at: 5}}}
 - name: repartition changed
   kind: TimRepartition
   message: "TIM-C104 clusterRef, operation and cutover.policy cannot be changed. try: cancel this TimRepartition (spec.cancel: true) and create another"
@@ -200,7 +204,7 @@
   spec: {clusterRef: {name: chat}, operation: {split: {from: 0, at: [5], targets: [{database: d2}]}}}
 - name: two operations
   kind: TimRepartition
-  message: "TIM-C105 operation: exactly one of [split, move, merge] is required"
+  message: "TIM-C105 operation: exactly one of [split, move, merge, divide] is required"
   spec: {clusterRef: {name: chat}, operation: {merge: {from: 5}, move: {from: 5, to: d2}}}
 - name: cutover policy changed
   kind: TimRepartition
@@ -330,9 +334,9 @@
 - name: balance settings in Manual mode
   message: "TIM-C102 partitioning.balance has no effect without mode: Balanced"
   spec: {partitioning: {balance: {approval: Manual}}}
-- name: approved plan without manual approval
-  message: "TIM-C102 partitioning.balance.approvedPlan has no effect without approval: Manual"
-  spec: {partitioning: {mode: Balanced, balance: {approvedPlan: plan-0123abcd}}, databases: [{name: d0, dsnSecretRef: {name: s}}]}
+- name: pause outside windows that do not exist
+  message: "TIM-C102 partitioning.balance.pauseOutsideWindows has no effect without maintenanceWindows"
+  spec: {partitioning: {mode: Balanced, balance: {pauseOutsideWindows: true}}, databases: [{name: d0, dsnSecretRef: {name: s}}]}
 - name: balance window at an hour that does not exist
   local: 'spec.partitioning.balance.maintenanceWindows[0].start must match ^([01][0-9]|2[0-3]):[0-5][0-9]$ (is "25:00")'
   server: "spec.partitioning.balance.maintenanceWindows[0].start in body should match"

@@ -188,7 +188,10 @@ def proposed_plan(site: AgedSite) -> Iterator[Figures]:
     cluster = json.loads(first)
     cluster["spec"]["partitioning"] = {"mode": "Balanced", "balance": {"approval": "Manual"}}
     path.write_text(json.dumps(cluster) + separator + secrets)
-    wait("the change of mode", lambda: succeeds(site, "layout"))
+    wait(
+        "the change of mode",
+        lambda: succeeds(site, "layout") and "balance" in json.loads(site.tim("layout -o json")),
+    )
     yield json.loads(site.tim("layout --wait --timeout 10m -o json"))["balance"]["plan"]
     path.write_text(manual)
 

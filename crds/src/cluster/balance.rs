@@ -5,27 +5,33 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{MaintenanceWindow, Range};
+use crate::Time;
 
 /// When the plans of Balanced mode run.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("!has(self.approvedPlan) || self.approval == 'Manual'").message(
-    "TIM-C102 partitioning.balance.approvedPlan has no effect without approval: Manual"
+#[x_kube(validation = Rule::new("!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows || has(self.maintenanceWindows) && size(self.maintenanceWindows) > 0").message(
+    "TIM-C102 partitioning.balance.pauseOutsideWindows has no effect without maintenanceWindows"
 ))]
 pub struct Balance {
     /// With Manual, a plan waits until `approvedPlan` names it.
     #[serde(default)]
     pub approval: PlanApproval,
-    /// The `status.balance.plan.id` of the plan that may run. It approves no other plan.
+    /// The `status.balance.plan.id` of the plan that may run. It approves no other plan, and only Manual
+    /// approval needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 13), regex(pattern = r"^plan-[0-9a-f]{8}$"))]
     pub approved_plan: Option<String>,
-    /// Periods in which a step may begin. If empty, at any time.
+    /// Periods in which a step may begin and cut over. If empty, at any time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub maintenance_windows: Vec<MaintenanceWindow>,
-    /// A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults
-    /// to 80.
+    /// Also suspends a step's copy, verification and cleanup outside the windows. Recent changes are still
+    /// copied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pause_outside_windows: bool,
+    /// A spare comes into use when a database's data would exceed this percentage of its `capacity` without
+    /// it. Defaults to 80.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub spare_threshold_percent: Option<u32>,
@@ -56,6 +62,10 @@ pub struct BalanceStatus {
     /// The proposed or running plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<BalancePlan>,
+    /// Why no step may begin or cut over now. Unset while the plan's conditions hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub hold: Option<String>,
 }
 
 /// What the balancer is doing.
@@ -74,7 +84,7 @@ pub enum BalanceState {
     Waiting,
     /// The plan is running.
     Moving,
-    /// The plan cannot continue until an administrator acts.
+    /// The plan cannot continue, or no plan can relieve a full database, until an administrator acts.
     Halted,
 }
 
@@ -118,6 +128,15 @@ pub struct BalancePlan {
     pub moves: Vec<PlannedMove>,
     /// The resulting partition map.
     pub layout: Vec<Range>,
+    /// Progress over all moves, weighted by their size. Unset until the plan has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub percent: Option<u32>,
+    /// Time of the sample from which the sizes were estimated. Nodes of 0.6.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sampled_at: Option<Time>,
+    /// Risks that the operator cannot check.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A step that copies data.
@@ -134,4 +153,7 @@ pub struct PlannedMove {
     pub target: String,
     /// Estimated size.
     pub bytes: u64,
+    /// Its progress, which is 100 from its cutover on. Unset until it has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub percent: Option<u32>,
 }

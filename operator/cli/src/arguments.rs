@@ -27,8 +27,8 @@ pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
 pub use network::{FindArguments, JoinArguments, NetworkAction, NetworkArguments};
 pub use repartition::{
     ConfirmedArguments, ControlArguments, CutoverChoice, DatabaseAction, DatabaseArguments, DeleteArguments,
-    MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments, RepartitionStatusArguments,
-    Selection, SplitArguments, StartOptions, ThrottleArguments,
+    DivideArguments, MergeArguments, MoveArguments, RepartitionAction, RepartitionArguments,
+    RepartitionStatusArguments, Selection, SplitArguments, StartOptions, ThrottleArguments,
 };
 pub use reports::{ListReportsArguments, ReportsAction, ReportsArguments, ResolveReportArguments};
 pub use rewind::{AcknowledgeArguments, SwitchoverArguments};
@@ -49,16 +49,18 @@ use clap::{Args, CommandFactory, Parser};
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// No line exceeds 80 columns, because clap would break it without keeping the columns aligned.
 const FIRST_SCREEN: &str = "\
 Examples
-  tim up                         start a local cluster from examples/chat.yaml
-  tim chat --as alice bob        chat with bob (in a second terminal: --as bob alice)
-  tim status                     show cluster health, nodes and partitions
-  tim scale chat --replicas 5    add nodes (or edit the manifest, which tim up watches)
-  tim split chat --at 262144     split a partition online
+  tim up                          start a local cluster from examples/chat.yaml
+  tim chat --as alice bob         chat with bob (and as bob: --as bob alice)
+  tim status                      show cluster health, nodes and partitions
+  tim scale chat --databases 4    spread the data over four databases, online
+  tim scale chat --replicas 5     add nodes (or edit the watched manifest)
+  tim layout                      show each database's share
 
-On Kubernetes: kubectl tim status chat -n chat, or tim --context prod status chat. replace and report work only
-there; database, restore and url only locally.
+On Kubernetes: kubectl tim status chat -n chat, or tim --context prod status.
+Only there: replace and report. Only locally: database, restore and url.
 Exit codes: tim help exit-codes. Error codes: tim explain TIM-N104.";
 
 /// Run and manage TimCluster, an instant-messaging server with online resharding.
@@ -169,6 +171,13 @@ mod tests {
                 verb.get_name()
             );
         }
+    }
+
+    #[test]
+    fn overview_fits_80_columns_and_leads_with_scaling() {
+        let help = command().term_width(80).render_help().to_string();
+        assert!(help.starts_with(FIRST_SCREEN), "a line was broken:\n{help}");
+        assert!(FIRST_SCREEN.contains("--databases") && !FIRST_SCREEN.contains("tim split"));
     }
 
     #[test]

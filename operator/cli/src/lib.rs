@@ -169,7 +169,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         }
         Verb::Scale(scale) => verbs::scale::run(terminal, global, &scale).await,
         Verb::Layout(layout) => verbs::layout::run(terminal, global, &layout).await,
-        Verb::Split(_) | Verb::Move(_) | Verb::Merge(_) | Verb::Repartition(_) => {
+        Verb::Split(_) | Verb::Move(_) | Verb::Merge(_) | Verb::Divide(_) | Verb::Repartition(_) => {
             let target = target::choose(global, plugin).await?;
             let context = verbs::repartition::Context::new(terminal, target.as_ref(), global, plugin);
             context.run(&verb).await

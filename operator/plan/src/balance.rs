@@ -1,13 +1,15 @@
-//! Derives a layout from the databases' weights and the measured load. [`crate::layout`] plans the steps
-//! towards it.
+//! Derives a layout from the databases' weights and capacities, and the measured load. [`crate::layout`]
+//! plans the steps towards it.
 
 mod assign;
+mod space;
 
 use std::collections::BTreeMap;
 
 use tim_crds::{SLOT_COUNT, cluster::Range};
 
-use assign::Assignment;
+use assign::{Assignment, Database, Piece};
+pub use space::{Capacities, Space, USABLE};
 
 /// The weight of each database. One that is missing has weight 0.
 pub type Weights = BTreeMap<String, u32>;
@@ -51,16 +53,16 @@ fn with_ends(layout: &[Range]) -> impl Iterator<Item = (&Range, u32)> {
 /// How a partition map compares with the weights.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Every database is close to its share.
+    /// Every database is close to its share, as far as the capacities allow.
     Even,
     /// A database is far from its share, and no move would help.
     Uneven,
-    /// This layout is better.
+    /// This layout is better, and [`Space::order`] finds a way to it.
     Better(Vec<Range>),
 }
 
-/// Compares the sorted `map` with the weights. Every bucket of `load` must be above 0.
-pub fn assess(map: &[Range], weights: &Weights, load: Histogram<'_>) -> Verdict {
+/// Compares the sorted `map` with the weights and capacities. Every bucket of `load` must be above 0.
+pub fn assess(map: &[Range], weights: &Weights, load: Histogram<'_>, space: Space<'_>) -> Verdict {
     if weights.values().all(|weight| *weight == 0) {
         return Verdict::Uneven;
     }
@@ -70,39 +72,43 @@ pub fn assess(map: &[Range], weights: &Weights, load: Histogram<'_>) -> Verdict 
         .collect();
     names.sort();
     names.dedup();
-    // A piece is the part of a bucket that lies in one range.
     let mut starts = Vec::new();
-    let mut loads = Vec::new();
+    let mut pieces = Vec::new();
     let mut owners = Vec::new();
     let width = load.width();
     for (range, end) in with_ends(map) {
         let owner = names.partition_point(|name| **name < range.database);
         for bucket in range.from / width..end.div_ceil(width) {
             let from = range.from.max(bucket * width);
+            let until = end.min((bucket + 1) * width);
             starts.push(from);
-            loads.push(load.between(from, end.min((bucket + 1) * width)));
+            pieces.push(Piece {
+                load: load.between(from, until),
+                bytes: space.bytes.between(from, until),
+            });
             owners.push(owner);
         }
     }
-    let weights: Vec<u32> = names
-        .iter()
-        .map(|name| weights.get(*name).copied().unwrap_or(0))
-        .collect();
-    let current = Assignment::new(&loads, owners, &weights);
-    let Some(better) = current.improved() else {
-        return if current.is_even() {
-            Verdict::Even
-        } else {
-            Verdict::Uneven
-        };
+    let database = |name: &&String| Database {
+        weight: weights.get(*name).copied().unwrap_or(0).into(),
+        capacity: space.capacity(name),
     };
-    let mut pieces: Vec<(u32, usize)> = starts.into_iter().zip(better.owners).collect();
-    pieces.dedup_by_key(|(_, owner)| *owner);
-    let ranges = pieces.into_iter().map(|(from, owner)| Range {
-        from,
-        database: names[owner].clone(),
-    });
-    Verdict::Better(ranges.collect())
+    let databases: Vec<Database> = names.iter().map(database).collect();
+    let current = Assignment::new(&pieces, &databases, owners);
+    let layout = |assignment: &Assignment<'_>| -> Vec<Range> {
+        let mut ranges: Vec<(&u32, &usize)> = starts.iter().zip(&assignment.owners).collect();
+        ranges.dedup_by_key(|(_, owner)| **owner);
+        let ranges = ranges.into_iter().map(|(from, owner)| Range {
+            from: *from,
+            database: names[*owner].clone(),
+        });
+        ranges.collect()
+    };
+    match current.improved(|better| space.order(map, &layout(better)).is_some()) {
+        Some(better) => Verdict::Better(layout(&better)),
+        None if current.is_even() => Verdict::Even,
+        None => Verdict::Uneven,
+    }
 }
 
 #[cfg(test)]

@@ -40,6 +40,7 @@ pub use disruption::DisruptedNode;
 pub(crate) use facts::is_healthy;
 use problems::{Area, Problem};
 pub use returns::Returns;
+pub(crate) use rollout::window::next_opening;
 pub(crate) use trial::{FallbackReason, fallback_reason, is_rolled_out};
 
 /// Requeue interval while a change is in progress.
@@ -122,6 +123,18 @@ pub fn plan(observed: &Observed) -> Plan {
         .collect();
     let (waits, overdue) = waits::track(observed, &intent, &work);
     problems.extend(overdue.into_iter().map(stalling));
+    problems.extend(
+        work.layout
+            .full
+            .take()
+            .filter(|_| !intent.deleting)
+            .map(|report| Problem {
+                report,
+                area: Area::Databases,
+                blocks: false,
+                stalls: false,
+            }),
+    );
     let mut status = TimClusterStatus {
         waits,
         ..status::build(observed, &intent, &problems, &work, &feasible)

@@ -4,13 +4,13 @@ use jiff::Timestamp;
 use tim_crds::cluster::DataCenterState;
 use tim_crds::repartition::RepartitionPhase as Phase;
 use tim_proto::control::v1::{
-    self as control, Cause, DataCenterPeer, NodeState, Repartition, RepartitionOperation, RepartitionPhase,
-    StartRepartitionRequest, StatusReply, UpdateRepartitionRequest,
+    self as control, Cause, DataCenterPeer, NodeState, Repartition, RepartitionHold, RepartitionOperation,
+    RepartitionPhase, StartRepartitionRequest, StatusReply, UpdateRepartitionRequest,
 };
 
 use crate::databases::DatabaseCause;
 use crate::observed::{NodeReport, ReportedDrain, ReportedInput, ReportedRange, ReportedState};
-use crate::repartition::{Kind, OperationReport, Settings, Start};
+use crate::repartition::{Hold, Kind, OperationReport, Settings, Start};
 
 /// Maximum write pause at the cutover, in milliseconds. The spec has no field for it.
 const WRITE_PAUSE_MAX_MILLIS: u32 = 1_000;
@@ -145,6 +145,11 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
         RepartitionPhase::RollingBack => Phase::RollingBack,
         RepartitionPhase::RolledBack => Phase::RolledBack,
     };
+    let hold = match operation.hold() {
+        RepartitionHold::Unspecified => Hold::None,
+        RepartitionHold::Cutover => Hold::Cutover,
+        RepartitionHold::Copy => Hold::Copy,
+    };
     OperationReport {
         phase,
         source: operation.source_database,
@@ -168,6 +173,7 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
             rows_per_second: operation.rows_per_second,
             rollback_window_seconds: operation.rollback_window_seconds,
             rollback: operation.rollback,
+            hold,
         },
         eta_seconds: operation.eta_seconds,
         rows_per_second: operation.observed_rows_per_second,
@@ -188,8 +194,13 @@ pub fn balance_request(cluster: &tim_crds::TimCluster) -> Option<control::Balanc
             status_json: status
                 .and_then(|status| serde_json::to_string(status).ok())
                 .unwrap_or_default(),
-            ..control::BalanceRequest::default()
+            sample_key: sample_key(&cluster.spec),
         })
+}
+
+/// Returns a value that changes with every edit that can cause, change or approve a plan.
+pub fn sample_key(spec: &tim_crds::TimClusterSpec) -> String {
+    crate::intent::hash(&(&spec.databases, &spec.partitioning))
 }
 
 /// Returns the request that starts or estimates a repartition.
@@ -199,6 +210,7 @@ pub fn start_request(start: &Start) -> StartRepartitionRequest {
         Kind::Split => (RepartitionOperation::Split, request.from),
         Kind::Move => (RepartitionOperation::Move, 0),
         Kind::Merge => (RepartitionOperation::Merge, 0),
+        Kind::Divide => (RepartitionOperation::Divide, request.from),
     };
     StartRepartitionRequest {
         operation_id: start.operation_id.clone(),
@@ -215,14 +227,19 @@ pub fn start_request(start: &Start) -> StartRepartitionRequest {
 
 /// Returns the request that replaces the settings of a running repartition.
 pub fn update_request(operation_id: &str, settings: &Settings) -> UpdateRepartitionRequest {
+    let hold = match settings.hold {
+        Hold::None => RepartitionHold::Unspecified,
+        Hold::Cutover => RepartitionHold::Cutover,
+        Hold::Copy => RepartitionHold::Copy,
+    };
     UpdateRepartitionRequest {
         operation_id: operation_id.to_owned(),
+        hold: hold.into(),
         paused: settings.paused,
         approved: settings.approved,
         rows_per_second: settings.rows_per_second,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: settings.rollback,
-        ..UpdateRepartitionRequest::default()
     }
 }
 

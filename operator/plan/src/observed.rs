@@ -524,6 +524,7 @@ impl RepartitionSummary {
             defers_rollout: crate::repartition::defers_rollout(repartition),
             targets,
             awaits: status.and_then(|status| match status.phase {
+                _ if crate::repartition::is_held(status) => None,
                 RepartitionPhase::Paused => Some(Awaits::Resume),
                 RepartitionPhase::ReadyToCutOver => Some(Awaits::Approval),
                 RepartitionPhase::Switched => Some(Awaits::WindowEnd),

@@ -5,6 +5,7 @@
 //! and an operator that was killed before recording the start finds the operation again.
 
 mod checks;
+mod hold;
 mod movement;
 mod record;
 mod status;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::Report;
-use tim_catalogue::repartition::{ONE_AT_A_TIME, REWOUND, ROLLOUT_IN_PROGRESS};
+use tim_catalogue::repartition::{HELD, ONE_AT_A_TIME, REWOUND, ROLLOUT_IN_PROGRESS};
 use tim_crds::{
     TimCluster, TimRepartition, TimRepartitionSpec, TimRepartitionStatus, labels,
     repartition::{CutoverPolicy, RepartitionPhase},
@@ -24,6 +25,7 @@ use tim_crds::{
 use crate::observed::{NodeReport, RepartitionSummary, ReportedRange};
 
 pub(crate) use checks::{defers_rollout, is_blocked};
+pub use hold::Hold;
 pub use movement::{Kind, Movement, Request, describe};
 pub(crate) use record::{first_created, last_status};
 pub use record::{missing_annotation, operation_id};
@@ -132,6 +134,8 @@ pub struct Settings {
     pub rollback_window_seconds: u32,
     /// Whether a rollback is requested.
     pub rollback: bool,
+    /// It follows from the cluster, not from the spec.
+    pub hold: Hold,
 }
 
 impl Settings {
@@ -143,6 +147,7 @@ impl Settings {
             rows_per_second: spec.throttle.unwrap_or_default().rows_per_second.into(),
             rollback_window_seconds: rollback.window_seconds,
             rollback: rollback.requested,
+            hold: Hold::None,
         }
     }
 }
@@ -251,7 +256,7 @@ pub fn plan(observed: &Observed) -> Plan {
     } else {
         status::build(observed, &before, waiting.as_ref(), &actions)
     };
-    let queued = [ONE_AT_A_TIME.code, ROLLOUT_IN_PROGRESS.code];
+    let queued = [ONE_AT_A_TIME.code, ROLLOUT_IN_PROGRESS.code, HELD.code];
     let problem = waiting.filter(|report| !queued.contains(&report.cause().code));
     let idle = status.phase.is_final() && actions.is_empty() && !deleting;
     Plan {
@@ -283,6 +288,14 @@ fn running(observed: &Observed) -> Option<&OperationReport> {
 /// Returns whether the spec asks for the range to stay on, or return to, its source.
 pub(crate) fn is_withdrawn(spec: &TimRepartitionSpec) -> bool {
     spec.cancel || spec.rollback.is_some_and(|rollback| rollback.requested)
+}
+
+/// Returns whether the status reports a hold.
+pub(crate) fn is_held(status: &TimRepartitionStatus) -> bool {
+    status
+        .phase_reason
+        .as_deref()
+        .is_some_and(|reason| reason.starts_with(HELD.code))
 }
 
 /// Returns whether a rewind has failed the repartition. Either database may then serve the range.
@@ -335,12 +348,16 @@ fn changed_settings(observed: &Observed, report: &OperationReport) -> Option<Set
     let mut wanted = Settings::of(&observed.repartition.spec);
     wanted.rollback |= present.rollback;
     wanted.paused &= !deleting && !wanted.rollback;
+    if !wanted.rollback {
+        hold::apply(observed, report.phase, &mut wanted);
+    }
     match report.phase {
         _ if report.phase.is_final() || wants_cancel(observed, report) => return None,
         RepartitionPhase::Canceling => return None,
         RepartitionPhase::Cleaning | RepartitionPhase::RollingBack => {
             wanted = Settings {
                 paused: wanted.paused,
+                hold: wanted.hold,
                 ..present
             };
         }
@@ -391,10 +408,13 @@ fn deletion(observed: &Observed, before: &TimRepartitionStatus, actions: &mut Ve
 fn ends_unattended(observed: &Observed, before: &TimRepartitionStatus) -> bool {
     let spec = &observed.repartition.spec;
     let (phase, paused) = match running(observed) {
-        Some(report) => (report.phase, report.settings.paused),
+        Some(report) => (
+            report.phase,
+            report.settings.paused || report.settings.hold != Hold::None,
+        ),
         None => (
             before.phase,
-            spec.paused || before.phase == RepartitionPhase::Paused,
+            spec.paused || before.phase == RepartitionPhase::Paused || is_held(before),
         ),
     };
     let needs_approval = spec.cutover.policy == CutoverPolicy::Manual && !is_past_return(phase);

@@ -117,7 +117,7 @@ async fn full_a_refused_dsn_is_adopted_once_it_works_and_scaling_continues() -> 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_revocation_and_scaling_do_not_wait_for_a_repartition() -> anyhow::Result<()> {
+async fn full_revocation_scaling_and_updates_do_not_wait_for_a_repartition() -> anyhow::Result<()> {
     Sandbox::run("deferred", async |sandbox| {
         let [alice, bob] = ["alice", "bob"].map(|name| new_token(name, Role::Read));
         let tokens = |lines: &str| json!({"tim.toml": lines.replace("[[tokens", "[[admin.tokens")});
@@ -140,8 +140,15 @@ async fn full_revocation_and_scaling_do_not_wait_for_a_repartition() -> anyhow::
         until_status(&alice.token, 200).await?;
         hold_split(sandbox, &cluster).await?;
 
+        let opening = k8s_openapi::jiff::Timestamp::now() + Duration::from_hours(12);
+        let window = json!({"start": opening.strftime("%H:%M").to_string(), "durationMinutes": 60});
+        cluster
+            .patch(json!({"rollout": {"maintenanceWindows": [window]}}))
+            .await?;
         write(sandbox, "chat-tokens", tokens(&bob.lines)).await?;
-        cluster.until_condition("Progressing", "True", "TIM-R114").await?;
+        cluster
+            .until_condition("Progressing", "True", "the update")
+            .await?;
         cluster.patch(json!({"replicas": 3})).await?;
         until_ready(&cluster, 3).await?;
         until_status(&alice.token, 401).await?;
@@ -159,11 +166,14 @@ async fn full_revocation_and_scaling_do_not_wait_for_a_repartition() -> anyhow::
             .until_condition("RevocationPending", "True", "TIM-K162")
             .await?;
 
+        cluster.patch(json!({"rollout": null})).await?;
+        cluster.until_condition("Ready", "True", "").await?;
+        cluster.until_condition("Repartitioning", "True", "").await?;
         let approval = r#"--patch={"spec": {"cutover": {"approved": true}}}"#;
         sandbox
             .kubectl(&["patch", "timrepartition/split", "--type=merge", approval])
             .await?;
-        cluster.until_condition("Ready", "True", "").await?;
+        cluster.until_condition("Repartitioning", "False", "").await?;
         let status = json!(cluster.get().await?.status).to_string();
         anyhow::ensure!(!status.contains("RevocationPending"), "{status}");
         until_status(&alice.token, 401).await

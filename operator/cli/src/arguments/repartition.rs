@@ -52,6 +52,26 @@ pub struct MergeArguments {
     pub options: StartOptions,
 }
 
+/// `tim divide`.
+#[derive(Debug, Clone, Args)]
+pub struct DivideArguments {
+    /// Cluster name
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: String,
+    /// First slot of the new upper partition
+    #[arg(long, value_name = "SLOT", value_parser = clap::value_parser!(u32).range(1..=1_048_575))]
+    pub at: u32,
+    /// Wait until it finishes
+    #[arg(long)]
+    pub wait: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    pub yes: bool,
+    /// Show the changes without applying them
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
 /// Options of `tim split`, `tim move` and `tim merge`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct StartOptions {

@@ -9,7 +9,7 @@ use super::bulk_import::BulkImportArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
 use super::network::NetworkArguments;
 use super::repartition::{
-    DatabaseArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
+    DatabaseArguments, DivideArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
 use super::reports::ReportsArguments;
 use super::rewind::{AcknowledgeArguments, SwitchoverArguments};
@@ -71,14 +71,14 @@ Examples
     /// Change the number of nodes or databases
     #[command(before_help = "\
 Examples
+  tim scale chat --databases 4 --wait  spread the data over four databases (local clusters only)
   tim scale chat --replicas 5          scale up without interrupting clients
-  tim scale chat --replicas 2          scale down; nodes are drained before they stop
-  tim scale chat --databases 4 --wait  spread the data over four databases (local clusters only)")]
+  tim scale chat --replicas 2          scale down; nodes are drained before they stop")]
     Scale(ScaleArguments),
-    /// Show the databases' shares in a balanced layout, and show or approve its plan
+    /// Show each database's share, and follow or approve planned moves
     #[command(before_help = "\
 Examples
-  tim layout chat                      show the shares, the forecast and the planned moves
+  tim layout chat                      show the shares and the planned moves
   tim layout chat --approve plan-1f0c9a42 --wait
   kubectl tim layout chat -n chat      the same on Kubernetes")]
     Layout(LayoutArguments),
@@ -95,7 +95,8 @@ Examples
   tim split chat --at 262144           move to a new SQLite database (local clusters only)
   tim split chat --at 262144 --to d2   move to a database listed in spec.databases
   tim split chat --at 262144 --wait --yes        skip the prompt and wait for completion
-  tim split chat --at 262144 --cutover manual --rollback-window 1h --rows-per-second 5000")]
+  tim split chat --at 262144 --cutover manual --rollback-window 1h --rows-per-second 5000
+To have the slots chosen for you, use tim scale --databases, or partitioning.mode: Balanced.")]
     Split(SplitArguments),
     /// Move a whole partition to another database online
     #[command(before_help = "\
@@ -108,6 +109,12 @@ Examples
 Examples
   tim merge chat --from 524288 --wait  move the partition to its lower neighbour's database and join them")]
     Merge(MergeArguments),
+    /// Divide a partition in two on the same database, without copying data
+    #[command(before_help = "\
+Examples
+  tim divide chat --at 131072 --wait   make the slots below 131072 a partition
+  tim move chat --from 0 --to d2       then move only those")]
+    Divide(DivideArguments),
     /// Show or control a running split, move or merge
     #[command(before_help = "\
 Examples
@@ -116,7 +123,7 @@ Examples
   tim repartition approve chat --wait  allow a cutover that was started with --cutover manual
   tim repartition rollback chat        switch back during the --rollback-window")]
     Repartition(RepartitionArguments),
-    /// Remove a local database that tim split or tim move created
+    /// Remove a local database that tim scale, split or move created
     #[command(before_help = "\
 Examples
   tim database remove chat d2          remove d2 after its last partition has moved away
@@ -538,7 +545,7 @@ pub struct LayoutArguments {
     /// Approve the plan with this ID
     #[arg(long, value_name = "PLAN")]
     pub approve: Option<String>,
-    /// Wait until the data has moved, or a plan needs approval
+    /// Wait until the data has moved, or a plan needs approval (Balanced and Declarative mode)
     #[arg(long)]
     pub wait: bool,
 }

@@ -1,4 +1,4 @@
-//! Checks a split, move or merge against the partition map, and builds its TimRepartition.
+//! Checks a split, move, merge or divide against the partition map, and builds its TimRepartition.
 
 use crate::arguments::{CutoverChoice, StartOptions};
 use crate::exit::Exit;
@@ -36,13 +36,7 @@ impl Request {
     /// # Errors
     /// The slot is a boundary, or the destination cannot be used.
     pub fn split(observed: &Observation, at: u32, destination: Destination) -> Outcome<Self> {
-        let starts = ranges(observed)?.into_iter().map(|range| range.from);
-        let from = starts.filter(|from| *from <= at).max().unwrap_or(0);
-        if from == at {
-            let observed =
-                format!("slot {at} is already a partition boundary; choose a slot inside a partition");
-            return Err(invalid(&repartition::SLOT_INVALID, observed));
-        }
+        let from = start_of_partition_around(observed, at)?;
         Self::to_destination(observed, destination, |target| Operation::split(from, at, target))
     }
 
@@ -61,6 +55,18 @@ impl Request {
     pub fn merge(observed: &Observation, from: u32) -> Outcome<Self> {
         Ok(Self {
             movement: movement(observed, &Operation::merge(from))?,
+            new_database: false,
+        })
+    }
+
+    /// Plans a divide, after which a partition starts at `at`.
+    ///
+    /// # Errors
+    /// The slot is already a boundary.
+    pub fn divide(observed: &Observation, at: u32) -> Outcome<Self> {
+        let from = start_of_partition_around(observed, at)?;
+        Ok(Self {
+            movement: movement(observed, &Operation::divide(from, at))?,
             new_database: false,
         })
     }
@@ -172,6 +178,17 @@ fn ranges(observed: &Observation) -> Outcome<Vec<ReportedRange>> {
     let mut ranges: Vec<ReportedRange> = reported.collect();
     ranges.sort_by_key(|range| range.from);
     Ok(ranges)
+}
+
+/// Returns the first slot of the partition that contains `at`, which must not be that slot.
+fn start_of_partition_around(observed: &Observation, at: u32) -> Outcome<u32> {
+    let starts = ranges(observed)?.into_iter().map(|range| range.from);
+    let from = starts.filter(|from| *from <= at).max().unwrap_or(0);
+    if from == at {
+        let observed = format!("slot {at} is already a partition boundary; choose a slot inside a partition");
+        return Err(invalid(&repartition::SLOT_INVALID, observed));
+    }
+    Ok(from)
 }
 
 fn movement(observed: &Observation, operation: &Operation) -> Outcome<Movement> {

@@ -1,4 +1,4 @@
-//! `tim split`, `tim move`, `tim merge` and `tim repartition`.
+//! `tim split`, `tim move`, `tim merge`, `tim divide` and `tim repartition`.
 //!
 //! These subcommands write the spec of a TimRepartition and read its status. The operator, or the local
 //! supervisor, passes the spec on to the nodes.
@@ -61,7 +61,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Runs `tim split`, `tim move`, `tim merge` or `tim repartition`.
+    /// Runs `tim split`, `tim move`, `tim merge`, `tim divide` or `tim repartition`.
     ///
     /// # Errors
     /// The request does not fit the partition map or the phase, or the user did not confirm. With `--wait`:
@@ -71,6 +71,7 @@ impl<'a> Context<'a> {
             Verb::Split(arguments) => self.split(arguments).await,
             Verb::Move(arguments) => self.move_range(arguments).await,
             Verb::Merge(arguments) => self.merge(arguments).await,
+            Verb::Divide(arguments) => self.divide(arguments).await,
             Verb::Repartition(arguments) => self.control(&arguments.action).await,
             _ => Err(Failure::usage("not a repartition subcommand")),
         }

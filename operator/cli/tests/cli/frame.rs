@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 62] = [
+const CALLS: [&[&str]; 63] = [
     &[],
     &["--help"],
     &["--version"],
@@ -55,6 +55,7 @@ const CALLS: [&[&str]; 62] = [
     &["split", "chat", "--at", "100", "--dry-run"],
     &["move", "chat", "--from", "0", "--dry-run"],
     &["merge", "--help"],
+    &["divide", "chat", "--at", "100", "--dry-run"],
     &["repartition"],
     &["repartition", "--help"],
     &["repartition", "status"],
@@ -136,6 +137,21 @@ fn without_utf8_every_command_writes_ascii_only() {
         let output = place.tim(call).env("LC_ALL", "C").output().unwrap();
         assert!(text(&output).is_ascii(), "tim {call:?}\n{}", text(&output));
     }
+}
+
+#[test]
+fn layout_works_in_the_mode_of_the_example() {
+    let place = stopped_cluster();
+    let output = place.run(&["layout"]);
+    let shown = text(&output);
+    assert_eq!(output.status.code(), Some(0), "{shown}");
+    assert!(shown.contains("tim scale chat --databases 2"), "{shown}");
+    let output = place.run(&["layout", "--output", "json"]);
+    let layout: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(layout["mode"], "Manual");
+    let violations = schema::violations(&schema::committed("layout.schema.json"), &layout);
+    assert!(violations.is_empty(), "{violations:?}");
+    assert_eq!(place.exit_code(&["layout", "--approve", "plan-00000000"]), 2);
 }
 
 #[test]

@@ -33,6 +33,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("backup chat", &[]),
     ("completion bash", &[]),
     ("database remove chat d0", &[]),
+    ("divide chat --at 1", &[]),
     ("down chat", &[]),
     ("explain TIM-L171", &[]),
     ("help exit-codes", &[]),

@@ -1,8 +1,10 @@
 //! Assigns pieces of the slot space to databases, so that each gets its share of the load.
 //!
-//! Load moves from a database above its target to one below it. It leaves from the top of a range, because a
-//! split moves only the upper part. The gap between [`TRIGGER`] and [`SETTLED`] exceeds the noise of the
-//! measurements, so a finished plan causes no further one.
+//! Load moves from a database above its target to one below it. It leaves from the top of a range, which
+//! adds the fewest ranges. The gap between [`TRIGGER`] and [`SETTLED`] exceeds the noise of the measurements,
+//! so a finished plan causes no further one.
+
+mod capacity;
 
 use std::ops::Range;
 
@@ -15,39 +17,68 @@ const SETTLED: f64 = 0.04;
 const OVERSHOOT: f64 = 0.03;
 /// A plan must reduce the sum of the deviations by this much.
 const GAIN_MIN: f64 = 0.03;
+/// A piece is never large below this multiple of the mean size.
+const LARGE_FACTOR: f64 = 4.0;
 /// Limits the transfers of one plan.
 const TRANSFERS_PER_DATABASE_MAX: usize = 64;
+
+/// The part of a bucket that lies in one range.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Piece {
+    /// Above 0.
+    pub(crate) load: f64,
+    pub(crate) bytes: f64,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Database {
+    pub(crate) weight: f64,
+    /// In bytes. Infinite if it is unknown.
+    pub(crate) capacity: f64,
+}
 
 /// The pieces in slot order, and the databases that hold them.
 #[derive(Debug, Clone)]
 pub(crate) struct Assignment<'a> {
-    /// The load of each piece, above 0.
-    loads: &'a [f64],
+    pieces: &'a [Piece],
+    databases: &'a [Database],
     /// The database of each piece.
     pub(crate) owners: Vec<usize>,
     /// The load that each database should have.
     targets: Vec<f64>,
     /// The load that each database has.
     held: Vec<f64>,
+    /// The bytes that each database has.
+    stored: Vec<f64>,
     /// The pieces that transfers leave alone.
     pinned: Vec<bool>,
 }
 
 impl<'a> Assignment<'a> {
     /// At least one weight must be above 0.
-    pub(crate) fn new(loads: &'a [f64], owners: Vec<usize>, weights: &[u32]) -> Self {
-        let unit = loads.iter().sum::<f64>() / f64::from(weights.iter().sum::<u32>());
-        let mut held = vec![0.0; weights.len()];
-        for (load, owner) in loads.iter().zip(&owners) {
-            held[*owner] += load;
+    pub(crate) fn new(pieces: &'a [Piece], databases: &'a [Database], owners: Vec<usize>) -> Self {
+        let mut held = vec![0.0; databases.len()];
+        let mut stored = held.clone();
+        for (piece, owner) in pieces.iter().zip(&owners) {
+            held[*owner] += piece.load;
+            stored[*owner] += piece.bytes;
         }
-        Self {
-            loads,
+        let mut assignment = Self {
+            pieces,
+            databases,
             owners,
-            targets: weights.iter().map(|weight| f64::from(*weight) * unit).collect(),
+            targets: Vec::new(),
             held,
-            pinned: vec![false; loads.len()],
-        }
+            stored,
+            pinned: vec![false; pieces.len()],
+        };
+        assignment.targets = assignment.limited_shares();
+        assignment
+    }
+
+    /// Returns the same assignment with new targets, and without pinned pieces.
+    fn reassessed(&self) -> Self {
+        Self::new(self.pieces, self.databases, self.owners.clone())
     }
 
     /// Returns whether every database is close enough to its target.
@@ -56,8 +87,9 @@ impl<'a> Assignment<'a> {
             .all(|database| self.deviation(database) <= TRIGGER)
     }
 
-    /// Returns a better assignment, or `None` if this one is even or no move is worth its cost.
-    pub(crate) fn improved(&self) -> Option<Self> {
+    /// Returns an assignment that is closer to the targets, or `None` if this one is even or no move is worth
+    /// its cost.
+    fn levelled(&self) -> Option<Self> {
         if self.is_even() {
             return None;
         }
@@ -77,11 +109,11 @@ impl<'a> Assignment<'a> {
             return None;
         }
         packed.level();
-        (packed.error() + GAIN_MIN <= current.error()).then_some(packed)
+        (packed.error() + GAIN_MIN <= current.error() && packed.owners != self.owners).then_some(packed)
     }
 
     fn databases(&self) -> Range<usize> {
-        0..self.targets.len()
+        0..self.databases.len()
     }
 
     fn excess(&self, database: usize) -> f64 {
@@ -105,8 +137,11 @@ impl<'a> Assignment<'a> {
     }
 
     fn give(&mut self, piece: usize, receiver: usize) {
-        self.held[self.owners[piece]] -= self.loads[piece];
-        self.held[receiver] += self.loads[piece];
+        let Piece { load, bytes } = self.pieces[piece];
+        self.held[self.owners[piece]] -= load;
+        self.held[receiver] += load;
+        self.stored[self.owners[piece]] -= bytes;
+        self.stored[receiver] += bytes;
         self.owners[piece] = receiver;
     }
 
@@ -152,8 +187,8 @@ impl<'a> Assignment<'a> {
         })
     }
 
-    /// Chooses up to about `amount` of load. It avoids copying a pinned piece, then a new range, then a
-    /// further step.
+    /// Chooses up to about `amount` of load. It avoids dividing a range below a pinned piece, then a new
+    /// range, then a further step.
     fn best_pieces(&self, donor: usize, receiver: usize, amount: f64) -> Option<Range<usize>> {
         let owner = |piece: usize| self.owners.get(piece).copied();
         let candidates = self.runs(donor).into_iter().filter_map(|run| {
@@ -191,21 +226,24 @@ impl<'a> Assignment<'a> {
         if !must_empty {
             limit = limit.min(SETTLED * self.targets[donor] + self.excess(donor));
         }
-        let whole: f64 = self.loads[run.clone()].iter().sum();
+        let mut room = self.room(receiver, capacity::FILLED);
+        let whole: f64 = self.pieces[run.clone()].iter().map(|piece| piece.load).sum();
+        let whole_bytes: f64 = self.pieces[run.clone()].iter().map(|piece| piece.bytes).sum();
         // A small remainder would cost a range and a step of its own.
-        if whole <= limit.min(1.1 * amount) {
+        if whole <= limit.min(1.1 * amount) && whole_bytes <= room {
             return Some((run, whole));
         }
         let mut start = run.end;
         let mut taken = 0.0;
         for piece in run.clone().rev() {
-            let load = self.loads[piece];
+            let Piece { load, bytes } = self.pieces[piece];
             let fits = taken + load / 2.0 <= amount && taken + load <= limit;
-            if !(fits || must_empty && start == run.end) {
+            if bytes > room || !(fits || must_empty && start == run.end) {
                 break;
             }
             start = piece;
             taken += load;
+            room -= bytes;
         }
         (start < run.end).then_some((start..run.end, taken))
     }
@@ -216,22 +254,23 @@ impl<'a> Assignment<'a> {
             .databases()
             .filter(|database| self.targets[*database] > 0.0)
             .collect();
-        let mut pieces: Vec<usize> = (0..self.loads.len()).collect();
-        pieces.sort_by(|left, right| self.loads[*right].total_cmp(&self.loads[*left]));
+        let mut pieces: Vec<usize> = (0..self.pieces.len()).collect();
+        pieces.sort_by(|left, right| self.pieces[*right].load.total_cmp(&self.pieces[*left].load));
         let mut floors = vec![0.0; self.targets.len()];
         let shares = self.targets.clone();
+        // Beside a tiny target, every piece would count as large, and each could become a range.
+        let ordinary = LARGE_FACTOR * self.held.iter().sum::<f64>() / self.pieces.len() as f64;
         for piece in pieces {
-            let load = self.loads[piece];
+            let Piece { load, bytes } = self.pieces[piece];
             let owner = self.owners[piece];
-            if active
-                .iter()
-                .all(|database| load <= SETTLED * self.targets[*database])
-            {
+            let is_small = |database: &usize| load <= SETTLED * self.targets[*database];
+            if load <= ordinary || active.iter().all(is_small) {
                 break;
             }
             let fill = |database: usize| (floors[database] + load) / shares[database];
             let emptiest = active
                 .iter()
+                .filter(|other| **other == owner || bytes <= self.room(**other, capacity::FILLED))
                 .min_by(|left, right| fill(**left).total_cmp(&fill(**right)));
             if let Some(&other) = emptiest
                 && fill(owner) > (1.0 + TRIGGER) * fill(other).max(1.0)

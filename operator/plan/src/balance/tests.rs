@@ -4,12 +4,14 @@ use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 
 use super::*;
 use crate::{
-    layout::steps,
-    observed::ReportedRange,
+    layout::steps_in_order,
     repartition::{Kind, Movement},
 };
 
 const BUCKETS: usize = 4_096;
+/// The planner's limit, plus the error in measuring a database with few buckets.
+const FILL_MAX: f64 = USABLE + 0.02;
+const DEFAULT_SEEDS: u64 = 16;
 
 struct World {
     seed: u64,
@@ -17,6 +19,8 @@ struct World {
     /// The true load, which the planner never sees.
     load: Vec<u64>,
     weights: Weights,
+    /// In the unit of the load, which also stands for the bytes.
+    capacities: Capacities,
     map: Vec<Range>,
 }
 
@@ -39,6 +43,7 @@ impl World {
             load: load.collect(),
             random,
             weights: map.iter().map(|range| (range.database.clone(), 2)).collect(),
+            capacities: Capacities::new(),
             map,
         }
     }
@@ -62,27 +67,79 @@ impl World {
     }
 
     /// Measures each bucket with an error of up to 5 %, or 1 % if it is large and so has many samples.
-    fn assess(&mut self) -> Verdict {
+    fn measure(&mut self) -> Vec<u64> {
         let noisy = self.load.iter().map(|load| {
             let error: f64 = if *load > 20_000_000 { 0.01 } else { 0.05 };
             (*load as f64 * (1.0 + self.random.random_range(-error..error))) as u64
         });
-        let measured: Vec<u64> = noisy.collect();
-        assess(&self.map, &self.weights, Histogram(&measured))
+        noisy.collect()
+    }
+
+    fn plan(&mut self) -> (Verdict, Vec<Movement>) {
+        let measured = self.measure();
+        let space = Space {
+            bytes: Histogram(&measured),
+            capacities: &self.capacities,
+        };
+        let verdict = assess(&self.map, &self.weights, Histogram(&measured), space);
+        let Verdict::Better(layout) = &verdict else {
+            return (verdict, Vec::new());
+        };
+        let steps = steps_in_order(&self.map, layout, &space.order(&self.map, layout).unwrap());
+        (verdict, steps)
+    }
+
+    fn assess(&mut self) -> Verdict {
+        self.plan().0
     }
 
     /// Runs at most `limit` steps of a plan, and returns the load that they have copied.
     fn run(&mut self, limit: usize) -> f64 {
-        let Verdict::Better(layout) = self.assess() else {
-            return 0.0;
-        };
-        let reported = self.map.iter().map(|range| ReportedRange {
-            from: range.from,
-            database: range.database.clone(),
-            epoch: 1,
-        });
-        let planned = steps(&reported.collect::<Vec<_>>(), &layout);
+        let (_, planned) = self.plan();
         planned.iter().take(limit).map(|step| self.apply(step)).sum()
+    }
+
+    /// Returns the fraction of its capacity that a database uses.
+    fn fill(&self, name: &str) -> f64 {
+        let capacity = self.capacities.get(name).copied().unwrap_or(f64::INFINITY);
+        Histogram(&self.load).of(&self.map, name) / capacity
+    }
+
+    /// Returns whether the databases fit into 87 % of their capacities if, largest first, each bucket of one
+    /// that does not fit moves to the database with the most room.
+    fn greedy_fits(&self) -> bool {
+        let load = Histogram(&self.load);
+        let limit = |name: &String| {
+            let capacity = self.capacities.get(name).copied().unwrap_or(f64::INFINITY);
+            self.weights.get(name).map_or(0.0, |_| 0.87 * capacity)
+        };
+        let names = self
+            .weights
+            .keys()
+            .chain(self.map.iter().map(|range| &range.database));
+        let mut room: BTreeMap<&String, f64> = names
+            .map(|name| (name, limit(name) - load.of(&self.map, name)))
+            .collect();
+        let donors: Vec<&String> = room.keys().copied().filter(|name| room[name] < 0.0).collect();
+        let mut buckets: Vec<usize> = (0..BUCKETS).collect();
+        buckets.sort_by_key(|bucket| u64::MAX - self.load[*bucket]);
+        for bucket in buckets {
+            let slot = bucket as u32 * load.width();
+            let owner = &self
+                .map
+                .iter()
+                .rfind(|range| range.from <= slot)
+                .unwrap()
+                .database;
+            let bytes = self.load[bucket] as f64;
+            let receivers = room.keys().copied().filter(|name| !donors.contains(name));
+            let receiver = receivers.max_by(|left, right| room[left].total_cmp(&room[right]));
+            if let Some(receiver) = receiver.filter(|name| room[owner] < -0.5 && room[name] >= bytes) {
+                room.entry(owner).and_modify(|room| *room += bytes);
+                room.entry(receiver).and_modify(|room| *room -= bytes);
+            }
+        }
+        room.values().all(|room| *room >= -0.5)
     }
 
     fn apply(&mut self, step: &Movement) -> f64 {
@@ -94,10 +151,11 @@ impl World {
             self.map.sort_by_key(|range| range.from);
         }
         if step.source == step.target {
-            0.0
-        } else {
-            Histogram(&self.load).between(step.from, step.until)
+            return 0.0;
         }
+        let fill = self.fill(&step.target);
+        assert!(fill <= FILL_MAX, "seed {}: {step} fills it to {fill}", self.seed);
+        Histogram(&self.load).between(step.from, step.until)
     }
 
     /// Returns the load and the target of each database that has a weight.
@@ -140,7 +198,7 @@ impl World {
 }
 
 fn worlds() -> impl Iterator<Item = World> {
-    let seeds = std::env::var("TIM_TEST_BALANCE_SEEDS").map_or(16, |text| text.parse().unwrap());
+    let seeds = std::env::var("TIM_TEST_BALANCE_SEEDS").map_or(DEFAULT_SEEDS, |text| text.parse().unwrap());
     (0..seeds).map(World::new)
 }
 
@@ -205,4 +263,47 @@ fn room_beyond_any_share_gets_a_database_and_the_others_share_the_rest() {
             world.seed
         );
     }
+}
+
+#[test]
+fn no_step_overfills_a_database_and_the_data_fits_whenever_a_greedy_layout_does() {
+    let mut relieved = 0;
+    // Unoptimised, a large cluster takes seconds.
+    for mut world in worlds().filter(|world| world.weights.len() <= 8 || world.seed >= DEFAULT_SEEDS) {
+        let seed = world.seed;
+        for round in 0..4 {
+            world.weights.insert(format!("new{round}"), 2);
+            world.edit();
+            let shares = world.random.random_range(0.0..0.8);
+            world.add_room(shares);
+            let mean = Histogram(&world.load).total() / world.weights.len() as f64;
+            world.capacities.clear();
+            for name in world.weights.keys() {
+                let factor = match world.random.random_range(0..12) {
+                    0 if round % 2 == 0 => continue,
+                    1 => 1e-4,
+                    _ => world.random.random_range(0.5..2.3),
+                };
+                world.capacities.insert(name.clone(), factor * mean);
+            }
+            let interrupted_after = world.random.random_range(0..3);
+            world.run(interrupted_after);
+            let fits = |world: &World| {
+                let mut holders = world.map.iter().map(|range| &range.database);
+                holders.all(|name| world.weights.contains_key(name) && world.fill(name) <= FILL_MAX)
+            };
+            let must_fit = world.greedy_fits();
+            relieved += usize::from(must_fit && !fits(&world));
+            world.run(usize::MAX);
+            assert!(!must_fit || fits(&world), "seed {seed}, round {round}");
+            let plans = (0..8).filter(|_| world.run(usize::MAX) > 0.0).count();
+            assert!(plans <= 3, "seed {seed}, round {round}: {plans} further plans");
+        }
+        let ranges = world.map.len();
+        assert!(
+            ranges <= 10 * world.weights.len() + 16,
+            "seed {seed}: {ranges} ranges"
+        );
+    }
+    assert!(relieved >= 8, "{relieved}");
 }

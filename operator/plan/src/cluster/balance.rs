@@ -4,9 +4,11 @@
 //! it.
 
 mod measured;
+mod progress;
 mod proposal;
 
 use jiff::SignedDuration;
+use tim_catalogue::{Report, repartition::DATABASE_FULL};
 use tim_crds::{
     TimRepartition,
     cluster::{BalancePlan, BalanceState, BalanceStatus, PlanApproval, Range},
@@ -22,7 +24,6 @@ use crate::{
     action::Action,
     balance::Verdict,
     intent::Intent,
-    layout::steps,
     observed::{Awaits, Observed, ReportedRange},
     repartition::Movement,
 };
@@ -47,81 +48,117 @@ pub(super) fn plan(
     blocked: Option<&str>,
 ) -> Outcome {
     let before = stored(observed);
+    let spec = &observed.cluster.spec;
     let measured = Measured::of(observed);
     let inputs = Inputs::new(observed, ranges, measured.as_ref().ok());
     let (mut plan, verdict) = inputs.choose();
-    let (mut outcome, (state, message)) = match (&mut plan, &measured) {
+    let mut hold = None;
+    let (mut outcome, mut activity) = match (&mut plan, &measured) {
         (Some(plan), _) => {
-            let unmeasured = measured.as_ref().err().cloned();
+            let unmeasured = match &measured {
+                Ok(measured) => measured
+                    .is_stale()
+                    .then(|| "waiting for a fresh sample".to_owned()),
+                Err(reason) => Some(reason.clone()),
+            };
             let obstacle = blocked
                 .map(str::to_owned)
                 .or_else(|| unhealthy(observed, intent, &inputs.map, plan));
-            pursue(&inputs, plan, obstacle.or(unmeasured))
+            pursue(&inputs, plan, obstacle.or(unmeasured), &mut hold)
         }
         (None, Err(reason)) => {
-            let status = layout::stored(observed).cloned();
-            (
-                Outcome {
-                    status,
-                    ..Outcome::default()
-                },
-                (BalanceState::Measuring, reason.clone()),
-            )
-        }
-        (None, Ok(measured)) => {
-            // This cancels the running step of an abandoned plan.
-            let mut outcome = layout::converge(observed, ranges, inputs.map.clone(), None);
-            outcome.uneven = (verdict == Some(Verdict::Uneven)).then(|| measured.uneven(&inputs.map));
-            let activity = match &outcome.uneven {
-                Some(report) => (BalanceState::Uneven, describe(report)),
-                None => (
-                    BalanceState::Balanced,
-                    "every database is close to its share".into(),
-                ),
+            hold = Some(reason.clone());
+            let outcome = Outcome {
+                status: layout::stored(observed).cloned(),
+                ..Outcome::default()
             };
-            (outcome, activity)
+            (outcome, (BalanceState::Measuring, reason.clone()))
         }
+        (None, Ok(measured)) => rest(&inputs, measured, verdict == Some(Verdict::Uneven)),
     };
     let mut databases = before.map(|before| before.databases.clone()).unwrap_or_default();
     if let Ok(measured) = &measured {
         let fresh = measured.shares(&inputs.map, &inputs.weights, plan.as_ref());
-        if before.is_none_or(|before| before.plan != plan) || !measured::are_similar(&databases, &fresh) {
+        let has_filled = measured::full(spec, &fresh).is_some() && measured::full(spec, &databases).is_none();
+        let is_outdated = has_filled || !measured::are_similar(&databases, &fresh);
+        if is_outdated || before.is_none_or(|before| before.plan != plan) {
             databases = fresh;
         }
     }
+    // From the figures in the status, so that noise does not end the report.
+    outcome.full = measured::full(spec, &databases);
+    if let Some(report) = outcome
+        .full
+        .as_ref()
+        .filter(|_| plan.is_none() && measured.is_ok())
+    {
+        activity = (BalanceState::Halted, describe(report));
+        outcome.state = State::Halted(report.clone());
+        outcome.uneven = None;
+    }
+    let shorten = |text: String| text.chars().take(MESSAGE_CHARS_MAX).collect();
     outcome.balance = Some(BalanceStatus {
-        state,
-        message: message.chars().take(MESSAGE_CHARS_MAX).collect(),
+        state: activity.0,
+        message: shorten(activity.1),
         databases,
         plan,
+        hold: hold.map(shorten),
     });
     outcome
 }
 
-fn describe(report: &tim_catalogue::Report) -> String {
+fn describe(report: &Report) -> String {
     format!("{} {}", report.cause().code, report.observed())
 }
 
-/// Starts or continues a plan, unless there is an obstacle or it must wait.
-fn pursue(inputs: &Inputs<'_>, plan: &mut BalancePlan, obstacle: Option<String>) -> (Outcome, Activity) {
+/// Describes a map that no plan would improve.
+fn rest(inputs: &Inputs<'_>, measured: &Measured<'_>, is_uneven: bool) -> (Outcome, Activity) {
+    // This cancels the running step of an abandoned plan.
+    let mut outcome = layout::converge(inputs.observed, inputs.ranges, inputs.map.clone(), &[], None);
+    let mut holders = inputs.map.iter().map(|range| &range.database);
+    let activity = if let Some(name) = holders.find(|name| !inputs.weights.contains_key(*name)) {
+        let detail = format!("databases: \"{name}\" cannot be emptied, because the others have no room");
+        let report = Report::new(&DATABASE_FULL, detail);
+        let activity = (BalanceState::Halted, describe(&report));
+        outcome.state = State::Halted(report);
+        activity
+    } else if is_uneven {
+        let report = outcome.uneven.insert(measured.uneven(&inputs.map));
+        (BalanceState::Uneven, describe(report))
+    } else {
+        (
+            BalanceState::Balanced,
+            "every database is close to its share".into(),
+        )
+    };
+    (outcome, activity)
+}
+
+/// Starts or continues a plan, unless there is an obstacle or it must wait. Sets `unmet` to the first of its
+/// conditions that does not hold.
+fn pursue(
+    inputs: &Inputs<'_>,
+    plan: &mut BalancePlan,
+    obstacle: Option<String>,
+    unmet: &mut Option<String>,
+) -> (Outcome, Activity) {
     let observed = inputs.observed;
-    let overfull = inputs
+    let remaining = inputs.remaining(plan);
+    let overfilled = inputs
         .measured
-        .and_then(|measured| measured.overfull(&inputs.map, &plan.layout));
-    let wait = match &overfull {
+        .and_then(|measured| measured.overfilled(&inputs.map, &remaining));
+    let wait = match &overfilled {
         Some(report) => Some((BalanceState::Halted, describe(report))),
         None => obstacle
             .map(|reason| (BalanceState::Waiting, reason))
             .or_else(|| wait(observed, plan)),
     };
-    let starting = (!plan.started).then_some("starting the plan");
-    let hold = wait.as_ref().map(|(_, reason)| reason.as_str()).or(starting);
-    let mut outcome = layout::converge(observed, inputs.ranges, plan.layout.clone(), hold);
-    if hold.is_none()
-        && steps(inputs.ranges, &plan.layout)
-            .iter()
-            .any(Movement::moves_data)
-    {
+    *unmet = wait.as_ref().map(|(_, reason)| reason.clone());
+    let hold = unmet
+        .as_deref()
+        .or((!plan.started).then_some("starting the plan"));
+    let mut outcome = layout::converge(observed, inputs.ranges, plan.layout.clone(), &remaining, hold);
+    if hold.is_none() && remaining.iter().any(Movement::moves_data) {
         let overdue = observed
             .layout_steps
             .iter()
@@ -131,8 +168,12 @@ fn pursue(inputs: &Inputs<'_>, plan: &mut BalancePlan, obstacle: Option<String>)
             .actions
             .extend(names.map(|name| Action::FinishRepartition { name }));
     }
+    plan.warnings = inputs.warnings(&remaining);
     plan.started |= wait.is_none();
-    if let Some(report) = overfull {
+    if plan.started {
+        progress::update(plan, &remaining, &observed.layout_steps);
+    }
+    if let Some(report) = overfilled {
         outcome.state = State::Halted(report);
     }
     let activity = match (&outcome.state, wait) {
@@ -168,8 +209,17 @@ fn unhealthy(observed: &Observed, intent: &Intent, map: &[Range], plan: &Balance
 
 /// Returns what the next step waits for on a healthy cluster.
 fn wait(observed: &Observed, plan: &BalancePlan) -> Option<Activity> {
-    // Its cutover would outdate the plan.
-    let mut others = observed.repartitions.iter().filter(|other| !other.blocked);
+    // Its cutover would outdate the plan. The step of an earlier plan is cancelled, or belongs to this one.
+    let is_step = |name: &String| {
+        observed
+            .layout_steps
+            .iter()
+            .any(|step| step.metadata.name.as_ref() == Some(name))
+    };
+    let mut others = observed
+        .repartitions
+        .iter()
+        .filter(|other| !other.blocked && !is_step(&other.name));
     if !plan.started
         && let Some(other) = others.find(|other| other.awaits != Some(Awaits::WindowEnd))
     {
@@ -190,7 +240,7 @@ fn wait(observed: &Observed, plan: &BalancePlan) -> Option<Activity> {
     let opening = window::next_opening(&settings.maintenance_windows, observed.now)?;
     Some((
         BalanceState::Waiting,
-        format!("the next step waits for the maintenance window at {opening}"),
+        format!("waiting for the maintenance window at {opening}"),
     ))
 }
 

@@ -13,7 +13,7 @@ use crate::{
     action::{Action, DeleteReason},
     condition::whole_seconds,
     intent::Intent,
-    observed::{Awaits, Node, NodePhase, Observed, ReportedState},
+    observed::{Node, NodePhase, Observed, ReportedState},
 };
 
 /// The node that is currently being disrupted.
@@ -96,7 +96,7 @@ fn is_replaced(work: &Work, node: &Node, stage: Stage) -> bool {
     replacement.is_some_and(|replacement| replacement.request.node == node.name && replacement.stage == stage)
 }
 
-/// Reports that healthy outdated nodes must keep running because a repartition is moving data.
+/// Reports that healthy outdated nodes must keep running because a repartition is cutting over.
 pub(super) fn deferred(observed: &Observed, intent: &Intent) -> Option<Report> {
     let mut repartitions = observed.repartitions.iter();
     let running = repartitions.find(|repartition| repartition.defers_rollout)?;
@@ -105,9 +105,8 @@ pub(super) fn deferred(observed: &Observed, intent: &Intent) -> Option<Report> {
             && node.revision != intent.revision
             && !facts::is_broken(observed, node)
     });
-    let remedy = running.awaits.map_or("", Awaits::explanation);
     let detail = format!(
-        "the rolling update is waiting for repartition {}{remedy}",
+        "the rolling update is waiting for the cutover of repartition {}",
         running.name
     );
     outdated.then(|| Report::new(&ROLLOUT_DEFERRED, detail))

@@ -18,7 +18,7 @@ use super::{balance, facts};
 use crate::{
     action::Action,
     intent::{Intent, hash},
-    layout::{step_number, steps},
+    layout::{Movable, of, step_number, steps},
     observed::{Observed, ReportedRange},
     ownership::{Ownership, controller_reference},
     repartition::{Movement, describe, is_blocked, is_withdrawn, was_interrupted},
@@ -39,6 +39,8 @@ pub(super) struct Outcome {
     pub(super) balance: Option<BalanceStatus>,
     /// Why no layout is balanced.
     pub(super) uneven: Option<Report>,
+    /// A database that is too close to its capacity.
+    pub(super) full: Option<Report>,
 }
 
 /// How far the map is from the layout.
@@ -108,29 +110,43 @@ pub(super) fn plan(observed: &Observed, intent: &Intent, blocked: bool) -> Outco
     if partitioning.mode.is_balanced() {
         return balance::plan(observed, intent, &report.ranges, hold);
     }
-    converge(observed, &report.ranges, partitioning.layout.clone(), hold)
+    let remaining = steps(&of(&report.ranges), &partitioning.layout, movable(observed));
+    converge(
+        observed,
+        &report.ranges,
+        partitioning.layout.clone(),
+        &remaining,
+        hold,
+    )
+}
+
+/// The feature level never falls, but a node that is starting may not know it yet.
+pub(super) fn movable(observed: &Observed) -> Movable {
+    let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
+    Movable::at(reports.map(|report| report.feature_level).max().unwrap_or(0))
 }
 
 pub(super) fn stored(observed: &Observed) -> Option<&LayoutPlan> {
     observed.cluster.status.as_ref()?.layout_plan.as_ref()
 }
 
-/// Plans the next step from `ranges` towards `layout`. `hold` is a reason not to create it yet.
+/// Plans the first of the `remaining` steps from `ranges` to `layout`. `hold` is a reason not to create it
+/// yet.
 pub(super) fn converge(
     observed: &Observed,
     ranges: &[ReportedRange],
     mut layout: Vec<Range>,
+    remaining: &[Movement],
     hold: Option<&str>,
 ) -> Outcome {
     let cluster = &observed.cluster;
     layout.sort_by_key(|range| range.from);
-    let remaining = steps(ranges, &layout);
     let layout_hash = hash(&layout);
     let stored = stored(observed).filter(|stored| stored.layout_hash == layout_hash);
     let created = created_steps(observed);
     let latest = created.last().copied();
-    let first_step = inherited_step(cluster, latest, &remaining)
-        .unwrap_or_else(|| first_step(stored, latest, ranges, &remaining));
+    let first_step = inherited_step(cluster, latest, remaining)
+        .unwrap_or_else(|| first_step(stored, latest, ranges, remaining));
     let is_stored = stored.is_some_and(|stored| stored.first_step == first_step);
 
     let mut actions = Vec::new();
@@ -212,8 +228,12 @@ fn first_step(
     let is_stale = step.object.status.as_ref().is_some_and(is_blocked)
         && remaining.first().map(Movement::operation).as_ref() != Some(&spec.operation);
     // An operation that does not fit the map has taken effect, even if its status does not show that yet.
+    let is_planned = |own: &Movement| {
+        let effect = |step: &Movement| (step.from, step.until, step.target.clone());
+        remaining.iter().any(|other| effect(other) == effect(own))
+    };
     let is_needless =
-        !step.has_cut_over() && describe(&spec.operation, ranges).is_ok_and(|own| !remaining.contains(&own));
+        !step.has_cut_over() && describe(&spec.operation, ranges).is_ok_and(|own| !is_planned(&own));
     match stored {
         Some(stored) if is_stale => stored.first_step.max(step.number + 1),
         Some(stored) => stored.first_step,
@@ -280,7 +300,7 @@ fn step_name(cluster: &TimCluster, number: i64) -> String {
 }
 
 fn new_step(cluster: &TimCluster, number: i64, movement: &Movement) -> TimRepartition {
-    // A merge within one database has nothing to throttle, approve or roll back.
+    // An operation within one database has nothing to throttle, approve or roll back.
     let defaults = cluster
         .spec
         .partitioning

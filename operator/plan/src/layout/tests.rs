@@ -1,6 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use proptest::{collection::btree_map, prelude::*, test_runner::RngSeed};
+use proptest::{
+    collection::{btree_map, vec},
+    prelude::*,
+    test_runner::RngSeed,
+};
 
 use super::*;
 use crate::repartition::describe;
@@ -21,32 +25,45 @@ fn ranges(map: &Map) -> Vec<ReportedRange> {
     map.iter().rev().map(range).collect()
 }
 
-fn plan(map: &Map, layout: &Map) -> Vec<Movement> {
-    let layout = ranges(layout).into_iter();
-    let layout: Vec<Range> = layout
-        .map(|ReportedRange { from, database, .. }| Range { from, database })
-        .collect();
-    steps(&ranges(map), &layout)
+/// Plans the steps, with the given cells first.
+fn plan(map: &Map, layout: &Map, movable: Movable, first: &[(u32, u32)]) -> Vec<Movement> {
+    let map = of(&ranges(map));
+    let mut layout = of(&ranges(layout));
+    layout.reverse();
+    if first.is_empty() {
+        return steps(&map, &layout, movable);
+    }
+    let intervals = first
+        .iter()
+        .map(|(from, cells)| (from * CELL, (from + cells).min(CELLS) * CELL));
+    steps_in_order(&map, &layout, &Vec::from_iter(intervals))
 }
 
 fn range_of(map: &Map, cell: u32) -> (&u32, &String) {
     map.range(..=cell).next_back().unwrap()
 }
 
-/// Returns the fewest cells that any sequence of operations copies. Moving a cell takes along the rest of its
-/// range, so a cell that stays above one that leaves is copied twice.
-fn least_copied(map: &Map, layout: &Map) -> u32 {
+/// Returns the fewest cells that any sequence of operations copies. Without a divide, moving a cell takes
+/// along the rest of its range, so a cell that stays above one that leaves is copied twice.
+fn least_copied(map: &Map, layout: &Map, movable: Movable) -> u32 {
     let leaves = |cell| range_of(map, cell).1 != range_of(layout, cell).1;
     let copies = |cell| {
         if leaves(cell) {
             1
-        } else if (*range_of(map, cell).0..cell).any(leaves) {
+        } else if movable == Movable::UpperPart && (*range_of(map, cell).0..cell).any(leaves) {
             2
         } else {
             0
         }
     };
     (0..CELLS).map(copies).sum()
+}
+
+fn copies(steps: &[Movement]) -> Vec<(u32, u32, &str)> {
+    let copying = steps.iter().filter(|step| step.moves_data());
+    copying
+        .map(|step| (step.from, step.until, step.target.as_str()))
+        .collect()
 }
 
 fn any_map() -> impl Strategy<Value = Map> {
@@ -61,19 +78,28 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1_000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn any_map_converges_on_any_layout_with_the_least_copying(start in any_map(), layout in any_map()) {
-        let planned = plan(&start, &layout);
+    fn any_map_converges_on_any_layout_with_the_least_copying(
+        start in any_map(),
+        layout in any_map(),
+        (movable, first) in prop_oneof![
+            Just((Movable::UpperPart, Vec::new())),
+            (Just(Movable::AnyInterval), vec((0..CELLS, 1..CELLS), 0..4)),
+        ],
+    ) {
+        let planned = plan(&start, &layout, movable, &first);
         let mut map = start.clone();
         for (index, step) in planned.iter().enumerate() {
             // The operator plans again after every step.
-            prop_assert_eq!(plan(&map, &layout), planned[index..].to_vec());
+            let again = plan(&map, &layout, movable, &first);
+            prop_assert_eq!(copies(&again), copies(&planned[index..]));
+            prop_assert!(again.len() <= planned.len() - index && (again[0] == *step || !first.is_empty()));
             prop_assert_eq!(describe(&step.operation(), &ranges(&map)).ok(), Some(step.clone()));
             match step.kind {
-                Kind::Split | Kind::Move => map.insert(step.from / CELL, step.target.clone()),
+                Kind::Split | Kind::Move | Kind::Divide => map.insert(step.from / CELL, step.target.clone()),
                 Kind::Merge => map.remove(&(step.from / CELL)),
             };
         }
-        prop_assert!(plan(&map, &layout).is_empty());
+        prop_assert!(plan(&map, &layout, movable, &first).is_empty());
         for cell in 0..CELLS {
             prop_assert_eq!(range_of(&map, cell).1, range_of(&layout, cell).1);
         }
@@ -82,7 +108,7 @@ proptest! {
         prop_assert!((&boundaries(&start) & &boundaries(&layout)).is_subset(&boundaries(&map)));
         let copying = planned.iter().filter(|step| step.moves_data());
         let copied: u32 = copying.map(|step| (step.until - step.from) / CELL).sum();
-        prop_assert_eq!(copied, least_copied(&start, &layout));
+        prop_assert_eq!(copied, least_copied(&start, &layout, movable));
     }
 }
 
@@ -120,13 +146,16 @@ fn common_changes_take_the_expected_steps() {
             &one,
             map(&[(0, "d1"), (8, "d0")]),
             &[
-                "move: slots 0 … 1048575 move from d0 to d1",
-                "split: slots 524288 … 1048575 move from d1 to d0",
+                "divide: slots 524288 … 1048575 stay on d0",
+                "move: slots 0 … 524287 move from d0 to d1",
             ],
         ),
     ];
     for (start, layout, expected) in cases {
-        let planned: Vec<String> = plan(start, &layout).iter().map(Movement::to_string).collect();
+        let planned: Vec<String> = plan(start, &layout, Movable::AnyInterval, &[])
+            .iter()
+            .map(Movement::to_string)
+            .collect();
         assert_eq!(planned, expected);
     }
 }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use tim_catalogue::{Report, node, repartition, storage};
 use tim_crds::{TimCluster, TimRepartition, TimRepartitionStatus, repartition::RepartitionPhase};
 
-use super::{Observed, OperationLookup, Start, changed_settings, is_withdrawn, movement};
+use super::{Observed, OperationLookup, Start, changed_settings, hold, is_withdrawn, movement};
 use crate::condition::is_true;
 use crate::observed::{Awaits, RepartitionSummary};
 
@@ -49,6 +49,7 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
     let invalid = movement::describe(&spec.operation, &observed.ranges).err();
     invalid
         .or_else(|| rollout(cluster, name))
+        .or_else(|| Some(hold::of_plan(observed)?.1))
         .or_else(|| pending_repair(observed))
         .or_else(|| (observed.has_old_nodes() && !start.is_plain_split()).then(old_nodes))
         .or_else(|| {
@@ -91,23 +92,24 @@ fn rollout(cluster: &TimCluster, name: &str) -> Option<Report> {
     Some(Report::new(&repartition::ROLLOUT_IN_PROGRESS, observed))
 }
 
-/// Whether a rolling update must wait for a repartition that has not ended.
+/// Whether a rolling update must wait for a repartition: only while its cutover pauses writes.
 ///
-/// It must not if the repartition may itself be waiting for the update: to start, or for a version that knows
-/// the schema. Cancelling releases the update at once, because the rollback can be stuck on a database that
-/// only the update restores.
+/// Cancelling releases the update at once, because the cutover can be stuck on a database that only the
+/// update restores.
 pub(crate) fn defers_rollout(object: &TimRepartition) -> bool {
     let Some(status) = &object.status else {
         return false;
     };
-    let running = status.operation_id.is_some() && !is_true(&status.conditions, "Waiting");
     let cancelled = is_withdrawn(&object.spec) || object.metadata.deletion_timestamp.is_some();
     let reason = status.phase_reason.as_deref().unwrap_or_default();
-    running && !cancelled && !reason.starts_with(repartition::UNKNOWN_SCHEMA.code)
+    status.phase == RepartitionPhase::CuttingOver
+        && !is_true(&status.conditions, "Waiting")
+        && !cancelled
+        && !reason.starts_with(repartition::UNKNOWN_SCHEMA.code)
 }
 
-/// Whether a repartition last failed to start because of its own request or target. Causes that delay all
-/// repartitions alike, such as unreachable nodes, do not count: they must not change the order.
+/// Whether a repartition last failed to start because of its own request, target or plan. Causes that delay
+/// all repartitions alike, such as unreachable nodes, do not count: they must not change the order.
 pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
     let causes = [
         &repartition::TARGET_INVALID,
@@ -123,6 +125,7 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
         &repartition::REQUEST_INVALID,
         &repartition::TARGET_FULL,
         &repartition::TARGET_NOT_EMPTY,
+        &repartition::HELD,
     ];
     status.conditions.iter().any(|condition| {
         condition.type_ == "Waiting"

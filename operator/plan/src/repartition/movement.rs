@@ -15,6 +15,8 @@ pub enum Kind {
     Move,
     /// Joins a range to the one below it.
     Merge,
+    /// Makes the upper part of a range a range of its own, in the same database.
+    Divide,
 }
 
 impl Kind {
@@ -24,6 +26,7 @@ impl Kind {
             Self::Split => "split",
             Self::Move => "move",
             Self::Merge => "merge",
+            Self::Divide => "divide",
         }
     }
 }
@@ -34,9 +37,9 @@ pub struct Request {
     pub kind: Kind,
     /// First slot of the range that the operation names.
     pub range: u32,
-    /// First slot that moves. Equals `range` except in a split.
+    /// First slot that moves. Equals `range` except in a split and a divide.
     pub from: u32,
-    /// Target database; `None` for a merge, whose target depends on the map.
+    /// Target database; `None` for a merge and a divide, whose target depends on the map.
     pub target: Option<String>,
 }
 
@@ -50,7 +53,10 @@ impl Request {
             }
             (_, Some(move_), _) => (Kind::Move, move_.from, move_.from, Some(&move_.to)),
             (_, _, Some(merge)) => (Kind::Merge, merge.from, merge.from, None),
-            _ => return None,
+            (None, None, None) => {
+                let divide = operation.divide.as_ref()?;
+                (Kind::Divide, divide.from, divide.at, None)
+            }
         };
         Some(Self {
             kind,
@@ -73,7 +79,7 @@ pub struct Movement {
     pub until: u32,
     /// Database that holds the slots now.
     pub source: String,
-    /// Database that holds them afterwards. Equals `source` in a merge within one database.
+    /// Database that holds them afterwards. Equals `source` in a divide, and in a merge within one database.
     pub target: String,
 }
 
@@ -89,6 +95,7 @@ impl Movement {
             Kind::Split => Operation::split(self.range, self.from, &self.target),
             Kind::Move => Operation::move_to(self.range, &self.target),
             Kind::Merge => Operation::merge(self.range),
+            Kind::Divide => Operation::divide(self.range, self.from),
         }
     }
 }
@@ -122,7 +129,7 @@ pub fn describe(operation: &Operation, ranges: &[ReportedRange]) -> Result<Movem
     let Some(index) = ranges.iter().position(|known| known.from == range) else {
         let starts: Vec<String> = ranges.iter().map(|range| range.from.to_string()).collect();
         let cause = match kind {
-            Kind::Split => &repartition::SLOT_INVALID,
+            Kind::Split | Kind::Divide => &repartition::SLOT_INVALID,
             Kind::Move | Kind::Merge => &repartition::RANGE_NOT_FOUND,
         };
         let observed = format!(
@@ -133,7 +140,7 @@ pub fn describe(operation: &Operation, ranges: &[ReportedRange]) -> Result<Movem
     };
     let until = ranges.get(index + 1).map_or(SLOT_COUNT, |next| next.from);
     let last = until.saturating_sub(1);
-    if kind == Kind::Split && (from <= range || from >= until) {
+    if matches!(kind, Kind::Split | Kind::Divide) && (from <= range || from >= until) {
         let observed = format!("slot {from} is not inside the range {range} … {last}");
         return Err(Report::new(&repartition::SLOT_INVALID, observed));
     }
@@ -144,6 +151,7 @@ pub fn describe(operation: &Operation, ranges: &[ReportedRange]) -> Result<Movem
             return Err(Report::new(&repartition::TARGET_INVALID, observed));
         }
         (Some(target), _) => target,
+        (None, _) if kind == Kind::Divide => source.clone(),
         (None, Some(below)) => ranges[below].database.clone(),
         (None, None) => {
             let observed = format!("the range {range} … {last} has no range below it");
@@ -163,6 +171,6 @@ pub fn describe(operation: &Operation, ranges: &[ReportedRange]) -> Result<Movem
 pub(super) fn unsupported() -> Report {
     Report::new(
         &repartition::OPERATION_UNSUPPORTED,
-        "spec.operation has no operation that this version knows; it can split, move and merge",
+        "spec.operation has no operation that this version knows; it can split, move, merge and divide",
     )
 }

@@ -8,7 +8,7 @@ use tim_crds::{
 };
 
 use super::{
-    Action, Observed, OperationLookup, OperationReport, Request, checks, is_past_return, is_rewound,
+    Action, Observed, OperationLookup, OperationReport, Request, checks, hold, is_past_return, is_rewound,
     is_withdrawn, operation_id,
 };
 use crate::condition::{ConditionUpdate, merge, whole_seconds};
@@ -172,9 +172,10 @@ fn follow(
 ) {
     status.operation_id = Some(operation_id(&observed.repartition));
     status.phase = shown_phase(report);
-    let reason = match (&report.cause, unapplied) {
+    let held = hold::delay(observed, report.phase).filter(|_| !observed.repartition.spec.paused);
+    let reason = match (&report.cause, unapplied.or(held.as_ref())) {
         (Some((code, details)), _) => format!("{code} {details}"),
-        (None, Some(refusal)) => refusal.condition_message(),
+        (None, Some(delay)) => delay.condition_message(),
         (None, None) => reason(report) + &backlog(report).unwrap_or_default(),
     };
     status.phase_reason = Some(reason.chars().take(REASON_CHARACTERS_MAX).collect());
@@ -245,7 +246,7 @@ fn reason(report: &OperationReport) -> String {
     match shown_phase(report) {
         Phase::Pending => "accepted by the nodes".into(),
         phase @ (Phase::Paused | Phase::ReadyToCutOver) => phase_message(phase).into(),
-        Phase::Cleaning if source == target => format!("joining the ranges on {target}"),
+        Phase::Cleaning if source == target => format!("updating the ranges on {target}"),
         Phase::Switched => {
             format!("{target} serves the range; changes are copied back to {source} for a rollback")
         }
@@ -326,6 +327,8 @@ fn judge(
     let message = || {
         if rewound && cut_over {
             "failed; the target serves the range"
+        } else if super::is_held(status) {
+            "on hold; phaseReason names the cause"
         } else {
             phase_message(phase)
         }

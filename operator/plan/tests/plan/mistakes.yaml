@@ -135,6 +135,7 @@ fields:
   partitioning.balance.maintenanceWindows[0].days: [[Sat], schema]
   partitioning.balance.maintenanceWindows[0].durationMinutes: [0, schema]
   partitioning.balance.maintenanceWindows[0].start: [2am, schema]
+  partitioning.balance.pauseOutsideWindows: [always, schema]
   partitioning.balance.spareThresholdPercent: [0, schema]
   partitioning.defaults.cutover: [Auto, schema]
   partitioning.defaults.rollbackWindowSeconds: [-1, schema]

@@ -1,4 +1,5 @@
-//! A rolling update and a repartition never run together, and neither waits for the other forever.
+//! A repartition does not start during a rolling update, an update waits only for a cutover, and neither
+//! waits for the other forever.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -38,10 +39,12 @@ impl World {
         }
     }
 
-    /// The split is copying, and then the image changes.
+    /// The split is cutting over, and then the image changes.
     fn deferred() -> Self {
         let mut world = Self::new();
         assert!(world.plan_split());
+        world.report(RepartitionPhase::CuttingOver, None);
+        world.plan_split();
         world.change_image();
         world.run(60);
         world
@@ -123,7 +126,7 @@ fn split_starts_only_after_the_last_node_is_updated() {
 }
 
 #[test]
-fn rollout_and_its_new_nodes_wait_for_a_running_split() {
+fn rollout_and_its_new_nodes_wait_for_a_cutover() {
     let mut world = World::deferred();
     world.model.edit(|spec| spec.replicas = 4);
     world.run(20);
@@ -146,30 +149,24 @@ fn rollout_and_its_new_nodes_wait_for_a_running_split() {
 }
 
 #[test]
-fn rollout_names_the_field_that_ends_its_wait() {
-    for (phase, remedy) in [
-        (RepartitionPhase::ReadyToCutOver, "spec.cutover.approved to true"),
-        (RepartitionPhase::Switched, "spec.rollback.windowSeconds to 0"),
-    ] {
+fn rollout_and_scaling_proceed_in_every_other_phase() {
+    use RepartitionPhase::{Cleaning, Copying, ReadyToCutOver, Switched, Verifying};
+    for phase in [Copying, Verifying, ReadyToCutOver, Switched, Cleaning] {
         let mut world = World::deferred();
         world.report(phase, None);
-        world.run(30);
-        assert_eq!(world.images(), ["tim:1"; 3]);
-        let message = planned_condition(&world.model.observed(), "Progressing");
-        assert!(
-            message.contains("TIM-R114") && message.contains(remedy),
-            "{message}"
-        );
+        world.model.edit(|spec| spec.replicas = 4);
+        world.run(100);
+        assert_eq!(world.images(), ["tim:2"; 4], "{phase:?}");
     }
 }
 
 #[test]
-fn drain_that_raced_with_the_start_of_a_split_is_abandoned() {
+fn drain_that_raced_with_a_cutover_is_abandoned() {
     let mut world = World::new();
     world.change_image();
     world.model.tick(usize::MAX);
     assert!(world.model.nodes.iter().any(|node| node.draining));
-    world.report(RepartitionPhase::Copying, None);
+    world.report(RepartitionPhase::CuttingOver, None);
     world.plan_split();
     world.run(30);
     assert_eq!(world.images(), ["tim:1"; 3]);
@@ -200,7 +197,7 @@ fn split_that_cannot_finish_releases_the_rollout() {
     let releases: [fn(&mut World); 4] = [
         |world| world.split.spec.cancel = true,
         |world| world.split.metadata.deletion_timestamp = Some(Time(world.model.now)),
-        |world| world.report(RepartitionPhase::Cleaning, Some("TIM-R111")),
+        |world| world.report(RepartitionPhase::CuttingOver, Some("TIM-R111")),
         // The nodes have lost the operation, so it must start again.
         |world| world.known = OperationLookup::Nothing,
     ];

@@ -116,7 +116,7 @@ mod tests {
     fn operators_cause_comes_first_and_is_never_healthy() {
         for fault in FAULTS {
             for code in [
-                "TIM-K108", "TIM-C102", "TIM-K105", "TIM-K106", "TIM-K111", "TIM-S103",
+                "TIM-K108", "TIM-C102", "TIM-K105", "TIM-K106", "TIM-K111", "TIM-S103", "TIM-R143",
             ] {
                 for (down, verdict) in [
                     (0, Verdict::Degraded),

@@ -201,7 +201,12 @@ impl Subject<'_> {
         let slot = range.from;
         let source = &range.source;
         let arguments = match &spec.operation {
-            operation if operation.split.is_some() => format!("merge {cluster} --from {slot}"),
+            operation if operation.split.is_some() || operation.divide.is_some() => {
+                format!("merge {cluster} --from {slot}")
+            }
+            operation if operation.merge.is_some() && range.source == range.target => {
+                format!("divide {cluster} --at {slot}")
+            }
             operation if operation.merge.is_some() => format!("split {cluster} --at {slot} --to {source}"),
             _ => format!("move {cluster} --from {slot} --to {source}"),
         };

@@ -13,7 +13,7 @@ use tim_plan::repartition::{Request, was_interrupted};
 
 const SCHEMA_VERSION: u32 = 1;
 
-/// Status of a split, move or merge.
+/// Status of a split, move, merge or divide.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RepartitionDocument {
@@ -23,13 +23,13 @@ pub struct RepartitionDocument {
     pub cluster: String,
     /// Repartition name.
     pub name: String,
-    /// `split`, `move` or `merge`.
+    /// `split`, `move`, `merge` or `divide`.
     pub operation: String,
     /// First slot that moves.
     pub first_slot: u32,
     /// Source database; null until the repartition starts.
     pub source: Option<String>,
-    /// Target database; null for a merge that has not started.
+    /// Target database; null for a merge or divide that has not started.
     pub target: Option<String>,
     /// Current phase, as in the `TimRepartition` resource.
     pub phase: String,
@@ -51,7 +51,7 @@ pub struct RepartitionDocument {
     /// Time at which it ended (RFC 3339).
     pub completion_time: Option<String>,
     /// Whether the target may have standbys whose position the nodes cannot see, so that the cleanup of the
-    /// source waits for only 5 minutes. Null except from `tim split`, `tim move` and `tim merge`.
+    /// source waits for only 5 minutes. Null except from the command that starts the repartition.
     pub standbys_unknown: Option<bool>,
     /// Suggested next steps.
     pub next: Vec<NextStep>,

@@ -1,8 +1,10 @@
-//! Starts a split, move or merge.
+//! Starts a split, move, merge or divide.
 
 use super::Context;
 use super::wait::Goal;
-use crate::arguments::{CutoverChoice, MergeArguments, MoveArguments, SplitArguments, StartOptions};
+use crate::arguments::{
+    CutoverChoice, DivideArguments, MergeArguments, MoveArguments, SplitArguments, StartOptions,
+};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::{OutputFormat, write_document};
@@ -42,6 +44,18 @@ impl Context<'_> {
         let observed = self.observe(&arguments.cluster).await?;
         let request = Request::merge(&observed, arguments.from)?;
         self.start(&observed, &request, &arguments.options).await
+    }
+
+    pub(super) async fn divide(&self, arguments: &DivideArguments) -> Outcome {
+        let observed = self.observe(&arguments.cluster).await?;
+        let request = Request::divide(&observed, arguments.at)?;
+        let options = StartOptions {
+            wait: arguments.wait,
+            yes: arguments.yes,
+            dry_run: arguments.dry_run,
+            ..StartOptions::default()
+        };
+        self.start(&observed, &request, &options).await
     }
 
     async fn observe(&self, cluster: &str) -> Outcome<Observation> {
@@ -188,6 +202,7 @@ fn summary(request: &Request) -> String {
             format!("{slots} move from {source} to {target} and join the partition below")
         }
         Kind::Merge => format!("{slots} join the partition below in {target}"),
+        Kind::Divide => format!("{slots} become a partition of their own in {target}"),
     }
 }
 

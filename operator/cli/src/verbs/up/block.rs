@@ -3,6 +3,7 @@
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted};
 use kube::ResourceExt as _;
+use tim_crds::cluster::{DATABASES_MAX, PartitioningMode};
 use tim_local::databases::{DatabaseLocation, Location};
 use tim_local::view::{ClusterView, NodeView};
 
@@ -231,15 +232,24 @@ fn next(seen: &ClusterView, context: &Context) -> Vec<String> {
         ));
     }
     if !seen.cluster.spec.databases.is_empty() {
+        let mode = seen.cluster.spec.partitioning.mode;
+        let present = seen.cluster.spec.databases.len();
+        let databases = (2 * present).min(DATABASES_MAX);
+        if mode != PartitioningMode::Declarative && databases > present {
+            tries.push((
+                format!("{command} scale {name} --databases {databases}"),
+                format!("spread the data over {databases} databases while you chat"),
+            ));
+        }
         let more = seen.cluster.spec.replicas + 2;
         tries.push((
             format!("{command} scale {name} --replicas {more}"),
             format!("add nodes (or edit {})", context.file),
         ));
-        if let Some(slot) = slot_to_split(seen) {
+        if let Some(slot) = slot_to_split(seen).filter(|_| mode.is_manual()) {
             tries.push((
                 format!("{command} split {name} --at {slot}"),
-                "split a partition while you chat".to_owned(),
+                "split a partition by hand".to_owned(),
             ));
         }
     }

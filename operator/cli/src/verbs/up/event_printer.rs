@@ -140,7 +140,7 @@ impl EventPrinter {
         }
         if !applied.kept_databases.is_empty() {
             self.note(&format!(
-                "{} kept: created by tim split or tim move; tim database remove removes unused ones",
+                "{} kept: created by tim scale, split or move; tim database remove removes unused ones",
                 applied.kept_databases.join(", ")
             ));
         }

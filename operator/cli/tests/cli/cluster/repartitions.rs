@@ -189,12 +189,29 @@ fn split_rollback_move_merge_and_database_removal_keep_every_message() {
     expect(&place, "database remove chat d2", 2, &["Known: d0, d1."]);
     expect(&place, "move chat --from 0 --dry-run", 0, &["new database d3"]);
     chat.send("after the removal");
+    divide_and_move_the_lower_part(&place);
+    chat.send("after the divide");
     chat.assert_history_is_complete();
     assert_eq!(
         super::pids(&place.await_healthy(2)),
         pids,
         "no node was restarted"
     );
+}
+
+fn divide_and_move_the_lower_part(place: &Place) {
+    let divided = document(place, "divide chat --at 262144 --yes --wait");
+    assert_eq!(divided["operation"], "divide");
+    assert_eq!(divided["phase"], "Completed");
+    await_map(place, "0:d0 262144:d0");
+    expect(
+        place,
+        "divide chat --at 262144 --yes",
+        2,
+        &["already a partition boundary"],
+    );
+    streams(place, "move chat --from 0 --to d1 --yes --wait", 0);
+    await_map(place, "0:d1 262144:d0");
 }
 
 fn dry_run_estimates_and_changes_nothing(place: &Place) {
@@ -313,7 +330,12 @@ fn full_edited_declarative_layout_is_applied_and_a_cancelled_step_is_retried() {
 fn scaling_the_databases_spreads_the_data_and_empties_removed_ones() {
     let place = place();
     let mut chat = start(&place, 1);
-    expect(&place, "layout chat", 2, &["mode: Balanced"]);
+    expect(
+        &place,
+        "layout chat",
+        0,
+        &["Manual: ", "scale chat --databases 2"],
+    );
     let picture = "|------d0-------|";
     expect(
         &place,
@@ -373,21 +395,26 @@ fn spare_is_filled_after_its_threshold_an_approval_and_a_window() {
     let closed = window(12);
     place.edit("    - {from: 524288, database: d1}\n", "");
     let chat = start(&place, 1);
-    let mode = format!("mode: Balanced\n    balance: {{approval: Manual, maintenanceWindows: [{closed}]}}");
+    let settings = format!("approval: Manual, spareThresholdPercent: 5, maintenanceWindows: [{closed}]");
+    let mode = format!("mode: Balanced\n    balance: {{{settings}}}");
     let manifest = std::fs::read_to_string(place.file())
         .unwrap()
         .replace("layout:\n    - {from: 0, database: d0}", &mode)
         .replace("- name: d0\n", "- name: d0\n    capacity: 1.5Gi\n")
-        .replace("- name: d1\n", "- name: d1\n    spare: true\n");
+        .replace("- name: d1\n", "- name: d1\n    spare: true\n    weight: 9\n");
     std::fs::write(place.file(), manifest).unwrap();
     await_that("in Balanced mode", || {
-        place.run(&["layout", "chat"]).status.success()
+        let (stdout, _) = streams(&place, "layout chat --output json", 0);
+        serde_json::from_str::<Value>(&stdout).unwrap()["mode"] == "Balanced"
     });
-    await_balance(&place, "Balanced", "");
+    let bytes = await_balance(&place, "Balanced", "")["databases"][0]["bytes"]
+        .as_u64()
+        .unwrap();
 
-    place.edit("1.5Gi", "1Ki");
+    place.edit("1.5Gi", &format!("{}Ki", 4 * bytes.div_ceil(1_024)));
     let balance = await_balance(&place, "AwaitingApproval", "approvedPlan");
-    assert_eq!(balance["databases"][0]["daysUntilFull"], 0, "{balance}");
+    let days = balance["databases"][0]["daysUntilFull"].as_u64().unwrap();
+    assert!((3..365).contains(&days), "{balance}");
     let id = balance["plan"]["id"].as_str().unwrap();
     expect(&place, "layout chat --approve plan-00000000", 5, &[id]);
     streams(&place, &format!("layout chat --approve {id}"), 0);
@@ -397,6 +424,6 @@ fn spare_is_filled_after_its_threshold_an_approval_and_a_window() {
     place.edit(&closed, &window(-1));
     let balance = await_balance(&place, "Balanced", "");
     let share = balance["databases"][1]["percent"].as_f64().unwrap();
-    assert!((45.0..55.0).contains(&share), "{balance}");
+    assert!((85.0..95.0).contains(&share), "{balance}");
     chat.assert_history_is_complete();
 }

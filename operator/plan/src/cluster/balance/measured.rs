@@ -2,20 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use tim_catalogue::{
     Report,
-    repartition::{OVER_CAPACITY, UNEVEN},
+    repartition::{DATABASE_FULL, OVER_CAPACITY, UNEVEN},
 };
 use tim_crds::{
-    SLOT_COUNT, TimClusterSpec,
+    SLOT_COUNT, TimClusterSpec, Time,
     cluster::{BalancePlan, DatabaseShare, Range},
 };
 use tim_proto::control::v1::SlotUsage;
 
 use crate::{
-    balance::{Histogram, Weights},
+    balance::{Capacities, Histogram, Space, USABLE, Verdict, Weights, assess},
+    control_api::sample_key,
     observed::Observed,
     quantity,
+    repartition::Movement,
 };
 
 /// The feature level of the first nodes that sample their databases.
@@ -37,6 +40,7 @@ pub(super) struct Measured<'a> {
     spec: &'a TimClusterSpec,
     usage: &'a SlotUsage,
     load: Vec<u64>,
+    capacities: Capacities,
 }
 
 impl<'a> Measured<'a> {
@@ -59,13 +63,40 @@ impl<'a> Measured<'a> {
         let usage = usage.ok_or("the leader is sampling the databases")?;
         let base = BASE_LOAD / usage.bytes.len() as u64;
         let buckets = usage.bytes.iter().zip(&usage.written_bytes_per_day);
+        let spec = &observed.cluster.spec;
+        let names = spec.databases.iter().map(|database| &database.name);
         Ok(Self {
-            spec: &observed.cluster.spec,
+            spec,
             usage,
+            capacities: names
+                .filter_map(|name| Some((name.clone(), capacity(spec, name)?)))
+                .collect(),
             load: buckets
                 .map(|(bytes, written)| base + bytes + HORIZON_DAYS * written)
                 .collect(),
         })
+    }
+
+    /// Returns whether the sample began before the last edit of the databases or the partitioning.
+    pub(super) fn is_stale(&self) -> bool {
+        let key = self.usage.sample_key.as_ref();
+        key.is_some_and(|key| *key != sample_key(self.spec))
+    }
+
+    pub(super) fn sampled_at(&self) -> Option<Time> {
+        let seconds = Some(self.usage.sampled_unix_ms / 1_000).filter(|seconds| *seconds > 0)?;
+        Timestamp::from_second(seconds).ok().map(Time)
+    }
+
+    pub(super) fn assess(&self, map: &[Range], weights: &Weights) -> Verdict {
+        assess(map, weights, self.load(), self.space())
+    }
+
+    pub(super) fn space(&self) -> Space<'_> {
+        Space {
+            bytes: self.bytes(),
+            capacities: &self.capacities,
+        }
     }
 
     pub(super) fn load(&self) -> Histogram<'_> {
@@ -129,15 +160,14 @@ impl<'a> Measured<'a> {
         (growth > 0.0).then(|| (free / growth).min(FORECAST_DAYS_MAX) as u64)
     }
 
-    /// Reports a database that `layout` would grow beyond its capacity.
-    pub(super) fn overfull(&self, map: &[Range], layout: &[Range]) -> Option<Report> {
-        self.spec.databases.iter().find_map(|database| {
-            let name = &database.name;
-            let stated = database.capacity.as_ref()?;
-            let limit = capacity(self.spec, name)?.max(self.bytes().of(map, name) + BYTES_IGNORED);
-            let detail = format!("databases: the plan would fill \"{name}\" beyond its capacity of {stated}");
-            (self.bytes().of(layout, name) > limit).then(|| Report::new(&OVER_CAPACITY, detail))
-        })
+    /// Reports a database that one of the steps would make full.
+    pub(super) fn overfilled(&self, map: &[Range], steps: &[Movement]) -> Option<Report> {
+        let name = self.space().overfilled(map, steps)?;
+        let detail = format!(
+            "databases: a step would fill \"{name}\" beyond {}",
+            usable(self.spec, name)?
+        );
+        Some(Report::new(&OVER_CAPACITY, detail))
     }
 
     /// Names the largest bucket as the cause of an uneven map.
@@ -176,6 +206,27 @@ fn is_complete(usage: &SlotUsage) -> bool {
 pub(super) fn capacity(spec: &TimClusterSpec, name: &str) -> Option<f64> {
     let database = spec.databases.iter().find(|database| database.name == name)?;
     Some(quantity::nanos(database.capacity.as_ref()?)? as f64 / 1e9)
+}
+
+/// Describes how much of a database may be used.
+fn usable(spec: &TimClusterSpec, name: &str) -> Option<String> {
+    let database = spec.databases.iter().find(|database| database.name == name)?;
+    Some(format!(
+        "{:.0} % of its capacity of {}",
+        100.0 * USABLE,
+        database.capacity.as_ref()?
+    ))
+}
+
+/// Reports the first full database.
+pub(super) fn full(spec: &TimClusterSpec, shares: &[DatabaseShare]) -> Option<Report> {
+    shares.iter().find_map(|DatabaseShare { name, bytes, .. }| {
+        let detail = format!(
+            "databases: the data of \"{name}\" exceeds {}",
+            usable(spec, name)?
+        );
+        (*bytes as f64 > USABLE * capacity(spec, name)?).then(|| Report::new(&DATABASE_FULL, detail))
+    })
 }
 
 /// Returns whether two figures differ by at most a fraction of the larger, or by at most `ignored`.

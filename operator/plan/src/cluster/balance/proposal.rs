@@ -1,19 +1,24 @@
 //! Chooses the plan: the stored one while it holds, so that an approval refers to something stable, or else a
 //! new one.
 
+use std::collections::BTreeSet;
+
 use tim_crds::cluster::{BalancePlan, Database, PlannedMove, Range};
 
 use super::measured::{BYTES_IGNORED, Measured, capacity, is_near};
 use crate::{
-    balance::{Verdict, Weights, assess},
+    balance::{Verdict, Weights},
     intent::hash,
-    layout::steps,
+    layout::{self, Movable, steps, steps_in_order},
     observed::{Observed, ReportedRange},
+    repartition::Movement,
 };
 
 const SPARE_THRESHOLD_PERCENT: u32 = 80;
 /// Lowers that threshold for a spare that the stored plan uses, so that noise does not withdraw the plan.
 const SPARE_HYSTERESIS: f64 = 0.9;
+/// A spare must take this fraction of the bytes that are beyond the threshold.
+const SPARE_GAIN_MIN: f64 = 0.1;
 /// A proposal is replaced once its size is off by this fraction.
 const SIZE_DRIFT_MAX: f64 = 0.25;
 /// The fixed cost of a step.
@@ -29,6 +34,7 @@ pub(super) struct Inputs<'a> {
     /// The weights of the databases that should hold data.
     pub(super) weights: Weights,
     stored: Option<&'a BalancePlan>,
+    movable: Movable,
 }
 
 impl<'a> Inputs<'a> {
@@ -37,14 +43,11 @@ impl<'a> Inputs<'a> {
         ranges: &'a [ReportedRange],
         measured: Option<&'a Measured<'a>>,
     ) -> Self {
-        let map = ranges.iter().map(|range| Range {
-            from: range.from,
-            database: range.database.clone(),
-        });
         let mut inputs = Self {
             observed,
             ranges,
-            map: map.collect(),
+            map: layout::of(ranges),
+            movable: crate::cluster::layout::movable(observed),
             measured,
             weights: Weights::new(),
             stored: super::stored(observed).and_then(|status| status.plan.as_ref()),
@@ -67,7 +70,7 @@ impl<'a> Inputs<'a> {
         inputs
     }
 
-    /// Returns whether the weights so far would fill a database beyond the threshold.
+    /// Returns whether the weights so far would leave a database beyond the threshold, and the spare helps.
     fn needs(&self, spare: &Database) -> bool {
         let is_planned = self.stored.is_some_and(|plan| holds_slots(&plan.layout, spare));
         let Some(measured) = self.measured else {
@@ -78,10 +81,43 @@ impl<'a> Inputs<'a> {
         let percent = settings.and_then(|settings| settings.spare_threshold_percent);
         let hysteresis = if is_planned { SPARE_HYSTERESIS } else { 1.0 };
         let threshold = hysteresis * f64::from(percent.unwrap_or(SPARE_THRESHOLD_PERCENT)) / 100.0;
-        let unit = measured.bytes().total() / f64::from(self.weights.values().sum::<u32>());
-        self.weights.iter().any(|(name, weight)| {
-            capacity(spec, name).is_some_and(|capacity| unit * f64::from(*weight) > threshold * capacity)
-        })
+        let beyond = |weights: &Weights| -> f64 {
+            let layout = match measured.assess(&self.map, weights) {
+                Verdict::Better(layout) => layout,
+                Verdict::Even | Verdict::Uneven => self.map.clone(),
+            };
+            let names: BTreeSet<&String> = layout.iter().map(|range| &range.database).collect();
+            let limit = |name: &String| {
+                weights
+                    .get(name)
+                    .map_or(0.0, |_| threshold * measured.space().capacity(name))
+            };
+            let excess = |name: &String| (measured.bytes().of(&layout, name) - limit(name)).max(0.0);
+            names.into_iter().map(excess).sum()
+        };
+        let without = beyond(&self.weights);
+        without > 0.0 && {
+            let mut weights = self.weights.clone();
+            weights.insert(spare.name.clone(), spare.weight.unwrap_or(1));
+            beyond(&weights) <= (1.0 - if is_planned { 0.0 } else { SPARE_GAIN_MIN }) * without
+        }
+    }
+
+    /// Returns the steps that remain of a plan.
+    pub(super) fn remaining(&self, plan: &BalancePlan) -> Vec<Movement> {
+        let order: Vec<_> = plan
+            .moves
+            .iter()
+            .map(|planned| (planned.from, planned.until))
+            .collect();
+        self.steps(&plan.layout, &order)
+    }
+
+    fn steps(&self, layout: &[Range], order: &[(u32, u32)]) -> Vec<Movement> {
+        match self.movable {
+            Movable::AnyInterval => steps_in_order(&self.map, layout, order),
+            Movable::UpperPart => steps(&self.map, layout, self.movable),
+        }
     }
 
     /// Returns the plan, and the verdict on the map if that has led to no plan.
@@ -95,29 +131,35 @@ impl<'a> Inputs<'a> {
         if let Some(plan) = stored.filter(|plan| self.still_holds(plan, measured)) {
             return (Some(plan.clone()), None);
         }
-        match assess(&self.map, &self.weights, measured.load()) {
-            Verdict::Better(layout) => (Some(self.propose(layout, measured)), None),
+        match measured.assess(&self.map, &self.weights) {
+            Verdict::Better(layout) => {
+                let order = measured.space().order(&self.map, &layout).unwrap_or_default();
+                let steps = self.steps(&layout, &order);
+                (Some(self.propose(layout, &steps, measured)), None)
+            }
             // The plan outlasts its last cutover, so that a rollback halts it instead of causing another
             // plan.
             verdict => {
                 let is_finishing = self.observed.repartitions.iter().any(|other| other.started);
-                (
-                    stored.filter(|plan| plan.started && is_finishing).cloned(),
-                    Some(verdict),
-                )
+                let has_moved = |plan: &BalancePlan| !self.remaining(plan).iter().any(Movement::moves_data);
+                let kept = stored.filter(|plan| plan.started && is_finishing && has_moved(plan));
+                (kept.cloned(), Some(verdict))
             }
         }
     }
 
     fn still_holds(&self, plan: &BalancePlan, measured: &Measured<'_>) -> bool {
+        let remaining = self.remaining(plan);
+        // Older nodes would get the same steps again, so that plan stays, and halts.
+        if self.movable == Movable::AnyInterval && measured.overfilled(&self.map, &remaining).is_some() {
+            return false;
+        }
         if plan.started {
             // Joins that wait for a rollback window must not delay the next plan.
             let is_idle = self.observed.repartitions.iter().all(|other| !other.started);
-            return steps(self.ranges, &plan.layout)
-                .iter()
-                .any(|step| is_idle || step.moves_data());
+            return remaining.iter().any(|step| is_idle || step.moves_data());
         }
-        let now = self.propose(plan.layout.clone(), measured);
+        let now = self.propose(plan.layout.clone(), &remaining, measured);
         let without_size = |planned: &PlannedMove| PlannedMove {
             bytes: 0,
             ..planned.clone()
@@ -127,14 +169,10 @@ impl<'a> Inputs<'a> {
             .map(without_size)
             .eq(plan.moves.iter().map(without_size))
             && is_near(now.bytes as f64, plan.bytes as f64, SIZE_DRIFT_MAX, BYTES_IGNORED)
-            && !matches!(
-                assess(&plan.layout, &self.weights, measured.load()),
-                Verdict::Better(_)
-            )
+            && !matches!(measured.assess(&plan.layout, &self.weights), Verdict::Better(_))
     }
 
-    fn propose(&self, layout: Vec<Range>, measured: &Measured<'_>) -> BalancePlan {
-        let steps = steps(self.ranges, &layout);
+    fn propose(&self, layout: Vec<Range>, steps: &[Movement], measured: &Measured<'_>) -> BalancePlan {
         let copying = steps.iter().filter(|step| step.moves_data());
         let rows = copying
             .clone()
@@ -146,6 +184,7 @@ impl<'a> Inputs<'a> {
                 source: step.source.clone(),
                 target: step.target.clone(),
                 bytes: measured.bytes().between(step.from, step.until) as u64,
+                percent: None,
             })
             .collect();
         // With the epoch, an old approval does not cover a later plan with the same moves.
@@ -158,7 +197,26 @@ impl<'a> Inputs<'a> {
             seconds: measured.seconds(rows.sum()) + STEP_SECONDS * steps.len() as u64,
             moves,
             layout,
+            percent: None,
+            sampled_at: measured.sampled_at(),
+            warnings: Vec::new(),
         }
+    }
+
+    /// Names the targets that serve chat and whose space is unknown.
+    pub(super) fn warnings(&self, steps: &[Movement]) -> Vec<String> {
+        let copying = steps.iter().filter(|step| step.moves_data());
+        let targets: BTreeSet<&String> = copying.map(|step| &step.target).collect();
+        let is_serving = |name: &&String| self.map.iter().any(|range| range.database == **name);
+        let is_unknown = |name: &&String| capacity(&self.observed.cluster.spec, name).is_none();
+        let warning =
+            |name| format!("{name} serves chat and has no capacity, so its free space is not checked");
+        targets
+            .into_iter()
+            .filter(is_serving)
+            .filter(is_unknown)
+            .map(warning)
+            .collect()
     }
 }
 

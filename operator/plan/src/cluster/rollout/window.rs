@@ -9,7 +9,7 @@ const WEEK: i64 = 7 * DAY;
 const FIRST_MONDAY: i64 = 4 * DAY;
 
 /// Returns when the next window opens, or `None` if one is open or there are none.
-pub(in crate::cluster) fn next_opening(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Timestamp> {
+pub(crate) fn next_opening(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Timestamp> {
     let mut waits = Vec::new();
     for window in windows {
         let (hours, minutes) = window.start.split_once(':')?;

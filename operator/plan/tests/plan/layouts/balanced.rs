@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use tim_crds::{
     Time,
     cluster::{BalanceState as State, BalanceStatus, Database, PartitioningMode},
-    repartition::{CutoverStatus, Operation},
+    repartition::{CutoverStatus, Operation, RangeProgress},
 };
-use tim_plan::observed::NodeReport;
+use tim_plan::{control_api::sample_key, observed::NodeReport};
 use tim_proto::control::v1::{BalanceReply, RewindStatus, SlotUsage};
 
 use super::{AFTER_SPLIT, HALF, NOTHING, Phase, QUARTER, SHIFTED, START, World};
@@ -125,7 +125,7 @@ fn approval_covers_exactly_one_plan() {
 }
 
 #[test]
-fn step_needs_measurements_health_space_and_its_window() {
+fn step_needs_measurements_health_and_its_window() {
     let mut world = World::balanced(
         3,
         json!({"maintenanceWindows": [{"start": "00:00", "durationMinutes": 5}]}),
@@ -149,11 +149,89 @@ fn step_needs_measurements_health_space_and_its_window() {
     world.leader().open_databases.pop();
     world.rests(State::Waiting, "open database d1");
     world.leader().open_databases.push("d1".into());
-    world.database(1).capacity = Some("190Gi".into());
-    world.rests(State::Halted, "TIM-R141");
-    assert!(world.condition("Stalled").starts_with("True"));
+    world.usage().sample_key = Some("before the edit".into());
+    let status = world.rests(State::Waiting, "fresh sample");
+    assert_eq!(status.hold, Some(status.message));
+    world.usage().sample_key = Some(sample_key(&world.observed.cluster.spec));
+    assert_eq!(world.settle(), FIRST);
+    assert_eq!(world.rests(State::Moving, "").hold, None);
+}
+
+#[test]
+fn capacity_limits_a_share_and_growth_replaces_a_plan_that_no_longer_fits() {
+    let mut world = World::balanced(3, Value::Null);
+    world.leader().feature_level = 6;
     world.database(1).capacity = Some("200Gi".into());
     assert_eq!(world.settle(), FIRST);
+    let plan = world.rests(State::Moving, "").plan.unwrap();
+    assert!(
+        (40 * GIB..=42 * GIB).contains(&plan.bytes) && plan.warnings.is_empty(),
+        "{plan:?}"
+    );
+    world.report(Phase::Copying);
+    world.usage().bytes[128..].fill(GIB + GIB / 8);
+    assert_eq!(world.settle(), ["cancel chat-layout-1"]);
+    assert!(world.rests(State::Moving, "").plan.unwrap().bytes <= 26 * GIB);
+}
+
+#[test]
+fn full_database_is_degraded_until_a_plan_has_relieved_it() {
+    let mut world = World::balanced(1, Value::Null);
+    world.database(0).capacity = Some("100Gi".into());
+    world.database(1).capacity = Some("150Gi".into());
+    world.rests(State::Halted, "TIM-R143");
+    assert!(world.condition("Stalled").starts_with("True TIM-R143"));
+    world.database(1).capacity = None;
+    assert_eq!(world.settle(), FIRST);
+    assert!(world.condition("Degraded").starts_with("True TIM-R143"));
+    let plan = world.rests(State::Moving, "").plan.unwrap();
+    assert!(plan.warnings[0].starts_with("d1 serves chat"), "{plan:?}");
+    world.report(Phase::Completed);
+    world.publish(&[(0, "d0"), (plan.moves[0].from, "d1")]);
+    world.rests(State::Balanced, "");
+    assert!(world.condition("Degraded").starts_with("False"));
+}
+
+#[test]
+fn large_room_stays_in_place_and_older_nodes_halt_before_they_would_move_it() {
+    for level in [5, 6] {
+        let mut world = World::balanced(1, json!({"approval": "Manual"}));
+        world.leader().feature_level = level;
+        world.usage().bytes.fill(0);
+        world.usage().written_bytes_per_day.fill(0);
+        world.usage().bytes[192] = 23 * GIB;
+        world.database(0).capacity = Some("20Gi".into());
+        world.database(1).capacity = Some("40Gi".into());
+        if level == 5 {
+            world.rests(State::Halted, "TIM-R141");
+        } else {
+            assert_eq!(world.rests(State::AwaitingApproval, "").plan.unwrap().bytes, 0);
+        }
+    }
+}
+
+#[test]
+fn progress_counts_the_copy_and_the_verification() {
+    let mut world = World::balanced(3, Value::Null);
+    assert_eq!(world.settle(), FIRST);
+    let percent = |world: &mut World| {
+        let plan = world.rests(State::Moving, "").plan.unwrap();
+        (plan.percent, plan.moves[0].percent)
+    };
+    assert_eq!(percent(&mut world), (Some(0), None));
+    world.report(Phase::Verifying);
+    world.latest().status.as_mut().unwrap().ranges = vec![RangeProgress {
+        from: QUARTER,
+        target: "d1".into(),
+        rows_estimated: 100,
+        rows_copied: 100,
+        rows_verified: 50,
+        ..RangeProgress::default()
+    }];
+    assert_eq!(percent(&mut world), (Some(75), Some(75)));
+    world.report(Phase::Switched);
+    world.publish(AFTER_SPLIT);
+    assert_eq!(percent(&mut world), (Some(100), Some(100)));
 }
 
 #[test]

@@ -108,11 +108,27 @@ fn summary_shows_addresses_and_next_commands() {
         "cargo tim chat --as alice bob",
         "open http://127.0.0.1:43101/chat",
         "kill -9 41221",
+        "cargo tim scale chat --databases 2",
         "cargo tim scale chat --replicas 5",
         "cargo tim split chat --at 262144",
         "Ctrl-C stops the cluster and keeps its data.",
     ] {
         assert!(text.contains(part), "{part} is missing in\n{text}");
+    }
+}
+
+#[test]
+fn only_commands_that_the_mode_accepts_are_suggested() {
+    for (mode, scales, splits) in [
+        (PartitioningMode::Manual, true, true),
+        (PartitioningMode::Balanced, true, false),
+        (PartitioningMode::Declarative, false, false),
+    ] {
+        let mut view = view();
+        view.cluster.spec.partitioning.mode = mode;
+        let text = lines(&view, &context()).join("\n");
+        assert_eq!(text.contains("--databases"), scales, "{text}");
+        assert_eq!(text.contains("tim split"), splits, "{text}");
     }
 }
 
