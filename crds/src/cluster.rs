@@ -84,6 +84,8 @@ pub const REPLICAS_MAX: i32 = 1000;
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "Version that all nodes run."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.phaseReason", description = "Reason for the current phase.", priority = 1),
+    printcolumn(name = "Balance", type_ = "string", json_path = ".status.balance.state", description = "What the balancer is doing.", priority = 1),
+    printcolumn(name = "Percent", type_ = "integer", json_path = ".status.balance.plan.percent", description = "Progress of the balancer's plan.", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message(
         "TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it"
     ),

@@ -91,7 +91,7 @@ impl Events {
         let Some(recorder) = self.recorder(key, object.resource_version.clone()) else {
             return;
         };
-        log(object, note);
+        log(object, action, note);
         let event = Event {
             type_,
             reason: reason.to_owned(),
@@ -163,12 +163,20 @@ fn code_of(message: &str) -> Option<&str> {
         .filter(|code| code.starts_with("TIM-"))
 }
 
-/// Logs a problem Event under its error code.
-fn log(object: &ObjectReference, note: &str) {
-    let Some(code) = code_of(note) else { return };
+/// Logs a problem Event under its error code, and the Events of a balanced plan.
+fn log(object: &ObjectReference, action: &str, note: &str) {
     let kind = &object.kind;
     let name = &object.name;
     let namespace = &object.namespace;
+    if action == tim_plan::events::BALANCE_ACTION {
+        tracing::info!(
+            kind = kind.as_deref(),
+            name = name.as_deref(),
+            namespace = namespace.as_deref(),
+            "{note}"
+        );
+    }
+    let Some(code) = code_of(note) else { return };
     tracing::warn!(
         code,
         kind = kind.as_deref(),

@@ -6,7 +6,8 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tim_crds::{Condition, TimCluster, cluster::DatabaseShare};
+use tim_crds::cluster::{BalanceStatus, DatabaseShare};
+use tim_crds::{Condition, TimCluster};
 use tim_plan::backup::schedule;
 use tim_telemetry::names::{self, Metric};
 use tim_telemetry::{KeyValue, attribute};
@@ -65,6 +66,13 @@ pub(crate) fn register(clusters: &Store<TimCluster>, fallback: Arc<FallbackNodes
     export(&names::OPERATOR_DATABASE_SPLIT_TIME, clusters, |cluster| {
         database_samples(cluster, |database| Some(database.split_seconds))
     });
+    export(&names::OPERATOR_BALANCE_STATE, clusters, |cluster| {
+        let state = balance(cluster).map(|balance| format!("{:?}", balance.state));
+        Vec::from_iter(state.map(|state| (1, vec![attribute(&names::BALANCE_STATE, state)])))
+    });
+    export_value(&names::OPERATOR_BALANCE_PROGRESS, clusters, |cluster| {
+        Some(balance(cluster)?.plan.as_ref()?.percent.unwrap_or(0).into())
+    });
     export_value(&names::OPERATOR_BACKUP_HEALTHY, clusters, |cluster| {
         let healthy = conditions(cluster).find(|condition| condition.type_ == schedule::HEALTHY)?;
         Some((healthy.status == "True").into())
@@ -85,6 +93,10 @@ fn conditions(cluster: &TimCluster) -> impl Iterator<Item = &Condition> {
     cluster.status.iter().flat_map(|status| &status.conditions)
 }
 
+fn balance(cluster: &TimCluster) -> Option<&BalanceStatus> {
+    cluster.status.as_ref()?.balance.as_ref()
+}
+
 fn condition_samples(cluster: &TimCluster) -> Samples {
     conditions(cluster)
         .filter(|condition| EXPORTED_CONDITIONS.contains(&condition.type_.as_str()))
@@ -100,14 +112,14 @@ fn condition_samples(cluster: &TimCluster) -> Samples {
 }
 
 fn database_samples(cluster: &TimCluster, read: fn(&DatabaseShare) -> Option<u64>) -> Samples {
-    let balance = cluster.status.iter().flat_map(|status| &status.balance);
     let sample = |database: &DatabaseShare| {
         Some((
             read(database)?,
             vec![attribute(&names::DATABASE_NAME, database.name.clone())],
         ))
     };
-    balance
+    balance(cluster)
+        .into_iter()
         .flat_map(|balance| &balance.databases)
         .filter_map(sample)
         .collect()
@@ -151,6 +163,7 @@ fn export(
 mod tests {
     use super::*;
     use kube::runtime::{reflector, watcher::Event};
+    use tim_crds::cluster::BalanceState;
     use tim_plan::condition::{ConditionUpdate, merge};
 
     fn cluster(number: usize, reason: &'static str) -> TimCluster {
@@ -223,5 +236,27 @@ mod tests {
         };
         assert_eq!(of_databases("until_full"), [Some(2 * 86_400), None], "{text}");
         assert_eq!(of_databases("split_time"), [Some(90); 2], "{text}");
+
+        let of_balancer = || -> Vec<String> {
+            let text = telemetry.prometheus_text();
+            let lines = text
+                .lines()
+                .filter_map(|line| line.strip_prefix("tim_operator_balance_"));
+            lines.map(str::to_owned).collect()
+        };
+        assert_eq!(of_balancer().len(), 1, "no plan, so no progress");
+        let mut halted = cluster(0, "New");
+        let status = halted.status.as_mut().unwrap().balance.as_mut().unwrap();
+        status.state = BalanceState::Halted;
+        status.plan.get_or_insert_default().percent = Some(40);
+        writer.apply_watcher_event(&Event::Apply(halted));
+        let [progress, state] = <[String; 2]>::try_from(of_balancer()).unwrap();
+        assert!(
+            progress.starts_with("progress_percent{") && progress.ends_with(" 40"),
+            "{progress}"
+        );
+        // The alerts TimBalanceNeedsAction and TimBalanceWaiting use these names.
+        assert!(state.starts_with("state{") && state.ends_with(" 1"), "{state}");
+        assert!(state.contains("tim_operator_balance_state=\"Halted\""), "{state}");
     }
 }

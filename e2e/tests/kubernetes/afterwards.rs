@@ -12,7 +12,7 @@ use tim_e2e::kubernetes::signals::read;
 use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE};
 use tim_e2e::kubernetes::wait::until_all;
 use tim_e2e::kubernetes::{TestCluster, repository_root};
-use tim_telemetry::names::{ATTRIBUTES, METRICS, RECONCILE, SPANS};
+use tim_telemetry::names::{ATTRIBUTES, METRICS, OPERATOR_BALANCE_PROGRESS, RECONCILE, SPANS};
 
 /// Maximum number of metric series per node.
 const SERIES_PER_NODE_MAX: usize = 2_000;
@@ -178,9 +178,11 @@ async fn documented_telemetry_of_the_operator_and_of_pods_is_emitted() -> anyhow
             missing.push(attribute.name.to_owned());
         }
     }
+    // A plan may begin and end between two exports, so the operator's unit test covers this gauge.
+    missing.retain(|name| name != OPERATOR_BALANCE_PROGRESS.name);
     if std::env::var_os("TIM_TEST_FULL").is_none() {
         // Only the full scenarios make backups, balance databases and fail reconciliations.
-        missing.retain(|name| !name.contains(".database."));
+        missing.retain(|name| !name.contains(".database.") && !name.contains(".balance."));
         missing.retain(|name| !name.contains(".backup.") && !name.ends_with("error.type"));
     }
     anyhow::ensure!(missing.is_empty(), "never emitted: {missing:?}");

@@ -16,6 +16,7 @@ use crate::error_codes::{names_in_the_catalogue, sources};
 
 const RULES: &str = "charts/tim-operator/files/monitoring/alerts.yaml";
 const RULE_TESTS: &str = "e2e/tests/repository/monitoring/alerts.test.yaml";
+const SLOW_RULE_TESTS: &str = "e2e/tests/repository/monitoring/slow_alerts.test.yaml";
 const DASHBOARD: &str = "charts/tim-operator/files/monitoring/dashboard.json";
 
 fn read(path: &str) -> String {
@@ -69,7 +70,7 @@ async fn render(file: &str, values: Value) -> Value {
 #[tokio::test]
 #[ignore = "needs promtool: e2e/test-all.sh processes"]
 async fn alerts_fire_on_faults_and_not_during_maintenance() {
-    expect("promtool", &["test", "rules", RULE_TESTS], None)
+    expect("promtool", &["test", "rules", RULE_TESTS, SLOW_RULE_TESTS], None)
         .await
         .unwrap();
 }
@@ -77,7 +78,7 @@ async fn alerts_fire_on_faults_and_not_during_maintenance() {
 #[test]
 fn every_alert_has_a_runbook_and_a_firing_test() {
     let runbooks = read("docs/how-to/alerts.md");
-    let tests = read(RULE_TESTS);
+    let tests = read(RULE_TESTS) + &read(SLOW_RULE_TESTS);
     let alerts = plain_alerts();
     let names: BTreeSet<&str> = alerts.iter().map(|alert| text(&alert["alert"])).collect();
     let headings = runbooks.lines().filter_map(|line| line.strip_prefix("### "));

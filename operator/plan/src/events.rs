@@ -1,8 +1,14 @@
 //! The Events that a change of a status causes.
 
-use tim_crds::{Condition, TimClusterStatus, cluster::ClusterPhase};
+use tim_crds::{
+    Condition, TimClusterStatus,
+    cluster::{BalancePlan, BalanceState, ClusterPhase},
+};
 
 use crate::condition::is_true;
+
+/// The action of the Events of a balanced plan.
+pub const BALANCE_ACTION: &str = "Balance";
 
 /// Conditions of a cluster whose every change is announced. The others are announced for a problem and its
 /// end.
@@ -52,9 +58,10 @@ pub fn of_conditions(before: &[Condition], after: &[Condition]) -> Vec<Event> {
     changes(before, after).map(|(_, new)| Event::of(new)).collect()
 }
 
-/// Returns the Events of a cluster: problems and their end, outages, updates and cutovers.
+/// Returns the Events of a cluster: problems and their end, outages, updates, cutovers and balanced plans.
 pub fn of_cluster(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event> {
     let mut events = milestones(before, after);
+    events.extend(of_plans(before, after));
     for (old, new) in changes(&before.conditions, &after.conditions) {
         let type_ = new.type_.as_str();
         let is_outage = new.reason == "NoNodeServes"
@@ -97,6 +104,73 @@ fn milestones(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event>
         events.push(Event::normal("PartitionMapChanged", "CutOver", note));
     }
     events
+}
+
+/// Returns the Events of the plan that has ended, and then those of the current one.
+fn of_plans(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event> {
+    let mut events = Vec::new();
+    let mut announce = |reason: &str, note: String| events.push(Event::normal(reason, BALANCE_ACTION, note));
+    let old = plan_of(before);
+    let new = plan_of(after);
+    let same = old.filter(|old| new.is_some_and(|new| new.id == old.id));
+    if let Some(old) = old.filter(|_| same.is_none()) {
+        let id = &old.id;
+        match new {
+            _ if is_complete(old, after) => announce("PlanCompleted", format!("{id} has finished")),
+            Some(new) => announce("PlanReplaced", format!("{id} was replaced by {}", new.id)),
+            None => announce("PlanWithdrawn", format!("{id} no longer applies")),
+        }
+    }
+    if let Some(plan) = new {
+        let id = &plan.id;
+        let size = format!(
+            "moves: {}, about {} MiB",
+            plan.moves.len(),
+            plan.bytes.div_ceil(1 << 20)
+        );
+        let awaits_approval = |status| state_of(status) == Some(BalanceState::AwaitingApproval);
+        if awaits_approval(after) && !(same.is_some() && awaits_approval(before)) {
+            let note = format!(
+                "{id} needs approval ({size}). Run `kubectl tim layout CLUSTER --approve {id}`, or set \
+                 spec.partitioning.balance.approvedPlan to {id}"
+            );
+            announce("PlanAwaitingApproval", note);
+        }
+        if plan.started && !same.is_some_and(|old| old.started) {
+            announce("PlanStarted", format!("{id} has started ({size})"));
+        }
+    }
+    events
+}
+
+fn plan_of(status: &TimClusterStatus) -> Option<&BalancePlan> {
+    status.balance.as_ref()?.plan.as_ref()
+}
+
+fn state_of(status: &TimClusterStatus) -> Option<BalanceState> {
+    Some(status.balance.as_ref()?.state)
+}
+
+/// Returns whether a plan that `after` no longer has made all its moves. Its last one may have begun and
+/// ended between two statuses.
+fn is_complete(plan: &BalancePlan, after: &TimClusterStatus) -> bool {
+    let map = after
+        .partitions
+        .as_ref()
+        .map(|partitions| partitions.map.as_slice());
+    let has_arrived = match map.unwrap_or_default() {
+        // The status omits a large map.
+        [] => state_of(after) == Some(BalanceState::Balanced),
+        map => {
+            let planned = plan.layout.iter().map(|range| range.from);
+            planned.chain(map.iter().map(|range| range.from)).all(|slot| {
+                let wanted = plan.layout.iter().rfind(|range| range.from <= slot);
+                let actual = map.iter().rfind(|range| range.from <= slot);
+                wanted.map(|range| &range.database) == actual.map(|range| &range.database)
+            })
+        }
+    };
+    plan.started && (plan.percent == Some(100) || has_arrived)
 }
 
 /// Returns the conditions with news, each after its previous state. Several with one problem count once.

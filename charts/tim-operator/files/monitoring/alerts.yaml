@@ -553,6 +553,25 @@ groups:
       description: Database {{ $labels.tim_database_name }} of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} has {{ $value | humanize }} days left to start moving data away.
       runbook: docs/how-to/alerts.md#timdatabasefillingup
 
+  # The range bridges a change of the operator's leader, which would otherwise restart the wait.
+  - alert: TimBalanceNeedsAction
+    expr: max by (k8s_namespace_name, tim_cluster_name, tim_operator_balance_state) (max_over_time(tim_operator_balance_state{job="tim-operator", tim_operator_balance_state=~"AwaitingApproval|Halted"}[5m]))
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: The balancer waits for an administrator.
+      description: The balancer of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} is in the state {{ $labels.tim_operator_balance_state }}.
+      runbook: docs/how-to/alerts.md#timbalanceneedsaction
+
+  - alert: TimBalanceWaiting
+    expr: max by (k8s_namespace_name, tim_cluster_name) (max_over_time(tim_operator_balance_state{job="tim-operator", tim_operator_balance_state="Waiting"}[5m]))
+    for: 8d
+    labels: {severity: warning}
+    annotations:
+      summary: A balanced plan has waited for more than a week.
+      description: The plan of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} has waited for longer than a weekly maintenance window explains.
+      runbook: docs/how-to/alerts.md#timbalancewaiting
+
   - alert: TimOperatorReconcileErrors
     expr: max by (namespace) (tim_operator_backoff_object_count{job="tim-operator"}) > 0
     for: 15m

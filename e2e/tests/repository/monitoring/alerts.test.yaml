@@ -798,6 +798,27 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimDatabaseFillingUp", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="d0"}', value: 1}
 
+- name: a plan awaits approval across an operator restart, one has halted, and one is approved in time
+  interval: 1m
+  input_series:
+  - series: 'tim_operator_balance_state{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_operator_balance_state="AwaitingApproval"}'
+    values: 1x29 stale _ 1x33
+  - series: 'tim_operator_balance_state{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="full", tim_operator_balance_state="Halted"}'
+    values: 1x65
+  - series: 'tim_operator_balance_state{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="ok", tim_operator_balance_state="AwaitingApproval"}'
+    values: 1x50 stale
+  - series: 'tim_operator_balance_state{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="window", tim_operator_balance_state="Waiting"}'
+    values: 1x65
+  promql_expr_test:
+  - expr: &balance sum without (alertstate, severity) (ALERTS{alertstate="firing", k8s_namespace_name="n"})
+    eval_time: 59m
+    exp_samples: []
+  - expr: *balance
+    eval_time: 61m
+    exp_samples:
+    - {labels: '{alertname="TimBalanceNeedsAction", k8s_namespace_name="n", tim_cluster_name="chat", tim_operator_balance_state="AwaitingApproval"}', value: 1}
+    - {labels: '{alertname="TimBalanceNeedsAction", k8s_namespace_name="n", tim_cluster_name="full", tim_operator_balance_state="Halted"}', value: 1}
+
 - name: one snapshot stays open, and another ends after 32 minutes
   interval: 1m
   input_series:

@@ -2,6 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use tim_crds::{
+    TimClusterStatus,
+    cluster::{BalancePlan, BalanceState, BalanceStatus, PartitionRange, Range},
+};
 use tim_plan::{events::of_cluster, observed::RESTART_SUFFIX, plan};
 
 use crate::model::{Model, planned_condition};
@@ -86,5 +90,81 @@ fn another_problem_with_the_same_code_gets_an_event() {
     ] {
         let events = tim_plan::events::of_conditions(&before, &degraded(message));
         assert_eq!(events.len(), count, "{message}");
+    }
+}
+
+/// Returns a status with all slots in `holder`. Its plan, an ID and a percentage, moves them to `d1`.
+fn balancing(state: BalanceState, holder: &str, plan: Option<(&str, Option<u32>)>) -> TimClusterStatus {
+    let plan = plan.map(|(id, percent)| BalancePlan {
+        id: id.to_owned(),
+        started: percent.is_some(),
+        percent,
+        layout: vec![Range {
+            from: 0,
+            database: "d1".to_owned(),
+        }],
+        ..BalancePlan::default()
+    });
+    let mut status = TimClusterStatus {
+        balance: Some(BalanceStatus {
+            state,
+            plan,
+            ..BalanceStatus::default()
+        }),
+        ..TimClusterStatus::default()
+    };
+    status.partitions.get_or_insert_default().map = vec![PartitionRange {
+        from: 0,
+        database: holder.to_owned(),
+        epoch: 1,
+    }];
+    status
+}
+
+#[test]
+fn a_balanced_plan_is_announced_by_its_id_and_its_progress_is_not() {
+    use BalanceState::{AwaitingApproval, Balanced, Moving, Waiting};
+    let mut before = TimClusterStatus::default();
+    for (state, holder, plan, expected) in [
+        (
+            AwaitingApproval,
+            "d0",
+            Some(("plan-a", None)),
+            "PlanAwaitingApproval plan-a",
+        ),
+        (AwaitingApproval, "d0", Some(("plan-a", None)), ""),
+        (
+            AwaitingApproval,
+            "d0",
+            Some(("plan-b", None)),
+            "PlanReplaced plan-a, PlanAwaitingApproval plan-b",
+        ),
+        (Waiting, "d0", Some(("plan-b", None)), ""),
+        (Moving, "d0", Some(("plan-b", Some(0))), "PlanStarted plan-b"),
+        (Waiting, "d0", Some(("plan-b", Some(40))), ""),
+        (Moving, "d0", Some(("plan-b", Some(60))), ""),
+        (Balanced, "d0", None, "PlanWithdrawn plan-b"),
+        (Moving, "d0", Some(("plan-c", Some(0))), "PlanStarted plan-c"),
+        (Balanced, "d1", None, "PlanCompleted plan-c"),
+        (Moving, "d0", Some(("plan-d", Some(0))), "PlanStarted plan-d"),
+        (Moving, "d1", Some(("plan-d", Some(100))), ""),
+        (
+            Moving,
+            "d1",
+            Some(("plan-e", Some(0))),
+            "PlanCompleted plan-d, PlanStarted plan-e",
+        ),
+    ] {
+        let after = balancing(state, holder, plan);
+        let mut seen = Vec::new();
+        for event in of_cluster(&before, &after) {
+            let id = event.note.split(' ').next().unwrap();
+            let has_command = event.note.contains(&format!("--approve {id}"));
+            assert_eq!(has_command, event.reason == "PlanAwaitingApproval", "{event:?}");
+            assert!(!event.is_warning, "{event:?}");
+            seen.push(format!("{} {id}", event.reason));
+        }
+        assert_eq!(seen.join(", "), expected);
+        before = after;
     }
 }

@@ -31,6 +31,18 @@ metrics! {
         attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
     }
 
+    OPERATOR_BALANCE_STATE: Gauge = "tim.operator.balance.state" {
+        unit: "{state}",
+        description: "1 for the cluster's current `status.balance.state`; only in Balanced mode",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, BALANCE_STATE],
+    }
+
+    OPERATOR_BALANCE_PROGRESS: Gauge = "tim.operator.balance.progress" {
+        unit: "%",
+        description: "progress of the balancer's plan, 0 until it has begun; absent without a plan",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
+    }
+
     OPERATOR_CLUSTER_CONDITION: Gauge = "tim.operator.cluster.condition" {
         unit: "{condition}",
         description: "1 for the current status and reason of a cluster's condition",
