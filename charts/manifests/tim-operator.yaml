@@ -404,6 +404,16 @@ spec:
       name: Reason
       priority: 1
       type: string
+    - description: What the balancer is doing.
+      jsonPath: .status.balance.state
+      name: Balance
+      priority: 1
+      type: string
+    - description: Progress of the balancer's plan.
+      jsonPath: .status.balance.plan.percent
+      name: Percent
+      priority: 1
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -1499,14 +1509,15 @@ spec:
                         - Manual
                         type: string
                       approvedPlan:
-                        description: The `status.balance.plan.id` of the plan that
-                          may run. It approves no other plan.
+                        description: |-
+                          The `status.balance.plan.id` of the plan that may run. It approves no other plan, and only Manual
+                          approval needs it.
                         maxLength: 13
                         pattern: ^plan-[0-9a-f]{8}$
                         type: string
                       maintenanceWindows:
-                        description: Periods in which a step may begin. If empty,
-                          at any time.
+                        description: Periods in which a step may begin and cut over.
+                          If empty, at any time.
                         items:
                           description: A recurring period, in UTC.
                           properties:
@@ -1542,18 +1553,25 @@ spec:
                           type: object
                         maxItems: 16
                         type: array
+                      pauseOutsideWindows:
+                        description: |-
+                          Also suspends a step's copy, verification and cleanup outside the windows. Recent changes are still
+                          copied.
+                        type: boolean
                       spareThresholdPercent:
                         description: |-
-                          A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults
-                          to 80.
+                          A spare comes into use when a database's data would exceed this percentage of its `capacity` without
+                          it. Defaults to 80.
                         maximum: 100
                         minimum: 1
                         type: integer
                     type: object
                     x-kubernetes-validations:
-                    - message: 'TIM-C102 partitioning.balance.approvedPlan has no
-                        effect without approval: Manual'
-                      rule: '!has(self.approvedPlan) || self.approval == ''Manual'''
+                    - message: TIM-C102 partitioning.balance.pauseOutsideWindows has
+                        no effect without maintenanceWindows
+                      rule: '!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows
+                        || has(self.maintenanceWindows) && size(self.maintenanceWindows)
+                        > 0'
                   defaults:
                     description: Settings of the TimRepartitions that the operator
                       creates in Declarative and Balanced mode.
@@ -2218,6 +2236,11 @@ spec:
                       - targetPercent
                       type: object
                     type: array
+                  hold:
+                    description: Why no step may begin or cut over now. Unset while
+                      the plan's conditions hold.
+                    maxLength: 512
+                    type: string
                   message:
                     description: The reason for the state.
                     maxLength: 512
@@ -2266,6 +2289,11 @@ spec:
                               description: First slot that moves.
                               minimum: 0
                               type: integer
+                            percent:
+                              description: Its progress, which is 100 from its cutover
+                                on. Unset until it has begun.
+                              minimum: 0
+                              type: integer
                             source:
                               description: Source database.
                               type: string
@@ -2284,6 +2312,16 @@ spec:
                           - until
                           type: object
                         type: array
+                      percent:
+                        description: Progress over all moves, weighted by their size.
+                          Unset until the plan has begun.
+                        minimum: 0
+                        type: integer
+                      sampledAt:
+                        description: Time of the sample from which the sizes were
+                          estimated. Nodes of 0.6.0 do not report it.
+                        format: date-time
+                        type: string
                       seconds:
                         description: Estimated duration of all moves, without waits
                           for windows, approvals and standbys.
@@ -2293,6 +2331,11 @@ spec:
                         description: Whether the plan has begun. Measurements then
                           no longer change it.
                         type: boolean
+                      warnings:
+                        description: Risks that the operator cannot check.
+                        items:
+                          type: string
+                        type: array
                       weightsHash:
                         description: Hash of the weights that the plan is for.
                         type: string
@@ -2935,6 +2978,30 @@ spec:
               operation:
                 description: Operation to perform. Set exactly one.
                 properties:
+                  divide:
+                    description: |-
+                      Divides a range into two on the same database, so that the lower one can move alone. It copies
+                      nothing, and needs feature level 6.
+                    properties:
+                      at:
+                        description: First slot of the new upper range.
+                        maximum: 1048575
+                        minimum: 1
+                        type: integer
+                      from:
+                        description: First slot of the range, as listed in the TimCluster's
+                          `status.partitions`.
+                        maximum: 1048575
+                        minimum: 0
+                        type: integer
+                    required:
+                    - at
+                    - from
+                    type: object
+                    x-kubernetes-validations:
+                    - message: TIM-C102 divide.at must be greater than divide.from
+                        and inside the range
+                      rule: self.at > self.from
                   merge:
                     description: Joins a range to the one below it, moving its data
                       to that range's database if needed.
@@ -3018,10 +3085,10 @@ spec:
                       rule: size(self.at) == size(self.targets)
                 type: object
                 x-kubernetes-validations:
-                - message: 'TIM-C105 operation: exactly one of [split, move, merge]
-                    is required'
+                - message: 'TIM-C105 operation: exactly one of [split, move, merge,
+                    divide] is required'
                   rule: '(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge)
-                    ? 1 : 0) == 1'
+                    ? 1 : 0) + (has(self.divide) ? 1 : 0) == 1'
               paused:
                 description: |-
                   Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback

@@ -15,6 +15,8 @@ spec:
     - {description: "Version that all nodes run.", jsonPath: ".status.version", name: Version, type: string}
     - {jsonPath: ".metadata.creationTimestamp", name: Age, type: date}
     - {description: "Reason for the current phase.", jsonPath: ".status.phaseReason", name: Reason, priority: 1, type: string}
+    - {description: "What the balancer is doing.", jsonPath: ".status.balance.state", name: Balance, priority: 1, type: string}
+    - {description: "Progress of the balancer's plan.", jsonPath: ".status.balance.plan.percent", name: Percent, priority: 1, type: integer}
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -486,9 +488,9 @@ spec:
                     description: "When the plans of Balanced mode run. By default, they run at once."
                     properties:
                       approval: {default: Automatic, description: "With Manual, a plan waits until `approvedPlan` names it.", enum: [Automatic, Manual], type: string}
-                      approvedPlan: {description: "The `status.balance.plan.id` of the plan that may run. It approves no other plan.", maxLength: 13, pattern: "^plan-[0-9a-f]{8}$", type: string}
+                      approvedPlan: {description: "The `status.balance.plan.id` of the plan that may run. It approves no other plan, and only Manual\napproval needs it.", maxLength: 13, pattern: "^plan-[0-9a-f]{8}$", type: string}
                       maintenanceWindows:
-                        description: "Periods in which a step may begin. If empty, at any time."
+                        description: "Periods in which a step may begin and cut over. If empty, at any time."
                         items:
                           description: "A recurring period, in UTC."
                           properties:
@@ -503,10 +505,11 @@ spec:
                           type: object
                         maxItems: 16
                         type: array
-                      spareThresholdPercent: {description: "A spare comes into use when a database's share exceeds this percentage of its `capacity`. Defaults\nto 80.", maximum: 100.0, minimum: 1.0, type: integer}
+                      pauseOutsideWindows: {description: "Also suspends a step's copy, verification and cleanup outside the windows. Recent changes are still\ncopied.", type: boolean}
+                      spareThresholdPercent: {description: "A spare comes into use when a database's data would exceed this percentage of its `capacity` without\nit. Defaults to 80.", maximum: 100.0, minimum: 1.0, type: integer}
                     type: object
                     x-kubernetes-validations:
-                    - {message: "TIM-C102 partitioning.balance.approvedPlan has no effect without approval: Manual", rule: "!has(self.approvedPlan) || self.approval == 'Manual'"}
+                    - {message: "TIM-C102 partitioning.balance.pauseOutsideWindows has no effect without maintenanceWindows", rule: "!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows || has(self.maintenanceWindows) && size(self.maintenanceWindows) > 0"}
                   defaults:
                     description: "Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode."
                     properties:
@@ -739,6 +742,7 @@ spec:
                       required: [bytes, name, percent, splitSeconds, targetPercent]
                       type: object
                     type: array
+                  hold: {description: "Why no step may begin or cut over now. Unset while the plan's conditions hold.", maxLength: 512, type: string}
                   message: {description: "The reason for the state.", maxLength: 512, type: string}
                   plan:
                     description: "The proposed or running plan."
@@ -762,14 +766,21 @@ spec:
                           properties:
                             bytes: {description: "Estimated size.", minimum: 0.0, type: integer}
                             from: {description: "First slot that moves.", minimum: 0.0, type: integer}
+                            percent: {description: "Its progress, which is 100 from its cutover on. Unset until it has begun.", minimum: 0.0, type: integer}
                             source: {description: "Source database.", type: string}
                             target: {description: "Target database.", type: string}
                             until: {description: "First slot after those that move.", minimum: 0.0, type: integer}
                           required: [bytes, from, source, target, until]
                           type: object
                         type: array
+                      percent: {description: "Progress over all moves, weighted by their size. Unset until the plan has begun.", minimum: 0.0, type: integer}
+                      sampledAt: {description: "Time of the sample from which the sizes were estimated. Nodes of 0.6.0 do not report it.", format: date-time, type: string}
                       seconds: {description: "Estimated duration of all moves, without waits for windows, approvals and standbys.", minimum: 0.0, type: integer}
                       started: {description: "Whether the plan has begun. Measurements then no longer change it.", type: boolean}
+                      warnings:
+                        description: "Risks that the operator cannot check."
+                        items: {type: string}
+                        type: array
                       weightsHash: {description: "Hash of the weights that the plan is for.", type: string}
                     required: [bytes, id, layout, moves, seconds, started, weightsHash]
                     type: object

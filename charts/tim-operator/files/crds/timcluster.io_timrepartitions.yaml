@@ -41,6 +41,15 @@ spec:
               operation:
                 description: "Operation to perform. Set exactly one."
                 properties:
+                  divide:
+                    description: "Divides a range into two on the same database, so that the lower one can move alone. It copies\nnothing, and needs feature level 6."
+                    properties:
+                      at: {description: "First slot of the new upper range.", maximum: 1048575.0, minimum: 1.0, type: integer}
+                      from: {description: "First slot of the range, as listed in the TimCluster's `status.partitions`.", maximum: 1048575.0, minimum: 0.0, type: integer}
+                    required: [at, from]
+                    type: object
+                    x-kubernetes-validations:
+                    - {message: "TIM-C102 divide.at must be greater than divide.from and inside the range", rule: "self.at > self.from"}
                   merge:
                     description: "Joins a range to the one below it, moving its data to that range's database if needed."
                     properties:
@@ -84,7 +93,7 @@ spec:
                     - {message: "TIM-C102 split needs one target for each slot in at", rule: "size(self.at) == size(self.targets)"}
                 type: object
                 x-kubernetes-validations:
-                - {message: "TIM-C105 operation: exactly one of [split, move, merge] is required", rule: "(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge) ? 1 : 0) == 1"}
+                - {message: "TIM-C105 operation: exactly one of [split, move, merge, divide] is required", rule: "(has(self.split) ? 1 : 0) + (has(self.move) ? 1 : 0) + (has(self.merge) ? 1 : 0) + (has(self.divide) ? 1 : 0) == 1"}
               paused: {description: "Suspends the copy and the cleanup, and keeps their progress. A cutover, rollback window or rollback\ncontinues.", type: boolean}
               rollback:
                 description: "Keeps the source up to date after the cutover, so that the repartition can be rolled back."
