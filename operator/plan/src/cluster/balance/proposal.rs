@@ -169,7 +169,17 @@ impl<'a> Inputs<'a> {
             .map(without_size)
             .eq(plan.moves.iter().map(without_size))
             && is_near(now.bytes as f64, plan.bytes as f64, SIZE_DRIFT_MAX, BYTES_IGNORED)
-            && !matches!(measured.assess(&plan.layout, &self.weights), Verdict::Better(_))
+            && !self.is_superseded(plan, measured)
+    }
+
+    /// Returns whether a proposal would need a further plan, and a new one would not. If both would,
+    /// replacing it with every sample would only void its approval.
+    fn is_superseded(&self, plan: &BalancePlan, measured: &Measured<'_>) -> bool {
+        let better = |layout: &[Range]| match measured.assess(layout, &self.weights) {
+            Verdict::Better(better) => Some(better),
+            Verdict::Even | Verdict::Uneven => None,
+        };
+        better(&plan.layout).is_some() && better(&self.map).is_none_or(|fresh| better(&fresh).is_none())
     }
 
     fn propose(&self, layout: Vec<Range>, steps: &[Movement], measured: &Measured<'_>) -> BalancePlan {

@@ -211,6 +211,19 @@ fn large_room_stays_in_place_and_older_nodes_halt_before_they_would_move_it() {
 }
 
 #[test]
+fn plan_that_needs_a_further_one_keeps_its_id_through_new_samples() {
+    let mut world = World::balanced(1, json!({"approval": "Manual"}));
+    world.leader().feature_level = 6;
+    world.usage().bytes[64] = 60 * GIB;
+    world.database(0).capacity = Some("100Gi".into());
+    world.database(1).capacity = Some("380Gi".into());
+    let id = world.rests(State::AwaitingApproval, "").plan.unwrap().id;
+    world.approve(id);
+    world.usage().bytes[64] += 1_000;
+    assert_eq!(world.settle(), FIRST);
+}
+
+#[test]
 fn progress_counts_the_copy_and_the_verification() {
     let mut world = World::balanced(3, Value::Null);
     assert_eq!(world.settle(), FIRST);
