@@ -231,7 +231,9 @@ async fn repartitions_need_no_repair_except_to_finish_a_cutover() {
     // A node may have any earlier map.
     let mut maps = vec![first];
     for end in [End::Completed, End::RolledBack, End::Cancelled, End::WindowClosed] {
-        for kind in [Kind::Split, Kind::Move, Kind::Merge, Kind::Divide] {
+        // The divide comes last, because a merge here expects another database below.
+        let divide = matches!(end, End::WindowClosed).then_some(Kind::Divide);
+        for kind in [Kind::Split, Kind::Move, Kind::Merge].into_iter().chain(divide) {
             for (plan, step) in steps(&plan(maps.last().unwrap(), kind, end), end) {
                 repartition::run_step(&store, &plan, Term(1), &step)
                     .await
