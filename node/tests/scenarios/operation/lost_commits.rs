@@ -34,11 +34,33 @@ async fn exchange(dsn: &str, clients: &mut [Raw; 2], to: &str, texts: &[&str]) -
             numbers.extend(message.mid);
         }
     }
-    clients[0].ping().await;
-    let last = numbers.last().unwrap();
-    let query = format!("SELECT count(*) FROM tim_member WHERE position = {last}");
-    eventually(&query, async || psql(dsn, &query).trim() == "2").await;
+    await_cursors(dsn, &mut clients[0], *numbers.last().unwrap()).await;
     numbers
+}
+
+/// Waits until both cursors are saved at `position`.
+async fn await_cursors(dsn: &str, sender: &mut Raw, position: i64) {
+    sender.ping().await;
+    let query = format!("SELECT count(*) FROM tim_member WHERE position = {position}");
+    eventually(&query, async || psql(dsn, &query).trim() == "2").await;
+}
+
+/// Like [`exchange`] for one text, without waiting for the cursors. A rewind resumes delivery at the saved
+/// cursor, so exact copies of the messages in `seen` may arrive first.
+async fn exchange_across_rewind(clients: &mut [Raw; 2], to: &str, text: &str, seen: &mut Vec<(String, i64)>) {
+    clients[0].say(to, text).await;
+    let mut received = Vec::new();
+    for client in clients {
+        received.push(loop {
+            let message = client.message().await;
+            let content = (message.data_string.unwrap(), message.mid.unwrap());
+            if !seen.contains(&content) {
+                break content;
+            }
+        });
+    }
+    assert_eq!((received[0].0.as_str(), &received[0]), (text, &received[1]));
+    seen.extend(received.pop());
 }
 
 /// Starts a chat with one message, and copies its tables. Returns the DSN, the clients and the recipient.
@@ -72,9 +94,18 @@ async fn messages_after_lost_commits_are_acknowledged_and_delivered() {
     let (cluster, dsn, mut clients, bob) = Box::pin(saved_chat(&server)).await;
     let lost = exchange(&dsn, &mut clients, &bob, &["lost 1", "lost 2"]).await;
     psql(&dsn, &restore());
-    let later = exchange(&dsn, &mut clients, &bob, &["new 1", "new 2", "new 3"]).await;
-    assert_eq!(later[..lost.len()], lost, "the numbers are reused");
+    let mut seen = Vec::new();
+    for text in ["new 1", "new 2"] {
+        exchange_across_rewind(&mut clients, &bob, text, &mut seen).await;
+    }
+    assert_eq!(
+        [seen[0].1, seen[0].1, seen[1].1, seen[1].1],
+        lost[..],
+        "the numbers are reused"
+    );
     await_scanned(&cluster, 0).await;
+    exchange_across_rewind(&mut clients, &bob, "new 3", &mut seen).await;
+    await_cursors(&dsn, &mut clients[0], seen[2].1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
