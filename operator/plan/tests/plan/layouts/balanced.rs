@@ -175,7 +175,7 @@ fn capacity_limits_a_share_and_growth_replaces_a_plan_that_no_longer_fits() {
 }
 
 #[test]
-fn full_database_is_degraded_until_a_plan_has_relieved_it() {
+fn overfull_database_is_degraded_until_a_plan_has_relieved_it() {
     let mut world = World::balanced(1, Value::Null);
     world.database(0).capacity = Some("100Gi".into());
     world.database(1).capacity = Some("150Gi".into());
