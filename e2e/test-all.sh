@@ -23,7 +23,7 @@ PATH=${TIM_TEST_BIN:-$CACHE/bin}:$PATH
 logs=$(mktemp -d) memory=
 trap 'rm -rf "$logs" ${memory:+"$memory"}' EXIT
 export TIM_TEST_TELEMETRY=$logs/.telemetry
-passed=0 failed=0 skipped=() step_times=() tier_times=()
+passed=0 failed=0 failed_logs=() skipped=() step_times=() tier_times=()
 
 # Counts what a step's output reports in the form of cargo's test runner; a step without such lines counts as one test.
 count() {
@@ -64,8 +64,17 @@ step() {
     timed step_times "$1" logged "$log" "${@:2}"
     status=$?
     count "$log" "$status"
-    [ "$status" = 0 ] || step_times[-1]+="  FAILED"
+    [ "$status" = 0 ] || { step_times[-1]+="  FAILED" failed_logs+=("$log"); }
     return "$status"
+}
+
+# Says why each step has failed. If no test of a step has failed, the end of its output has the reason.
+failures() {
+    local log reasons
+    for log in "${failed_logs[@]}"; do
+        reasons=$(e2e/failures "$log")
+        printf '%s\n' "${reasons:-$(tail -n 6 "$log" | cut -c1-400)}"
+    done
 }
 
 slowest_tests() {
@@ -298,7 +307,7 @@ timed tier_times total run_tiers
 printf '\nseconds  slowest tests\n%s\n' "$(slowest_tests)"
 printf '\nseconds     CPU  step\n' && printf '%s\n' "${step_times[@]}"
 printf '\nseconds     CPU  tier\n' && printf '%s\n' "${tier_times[@]}"
-[ "$failed" = 0 ] || printf '\nfailures\n%s\n' "$(e2e/failures "$logs"/*)"
+[ "$failed" = 0 ] || printf '\nfailures\n%s\n' "$(failures)"
 [ ${#skipped[@]} = 0 ] || printf 'SKIPPED by TIM_TEST_SKIP: %s\n' "${skipped[*]}"
 printf '\n%d passed, %d failed, %d skipped\n' "$passed" "$failed" "${#skipped[@]}"
 [ "$failed" = 0 ]
