@@ -20,11 +20,13 @@ from benchmarks.direct import WORKLOADS, direct
 from benchmarks.distant_sites import distant_sites
 from benchmarks.faults import faults, overload, reconnect
 from benchmarks.friendships import friendships
+from benchmarks.growth import growth
 from benchmarks.history import history
 from benchmarks.interference import QUERIES
 from benchmarks.large_room import large_room
 from benchmarks.repartition import repartition
 from benchmarks.results import RUN_SECONDS, RUNS
+from benchmarks.small_move import small_move
 from benchmarks.soak import soak
 from benchmarks.syncs import syncs
 from benchmarks.tenants import tenants
@@ -142,6 +144,9 @@ def add_aged_parts(add_parser: AddParser) -> None:
     old.add_argument("--cache", type=Path, default=Path.home() / ".cache/timcluster/aged", help="keeps the history")
     old.add_argument("--database-delay", type=float, default=2, metavar="MILLIS", help="per round trip")
     old.add_argument("--sessions", type=positive, default=256, help="of the app, a multiple of 32")
+    part = add_parser("small-move", parents=[old], help="compare the move of a sixteenth of the history with that of a half")
+    part.set_defaults(part=small_move, nodes=1)
+    part.add_argument("--runs", type=positive, default=RUNS, help="of each move")
     old.add_argument("--rate", type=positive, default=100, help="messages/s of the app")
     part = add_repeated(add_parser, aged, "split, back up and delete in a year of history", old)
     part.set_defaults(nodes=1, clients="app")
@@ -154,12 +159,25 @@ def add_aged_parts(add_parser: AddParser) -> None:
     part.add_argument("--minutes", type=positive, default=60)
 
 
+def add_growth(add_parser: AddParser) -> None:
+    text = "grow from 3 CPU-limited databases to 6, with one move at a time and with several"
+    part = add_parser("growth", parents=[build_flags()], help=text, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+    part.set_defaults(part=growth)
+    part.add_argument("--runs", type=positive, default=RUNS, help="of each measurement")
+    part.add_argument("--messages", type=positive, default=300_000, help="in all databases")
+    # The kernel accepts no quota below 1 ms per period.
+    percents = range(5, 101)
+    part.add_argument("--server-percent", type=int, choices=percents, default=5, metavar="N", help="of a core, for each server")
+    part.add_argument("--concurrent-moves", nargs="+", type=positive, default=[1, 3], help="each is compared with the first")
+
+
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add_parser = parser.add_subparsers(required=True).add_parser
     add_node_parts(partial(add_repeated, add_parser))
     add_cluster_parts(partial(add_repeated, add_parser))
     add_aged_parts(add_parser)
+    add_growth(add_parser)
     return parser.parse_args()
 
 

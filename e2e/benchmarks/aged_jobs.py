@@ -158,8 +158,8 @@ def copy(site: AgedSite) -> Iterator[Work]:
         yield lambda: "".join(pipe(table, target) for table in tables)
 
 
-def split_in_half(site: AgedSite) -> str:
-    return timed_phases(site, f"split {NAME} --at {HALF} --to d1 --yes")
+def split_at(site: AgedSite, slot: int) -> str:
+    return timed_phases(site, f"split {NAME} --at {slot} --to d1 --yes")
 
 
 def timed_phases(site: AgedSite, command: str) -> str:
@@ -222,7 +222,7 @@ def split(site: AgedSite) -> Iterator[Work]:
         # No index has `version`. A scan of the primary key would read a random page for each deleted row.
         moving = f"tim_message WHERE (slot >= {first_slot} AND version >= 0) IS TRUE"
         before = site.databases[0].count(moving)
-        yield lambda: f"{before:,} messages: {run_plan(site, plan) if plan else split_in_half(site)}"
+        yield lambda: f"{before:,} messages: {run_plan(site, plan) if plan else split_at(site, HALF)}"
     if site.databases[0].count(moving) or site.databases[1].count(moving) < before:
         sys.exit(f"the split did not move all messages:\n{site.tim(f'repartition status {NAME}')}")
 

@@ -30,7 +30,7 @@ MEASURES: dict[str, tuple[Callable[[Phase], float], float]] = {
 
 
 def split(site: AgedSite) -> None:
-    jobs.split_in_half(site)
+    jobs.split_at(site, jobs.HALF)
     if not site.databases[1].count("tim_message"):
         site.server.fail("the split moved no message")
 
