@@ -1572,6 +1572,13 @@ spec:
                       rule: '!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows
                         || has(self.maintenanceWindows) && size(self.maintenanceWindows)
                         > 0'
+                  concurrentMoves:
+                    description: |-
+                      How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database
+                      never do. Above 1, an open rollback window does not count. It takes effect at feature level 6.
+                    maximum: 32
+                    minimum: 1
+                    type: integer
                   defaults:
                     description: Settings of the TimRepartitions that the operator
                       creates in Declarative and Balanced mode.
@@ -1587,8 +1594,8 @@ spec:
                       rollbackWindowSeconds:
                         default: 0
                         description: |-
-                          Seconds after each cutover during which the step can be rolled back. The next step waits for the
-                          window, in Balanced mode for at most 300 seconds.
+                          Seconds after each cutover during which the step can be rolled back. A step that it holds up waits
+                          for the window, in Balanced mode for at most 300 seconds.
                         maximum: 604800
                         minimum: 0
                         type: integer
@@ -2277,7 +2284,8 @@ spec:
                           type: object
                         type: array
                       moves:
-                        description: The steps that copy data, in order.
+                        description: The steps that copy data, in order. With `concurrentMoves`,
+                          a later one can begin early.
                         items:
                           description: A step that copies data.
                           properties:
@@ -2500,6 +2508,13 @@ spec:
                       that belongs to this plan.
                     format: int64
                     type: integer
+                  keptSteps:
+                    description: Numbers of earlier TimRepartitions that belong to
+                      it too.
+                    items:
+                      format: int64
+                      type: integer
+                    type: array
                   layoutHash:
                     description: Hash of the layout that this plan is for.
                     maxLength: 64
@@ -2595,9 +2610,16 @@ spec:
                 description: The partition map, as the nodes report it.
                 properties:
                   activeRepartition:
-                    description: Name of the running TimRepartition.
+                    description: Name of the oldest running TimRepartition.
                     maxLength: 63
                     type: string
+                  concurrentRepartitions:
+                    description: Names of the TimRepartitions that run beside it.
+                    items:
+                      maxLength: 63
+                      type: string
+                    maxItems: 100
+                    type: array
                   epoch:
                     default: 0
                     description: Highest epoch of any range in the map.

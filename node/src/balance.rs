@@ -140,7 +140,7 @@ async fn measure(node: &Runtime) -> Result<Option<SlotUsage>, StoreError> {
     let mut span = Span::root_always(&names::BALANCE_SAMPLE, Kind::Internal);
     let sampled = sample::take(node.databases.store(), &map, periods).await;
     let sample = sampled.inspect_err(|error| span.fail(error.report().cause().name))?;
-    Ok((node.databases.map().version() == map.version()).then(|| usage(&sample, now_ns)))
+    Ok((node.databases.map().ranges() == map.ranges()).then(|| usage(&sample, now_ns)))
 }
 
 fn usage(sample: &Sample, now_ns: i64) -> SlotUsage {

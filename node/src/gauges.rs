@@ -361,19 +361,37 @@ fn rewind(node: &Arc<Layers>) {
 }
 
 fn repartition(node: &Arc<Layers>) {
-    let running = |metric, read: fn(Status) -> u64| {
-        let value = move |node: &Layers| Status::running(&node.control, &node.repartition).map_or(0, read);
+    let running = |metric, read: fn(Status) -> u64, combine: fn(u64, u64) -> u64| {
+        let value = move |node: &Layers| {
+            let running = Status::running(&node.control, &node.repartitions);
+            running.into_iter().map(read).reduce(combine).unwrap_or(0)
+        };
         observe_u64(metric, one(node, value));
     };
-    running(&names::REPARTITION_PHASE_METRIC, |status| status.phase_number);
-    running(&names::REPARTITION_ROWS_COPIED, |status| status.rows_copied);
-    running(&names::REPARTITION_ROWS_ESTIMATED, |status| status.rows_estimated);
-    running(&names::REPARTITION_ETA, |status| status.eta_seconds.unwrap_or(0));
-    running(&names::REPARTITION_LAG, |status| status.changes_pending);
-    running(&names::REPARTITION_VERIFY_MISMATCHES, |status| {
-        status.mismatches.into()
-    });
+    let sum = u64::saturating_add;
+    running(
+        &names::REPARTITION_PHASE_METRIC,
+        |status| status.phase_number,
+        u64::min,
+    );
+    running(&names::REPARTITION_ROWS_COPIED, |status| status.rows_copied, sum);
+    running(
+        &names::REPARTITION_ROWS_ESTIMATED,
+        |status| status.rows_estimated,
+        sum,
+    );
+    running(
+        &names::REPARTITION_ETA,
+        |status| status.eta_seconds.unwrap_or(0),
+        u64::max,
+    );
+    running(&names::REPARTITION_LAG, |status| status.changes_pending, sum);
+    running(
+        &names::REPARTITION_VERIFY_MISMATCHES,
+        |status| status.mismatches.into(),
+        sum,
+    );
     fractional(node, &names::REPARTITION_WRITE_PAUSE, |node| {
-        node.repartition.write_pause_ms() as f64 / 1_000.0
+        node.repartitions.write_pause_ms() as f64 / 1_000.0
     });
 }

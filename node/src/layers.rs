@@ -41,7 +41,7 @@ pub(crate) struct Layers {
     pub(crate) drain: DrainControl,
     pub(crate) balancing: Arc<crate::balance::Balancing>,
     pub(crate) rebalancing: Arc<crate::rebalance::Rebalancing>,
-    pub(crate) repartition: crate::repartition::Recorder,
+    pub(crate) repartitions: crate::repartition::Recorders,
     pub(crate) backups: tim_backup::Jobs,
     pub(crate) rotation: Arc<crate::storage_key::Rotation>,
     /// When gossip encrypted with an unknown key last arrived; 0 if never.

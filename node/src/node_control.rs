@@ -118,6 +118,11 @@ impl Control {
                 .repartition
                 .as_ref()
                 .and_then(|running| repartitions::find(&self.0, &running.operation_id)),
+            concurrent_repartitions: status
+                .concurrent_repartitions
+                .iter()
+                .filter_map(|running| repartitions::find(&self.0, &running.operation_id))
+                .collect(),
             resident_bytes: status.resident_bytes,
             config_hash: status.config_hash.clone(),
             protocol_version_min: status.feature_level.active,

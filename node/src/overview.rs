@@ -329,8 +329,9 @@ pub(crate) async fn query(node: &Layers, peer: &NodeName) -> Result<NodeSummaryR
 
 fn latest_repartition(node: &Layers) -> Option<RepartitionOverview> {
     let view = Arc::clone(&node.control.view().borrow());
-    let latest = view.state.repartitions.values().max_by_key(|held| held.started)?;
-    let status = repartition::Status::of(&node.control, &node.repartition, latest);
+    let all = view.state.repartitions.values();
+    let latest = all.max_by_key(|held| (!held.progress.phase.is_final(), held.started))?;
+    let status = repartition::Status::of(&node.control, &node.repartitions, latest);
     let seconds_until = |deadline: i64| u64::try_from((deadline - clock::wall_ms()) / 1_000).unwrap_or(0);
     Some(RepartitionOverview {
         cause: status.cause().map(|report| Diagnosis {

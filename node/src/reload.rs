@@ -161,9 +161,8 @@ async fn close_removed(node: &Layers, config: &NodeConfig) -> Option<Report> {
 fn usage(node: &Layers, name: &DatabaseName) -> Option<String> {
     // The control group's state comes first: a repartition that has ended there has published its map.
     let view = node.control.view().borrow().clone();
-    if let Some(plan) = view.state.running().map(|running| &running.progress.plan)
-        && (plan.source == *name || plan.target == *name)
-    {
+    let mut plans = view.state.running().into_iter().map(|held| &held.progress.plan);
+    if let Some(plan) = plans.find(|plan| plan.uses(name)) {
         return Some(format!("is used by repartition {}", plan.operation.0));
     }
     let own = node.databases.map();

@@ -95,8 +95,11 @@ pub(crate) struct Status {
     pub(crate) drain: Option<Drain>,
     /// Null unless this node coordinates session rebalancing.
     pub(crate) rebalance: Option<crate::rebalance::Progress>,
-    /// The repartition under way, if there is one.
+    /// The oldest running repartition, if there is one.
     pub(crate) repartition: Option<repartition::Status>,
+    /// Those that run beside it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) concurrent_repartitions: Vec<repartition::Status>,
     /// Null unless the cluster is one of several data centres.
     pub(crate) data_center: Option<data_centers::Status>,
     /// Null unless the cluster is part of a network.
@@ -281,6 +284,7 @@ impl Status {
         let members = node.members.borrow().clone();
         let own = members.get(&node.name);
         let recent = node.metrics.recent.figures(Instant::now());
+        let mut repartitions = repartition::Status::running(&node.control, &node.repartitions).into_iter();
         Self {
             schema_version: SCHEMA_VERSION,
             node: node.name.as_str().to_owned(),
@@ -342,7 +346,8 @@ impl Status {
             failing_tasks: node.health.tasks.failing(),
             drain: drain_status(node),
             rebalance: node.rebalancing.progress(),
-            repartition: repartition::Status::running(&node.control, &node.repartition),
+            repartition: repartitions.next(),
+            concurrent_repartitions: repartitions.collect(),
             data_center: node.data_centers.as_deref().map(data_centers::status),
             federation: node.service.network.as_ref().map(|network| network.status()),
         }

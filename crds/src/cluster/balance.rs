@@ -124,7 +124,7 @@ pub struct BalancePlan {
     pub bytes: u64,
     /// Estimated duration of all moves, without waits for windows, approvals and standbys.
     pub seconds: u64,
-    /// The steps that copy data, in order.
+    /// The steps that copy data, in order. With `concurrentMoves`, a later one can begin early.
     pub moves: Vec<PlannedMove>,
     /// The resulting partition map.
     pub layout: Vec<Range>,

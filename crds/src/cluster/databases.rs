@@ -79,6 +79,11 @@ pub struct Partitioning {
     /// When the plans of Balanced mode run. By default, they run at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub balance: Option<Balance>,
+    /// How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database
+    /// never do. Above 1, an open rollback window does not count. It takes effect at feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 32))]
+    pub concurrent_moves: Option<u32>,
     /// Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub defaults: Option<RepartitionDefaults>,
@@ -131,8 +136,8 @@ pub struct RepartitionDefaults {
     /// With Manual, each step that moves data waits for approval before its cutover.
     #[serde(default)]
     pub cutover: CutoverPolicy,
-    /// Seconds after each cutover during which the step can be rolled back. The next step waits for the
-    /// window, in Balanced mode for at most 300 seconds.
+    /// Seconds after each cutover during which the step can be rolled back. A step that it holds up waits
+    /// for the window, in Balanced mode for at most 300 seconds.
     #[serde(default)]
     #[schemars(range(min = 0, max = 604800))]
     pub rollback_window_seconds: u32,

@@ -253,10 +253,14 @@ pub struct Partitions {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["from".into()]))]
     pub map: Vec<PartitionRange>,
-    /// Name of the running TimRepartition.
+    /// Name of the oldest running TimRepartition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub active_repartition: Option<String>,
+    /// Names of the TimRepartitions that run beside it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 100), inner(length(max = 63)))]
+    pub concurrent_repartitions: Vec<String>,
     /// Names of the queued TimRepartitions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100), inner(length(max = 63)))]
@@ -273,6 +277,9 @@ pub struct LayoutPlan {
     /// Number of the first TimRepartition (CLUSTER-layout-NUMBER) that belongs to this plan.
     #[serde(default)]
     pub first_step: i64,
+    /// Numbers of earlier TimRepartitions that belong to it too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_steps: Vec<i64>,
     /// Number of operations that have not changed the partition map yet.
     #[serde(default)]
     pub remaining: i32,

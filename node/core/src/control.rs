@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::feature::Feature;
-use crate::id::Term;
+use crate::id::{DatabaseName, Term};
 use crate::map::PartitionMap;
 use crate::repartition::{
     Hold, Kind, MAX_ROLLBACK_WINDOW_SECONDS, MapChange, OperationId, Phase, Plan, Progress, Settings,
@@ -32,7 +32,7 @@ pub const MAX_SETTING_BYTES: usize = 4_096;
 pub struct ControlState {
     /// `None` until [`Command::Initialise`] is applied.
     pub map: Option<PartitionMap>,
-    /// The running repartition and recently finished ones.
+    /// The running repartitions and recently finished ones.
     pub repartitions: BTreeMap<OperationId, Repartition>,
     /// Cluster settings by name.
     pub settings: BTreeMap<String, String>,
@@ -88,6 +88,9 @@ pub struct StartOptions {
     /// The cluster's rewind epoch at that time. A later rewind of its source or target ends the repartition.
     #[serde(skip_serializing_if = "is_default")]
     pub rewind_epoch: u64,
+    /// How many other repartitions may be running when it starts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub others_max: u32,
 }
 
 /// The argument of [`Command::Start`]. Older nodes decode it as a [`Plan`].
@@ -161,6 +164,7 @@ impl Command {
     #[must_use]
     pub fn required_feature(&self) -> Option<Feature> {
         match self {
+            Self::Start(start) if start.options.others_max > 0 => Some(Feature::ConcurrentRepartitions),
             Self::Start(start) if start.plan.kind == Kind::Divide => Some(Feature::DividedRanges),
             Self::Start(Start { settings, .. }) | Self::Update { settings, .. }
                 if settings.hold != Hold::None =>
@@ -194,7 +198,7 @@ pub enum Refused {
         /// The version of the current map.
         version: u64,
     },
-    /// Another repartition is running. Only one can run at a time.
+    /// A running repartition uses one of the databases, or too many are running.
     #[error("repartition {0:?} is still under way")]
     Running(OperationId),
     /// A repartition of this name has another plan.
@@ -257,12 +261,34 @@ impl ControlState {
         }
     }
 
-    /// Returns the running repartition, if any.
+    /// Returns the running repartitions, oldest first. No two of them share a database.
     #[must_use]
-    pub fn running(&self) -> Option<&Repartition> {
-        self.repartitions
-            .values()
-            .find(|repartition| !repartition.progress.phase.is_final())
+    pub fn running(&self) -> Vec<&Repartition> {
+        let all = self.repartitions.values();
+        let mut running: Vec<_> = all.filter(|held| !held.progress.phase.is_final()).collect();
+        running.sort_by_key(|held| held.started);
+        running
+    }
+
+    /// Checks whether a repartition may start beside the running ones. `is_used` tells its databases.
+    ///
+    /// # Errors
+    /// [`Refused::Running`] with a repartition that it must wait for.
+    pub fn check_turn(
+        &self,
+        others_max: u32,
+        is_used: impl Fn(&DatabaseName) -> bool,
+    ) -> Result<(), Refused> {
+        let mut running = self.running();
+        let mut plans = running.iter().map(|held| &held.progress.plan);
+        let sharing = plans.find(|plan| is_used(&plan.source) || is_used(&plan.target));
+        // A rollback window copies only recent changes, so it holds up only its own databases.
+        running.retain(|held| others_max == 0 || held.progress.phase != Phase::Switched);
+        let excess = running.get(others_max as usize).map(|held| &held.progress.plan);
+        match sharing.or(excess) {
+            Some(plan) => Err(Refused::Running(plan.operation.clone())),
+            None => Ok(()),
+        }
     }
 
     fn restore(&mut self, map: PartitionMap) -> Response {
@@ -281,7 +307,8 @@ impl ControlState {
     ///
     /// # Errors
     /// The refusal that the command would get.
-    pub fn check_start(&self, Start { plan, settings, .. }: &Start) -> Result<(), Refused> {
+    pub fn check_start(&self, start: &Start) -> Result<(), Refused> {
+        let plan = &start.plan;
         if let Some(known) = self.repartitions.get(&plan.operation) {
             return if known.progress.plan == *plan {
                 Ok(())
@@ -289,11 +316,9 @@ impl ControlState {
                 Err(Refused::OtherPlan)
             };
         }
-        if let Some(running) = self.running() {
-            return Err(Refused::Running(running.progress.plan.operation.clone()));
-        }
+        self.check_turn(start.options.others_max, |database| plan.uses(database))?;
         layout::check_plan(self.map.as_ref().ok_or(Refused::NoMap)?, plan)?;
-        settings::check_initial(plan, settings)
+        settings::check_initial(plan, &start.settings)
     }
 
     fn start(&mut self, start: Start) -> Result<(), Refused> {

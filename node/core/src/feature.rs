@@ -94,6 +94,8 @@ pub enum Feature {
     DividedRanges,
     /// A repartition can be held while it keeps copying recent changes.
     RepartitionHolds,
+    /// Repartitions between different databases can run concurrently.
+    ConcurrentRepartitions,
 }
 
 impl Feature {
@@ -138,7 +140,7 @@ impl Feature {
             | Self::ImportedViews
             | Self::SignOn
             | Self::Jobs => FeatureLevel(5),
-            Self::DividedRanges | Self::RepartitionHolds => FeatureLevel(6),
+            Self::DividedRanges | Self::RepartitionHolds | Self::ConcurrentRepartitions => FeatureLevel(6),
         }
     }
 }

@@ -108,10 +108,29 @@ impl PartitionMap {
         Self::new(ranges, 1)
     }
 
-    /// Returns the version, which increases with every change.
+    /// Returns the version. The control group's rises with every change. That of a map read from the fences
+    /// is its highest epoch, which concurrent repartitions can share, so use [`Self::is_newer_than`].
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    /// Returns whether it has a higher epoch than `other` for some slot, and a lower one for none.
+    #[must_use]
+    pub fn is_newer_than(&self, other: &Self) -> bool {
+        let starts = self.ranges.iter().chain(&other.ranges).map(|range| range.from);
+        let mut epochs = starts.map(|from| (self.range_of(from).epoch, other.range_of(from).epoch));
+        // A mix of older and newer epochs means that each map lacks a change. The next read resolves it.
+        epochs.clone().all(|(new, old)| new >= old) && epochs.any(|(new, old)| new > old)
+    }
+
+    /// Returns this map with a version above that of `previous`.
+    #[must_use]
+    pub fn succeeding(self, previous: &Self) -> Self {
+        Self {
+            version: self.version.max(previous.version.saturating_add(1)),
+            ..self
+        }
     }
 
     /// Returns the ranges in order.

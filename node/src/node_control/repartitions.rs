@@ -117,6 +117,7 @@ fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
         from: Slot(message.from),
         operation,
         max_pause_ms: (message.write_pause_max_ms > 0).then_some(message.write_pause_max_ms.into()),
+        others_max: message.concurrent_max.saturating_sub(1),
         settings: Settings {
             manual_cutover: message.manual_cutover,
             rows_per_second: message.rows_per_second,
@@ -129,7 +130,7 @@ fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
 /// Returns a repartition with its current measurements. The caller must not hold a borrow of the control
 /// group's view.
 fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
-    let status = Status::of(&node.control, &node.repartition, held);
+    let status = Status::of(&node.control, &node.repartitions, held);
     let progress = &held.progress;
     let settings = &held.settings;
     let operation = match progress.plan.kind {

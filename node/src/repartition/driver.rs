@@ -1,66 +1,65 @@
-//! Runs the coordinator of the current repartition while this node leads the control group.
+//! Keeps a coordinator running for each repartition while this node leads the control group.
 
-use super::limits;
-use super::measurements::{Measurements, Recorder};
-use super::rewind::{Duty, duty};
-use super::steps::Steps;
-use std::collections::VecDeque;
-use std::mem::discriminant;
+use super::coordinator::Coordination;
+use super::measurements::Recorders;
+use super::rewind::{Duty, duty, needs_cleanup};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::Report;
-use tim_catalogue::node::NO_LEADER;
-use tim_cluster::control::{ControlGroup, ControlStatus, ProposeError};
-use tim_core::control::{Command, Refused, Repartition};
+use tim_cluster::control::{ControlGroup, ControlStatus};
+use tim_core::control::{ControlState, Repartition};
 use tim_core::id::Term;
-use tim_core::repartition::{Coordinator, Effect, Event, MapChange, OperationId, Progress};
-use tim_node_runtime::clock;
+use tim_core::repartition::OperationId;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::health::HealthRegistry;
-use tim_node_runtime::periodic::Periodic;
-use tim_telemetry::{OperationTrace, RepeatSampler};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// Longest sleep of a coordinator. Any event wakes it sooner.
-const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// Wait before a stopped coordinator restarts from the group's state.
 const BACKOFF: Duration = Duration::from_millis(100);
 /// Wait before the work after a rewind is retried.
 const REWIND_BACKOFF: Duration = Duration::from_millis(500);
-/// How often changed measurements are replicated.
-const REPLICATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The driver's dependencies.
-#[derive(Clone)]
 pub(crate) struct Driver {
     pub(crate) control: ControlGroup,
     pub(crate) databases: Arc<Databases>,
     pub(crate) health: Arc<HealthRegistry>,
-    pub(crate) recorder: Recorder,
+    pub(crate) recorders: Recorders,
 }
 
-/// Coordinates the running repartition whenever this node is the leader, until the process ends.
+/// Coordinates the running repartitions whenever this node is the leader, until the process ends.
 pub(crate) async fn drive(driver: Driver) {
+    let store = driver.databases.store();
     let mut status = driver.control.status();
     let mut view = driver.control.view();
-    let mut rewinds = driver.databases.store().rewinds();
-    let mut ledger = driver.databases.store().rewind_ledger();
+    let mut rewinds = store.rewinds();
+    let mut ledger = store.rewind_ledger();
+    let mut coordinators = FuturesUnordered::new();
+    let mut coordinated = BTreeSet::new();
     loop {
         let group = Arc::clone(&status.borrow_and_update());
         let seen = Arc::clone(&view.borrow_and_update());
-        let epoch = *rewinds.borrow_and_update();
-        let running = seen.state.running();
-        ledger.mark_unchanged();
-        let duty = duty(driver.databases.store(), &seen.state);
-        if group.is_leader && duty == Duty::Wait {
-            sleep(BACKOFF).await;
-            continue;
+        let is_rewound = rewinds.borrow_and_update().has_changed() | ledger.borrow_and_update().has_changed();
+        let epoch = *rewinds.borrow();
+        let with_duty = |wanted: Duty| {
+            let mut running = seen.state.running();
+            running.retain(|held| group.is_leader && duty(store, held) == wanted);
+            running
+        };
+        let ending = with_duty(Duty::Recover);
+        let recovers = !ending.is_empty() || group.is_leader && needs_cleanup(store, &seen.state);
+        // The map of the fences can replace the group's only while no coordinator changes them.
+        if is_rewound || recovers {
+            coordinators.clear();
+            coordinated.clear();
         }
-        if group.is_leader && duty == Duty::Recover {
+        if recovers {
+            let is_last = ending.len() == seen.state.running().len();
             tokio::select! {
-                result = driver.after_rewind(epoch, group.term, running) => if let Err(reason) = result {
+                result = driver.after_rewind(epoch, group.term, &ending, is_last) => if let Err(reason) = result {
                     tracing::debug!(%reason, "the cleanup after a rewind waits");
                 },
                 _ = rewinds.changed() => {}
@@ -69,35 +68,27 @@ pub(crate) async fn drive(driver: Driver) {
             sleep(REWIND_BACKOFF).await;
             continue;
         }
-        if let Some(running) = running.filter(|_| group.is_leader) {
-            let resumed = Measurements::resume(&seen.state, running, group.term);
-            driver.recorder.update(|measured| *measured = resumed);
-            tokio::select! {
-                () = driver.coordinate(group.term, running.clone()) => {}
-                () = driver.replicate_measurements() => {}
-                _ = ledger.changed() => {}
-                _ = rewinds.changed() => {}
+        for held in with_duty(Duty::Coordinate) {
+            if coordinated.insert(held.progress.plan.operation.clone()) {
+                coordinators.push(driver.coordinate(&seen.state, held, group.term));
             }
-            sleep(BACKOFF).await;
-            continue;
         }
+        let waits = !with_duty(Duty::Wait).is_empty();
         let changed = tokio::select! {
+            Some(operation) = coordinators.next() => {
+                coordinated.remove(&operation);
+                Ok(())
+            }
+            () = sleep(BACKOFF), if waits => Ok(()),
             changed = status.changed() => changed,
             changed = view.changed() => changed,
-            changed = rewinds.changed() => changed,
-            changed = ledger.changed() => changed,
+            changed = rewinds.changed() => changed.map(|()| rewinds.mark_changed()),
+            changed = ledger.changed() => changed.map(|()| ledger.mark_changed()),
         };
         if changed.is_err() {
             return;
         }
     }
-}
-
-/// A leader whose quorum is late keeps its term. If its coordinator stopped each time, an overloaded cluster
-/// would repeat the same steps for ever. Continuing is safe: each new phase needs the quorum, and the fences
-/// refuse this term once they have seen a later one.
-fn is_deposed(group: &ControlStatus, term: Term) -> bool {
-    group.term != term || group.failed.is_some() || (group.leader.is_some() && !group.is_leader)
 }
 
 async fn until_leadership_lapses(mut status: watch::Receiver<Arc<ControlStatus>>, term: Term) {
@@ -107,168 +98,24 @@ async fn until_leadership_lapses(mut status: watch::Receiver<Arc<ControlStatus>>
 }
 
 impl Driver {
-    /// Runs one repartition until it ends or this node loses the leadership. Returning aborts the running
-    /// step.
-    #[tim_macros::boxed]
-    async fn coordinate(&self, term: Term, mut known: Repartition) {
-        let operation = known.progress.plan.operation.clone();
-        tracing::info!(tim.repartition.id = operation.0, term = term.0, phase = ?known.progress.phase, "coordinating");
-        let mut status = self.control.status();
-        let mut view = self.control.view();
-        status.mark_changed();
-        view.mark_changed();
-        let config = limits(&known);
-        let max_pause = Duration::from_millis(config.max_pause_ms);
-        let steps = Arc::new(Steps::new(
-            Arc::clone(&self.databases),
-            self.recorder.clone(),
-            max_pause,
-        ));
-        steps.apply(known.settings);
-        let mut coordinator = Coordinator::new(config);
-        let mut tasks = JoinSet::new();
-        let trace = OperationTrace::of(&operation.0);
-        let mut sampler = RepeatSampler::default();
-        let mut events = VecDeque::from([Event::Lead {
-            term,
-            progress: known.progress.clone(),
-            settings: known.settings,
-            unix_ms: clock::wall_ms(),
-        }]);
-        events.extend(known.cancel.then_some(Event::Cancel));
-        loop {
-            while let Some(event) = events.pop_front() {
-                for effect in self.handle(&mut coordinator, event).await {
-                    if effect == Effect::Stop {
-                        return;
-                    }
-                    let phase = coordinator
-                        .progress()
-                        .map(|progress| discriminant(&progress.phase));
-                    let is_sampled = match &effect {
-                        Effect::Run { step, .. } => sampler.sample((phase, discriminant(step))),
-                        _ => false,
-                    };
-                    let driver = self.clone();
-                    let steps = Arc::clone(&steps);
-                    let operation = operation.clone();
-                    let work = async move { driver.perform(effect, &steps, operation, term).await };
-                    tasks.spawn(trace.scope(is_sampled, work));
-                }
-            }
-            let wait = coordinator.deadline().map_or(SLEEP_MAX, |deadline| {
-                Duration::from_millis(deadline.since_ms(clock::now())).min(SLEEP_MAX)
-            });
-            tokio::select! {
-                // After a panic, which the hook has logged, the coordinator restarts from the group's state.
-                Some(done) = tasks.join_next() => events.push_back(done.unwrap_or(Event::Deposed)),
-                () = sleep(wait) => events.push_back(Event::Timer),
-                changed = status.changed() => {
-                    let group = status.borrow_and_update();
-                    if changed.is_err() || is_deposed(&group, term) {
-                        return;
-                    }
-                }
-                Ok(()) = view.changed() => {
-                    let Some(held) = view.borrow_and_update().state.repartitions.get(&operation).cloned() else {
-                        return;
-                    };
-                    if held.settings != known.settings {
-                        steps.apply(held.settings);
-                        events.push_back(Event::Settings(held.settings));
-                    }
-                    events.extend((held.cancel && !known.cancel).then_some(Event::Cancel));
-                    known = held;
-                }
-            }
-        }
-    }
-
-    async fn handle(&self, coordinator: &mut Coordinator, event: Event) -> Vec<Effect> {
-        if tim_environment::HAS_TEST_HOOKS
-            && let Some(progress) = coordinator.progress()
-        {
-            super::fail_point::hold(&progress.phase, &event).await;
-        }
-        let mut effects = Vec::new();
-        coordinator.handle(clock::now(), event, &mut effects);
-        if let Some(progress) = coordinator.progress() {
-            let rows = progress.statistics.rows_verified;
-            self.recorder.update(|measured| measured.rows_verified = rows);
-        }
-        effects
-    }
-
-    #[tim_macros::boxed]
-    async fn perform(&self, effect: Effect, steps: &Steps, operation: OperationId, term: Term) -> Event {
-        match effect {
-            Effect::Persist(progress) => self.persist(term, progress).await,
-            Effect::Run { term, plan, step } => {
-                let result = steps.run(&plan, term, &step).await;
-                Event::StepDone { step, result }
-            }
-            Effect::Publish(change) => self.publish(operation, change).await,
-            Effect::Stop => Event::Deposed,
-        }
-    }
-
-    async fn persist(&self, term: Term, mut progress: Progress) -> Event {
-        self.recorder.get().record(&mut progress);
-        if progress.phase.is_final() {
-            progress.statistics.finished_ms = clock::wall_ms();
-        }
-        let operation = progress.plan.operation.0.clone();
-        let phase = progress.phase.clone();
-        match self.control.propose(Command::Report { term, progress }).await {
-            Ok(()) => {
-                tracing::info!(
-                    tim.repartition.id = operation,
-                    ?phase,
-                    "repartition phase recorded"
-                );
-                Event::Persisted
-            }
-            // This coordinator's state is stale: another one has written, or a rollback was requested in
-            // time.
-            Err(ProposeError::Refused(_)) => Event::Deposed,
-            Err(error) => {
-                tracing::debug!(%error, "progress is not kept yet");
-                Event::PersistFailed
-            }
-        }
-    }
-
-    async fn publish(&self, operation: OperationId, change: MapChange) -> Event {
-        let Err(error) = self.control.propose(Command::publish(operation, change)).await else {
-            return Event::Published;
+    /// Returns a coordinator's work, which ends with its repartition's ID when it may be restarted.
+    fn coordinate(
+        &self,
+        state: &ControlState,
+        held: &Repartition,
+        term: Term,
+    ) -> impl Future<Output = OperationId> + use<> {
+        let coordination = Coordination {
+            control: self.control.clone(),
+            databases: Arc::clone(&self.databases),
+            health: Arc::clone(&self.health),
+            recorder: self.recorders.begin(state, held, term),
         };
-        tracing::debug!(%error, "the map is not published yet");
-        if let ProposeError::Refused(Refused::BadPlan(reason)) = &error {
-            let reason = format!("the partition map cannot be published: {reason}");
-            self.recorder.update(|measured| measured.fail(&reason));
+        let held = held.clone();
+        async move {
+            coordination.run(term, &held).await;
+            sleep(BACKOFF).await;
+            held.progress.plan.operation
         }
-        Event::PersistFailed
-    }
-
-    /// Never returns.
-    #[tim_macros::boxed]
-    async fn replicate_measurements(&self) {
-        Periodic::new(&self.health, "repartition progress", REPLICATION_INTERVAL)
-            .delayed()
-            .run(|| self.propose_measurements())
-            .await;
-    }
-
-    async fn propose_measurements(&self) -> Result<(), Report> {
-        let measured = self.recorder.get();
-        let replicated = Measurements::replicated(&self.control.view().borrow().state);
-        if let Some(command) = measured
-            .command()
-            .filter(|_| replicated.as_ref() != Some(&measured))
-            && let Err(ProposeError::NoLeader { reason }) = self.control.propose(command).await
-        {
-            return Err(Report::new(&NO_LEADER, reason));
-        }
-        Ok(())
     }
 }

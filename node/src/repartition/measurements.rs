@@ -5,12 +5,12 @@
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::control::{Command, ControlState, Repartition};
 use tim_core::id::Term;
-use tim_core::repartition::Progress;
+use tim_core::repartition::{OperationId, Progress};
 use tokio::time::Instant;
 
 const SETTING: &str = "repartition.measurements";
@@ -45,15 +45,16 @@ pub(crate) struct Measurements {
 }
 
 impl Measurements {
-    /// Returns the replicated measurements of the most recent repartition.
-    pub(super) fn replicated(state: &ControlState) -> Option<Self> {
-        serde_json::from_str(state.settings.get(SETTING)?).ok()
+    /// Returns the replicated measurements of a repartition, unless a later one has replaced them.
+    pub(super) fn replicated(state: &ControlState, held: &Repartition) -> Option<Self> {
+        let found: Self = serde_json::from_str(state.settings.get(&setting(held))?).ok()?;
+        (found.operation == held.progress.plan.operation.0).then_some(found)
     }
 
     /// Returns the command that replicates the measurements.
-    pub(super) fn command(&self) -> Option<Command> {
+    pub(super) fn command(&self, held: &Repartition) -> Option<Command> {
         Some(Command::Set {
-            name: SETTING.to_owned(),
+            name: setting(held),
             value: serde_json::to_string(self).ok()?,
         })
     }
@@ -61,9 +62,7 @@ impl Measurements {
     /// Returns the measurements with which a coordinator of `term` takes over.
     pub(super) fn resume(state: &ControlState, held: &Repartition, term: Term) -> Self {
         let progress = &held.progress;
-        let earlier =
-            Self::replicated(state).filter(|earlier| earlier.operation == progress.plan.operation.0);
-        let earlier = earlier.unwrap_or_default();
+        let earlier = Self::replicated(state, held).unwrap_or_default();
         Self {
             operation: progress.plan.operation.0.clone(),
             term,
@@ -88,9 +87,18 @@ impl Measurements {
     }
 }
 
-/// The measurements of this node's current or most recent coordinator. Clones share them.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Recorder(Arc<Mutex<Measurements>>);
+/// Returns the name of the setting with a repartition's measurements. Concurrent ones have different
+/// sources, and the nodes of earlier releases read only the plain name.
+fn setting(held: &Repartition) -> String {
+    match held.options.others_max {
+        0 => SETTING.to_owned(),
+        _ => format!("{SETTING}.{}", held.progress.plan.source),
+    }
+}
+
+/// The measurements of one of this node's coordinators. Clones share them.
+#[derive(Debug, Clone)]
+pub(super) struct Recorder(Arc<Mutex<Measurements>>);
 
 impl Recorder {
     pub(super) fn get(&self) -> Measurements {
@@ -100,10 +108,32 @@ impl Recorder {
     pub(super) fn update(&self, change: impl FnOnce(&mut Measurements)) {
         change(&mut self.0.lock());
     }
+}
 
-    /// Returns the write pause of the last cutover that this node coordinated, in milliseconds.
+/// The recorders of this node's current or most recent coordinators. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Recorders(Arc<Mutex<BTreeMap<OperationId, Recorder>>>);
+
+impl Recorders {
+    /// Returns the recorder of a new coordinator, and evicts those of finished repartitions.
+    pub(super) fn begin(&self, state: &ControlState, held: &Repartition, term: Term) -> Recorder {
+        let recorder = Recorder(Arc::new(Mutex::new(Measurements::resume(state, held, term))));
+        let running = state.running();
+        let mut recorders = self.0.lock();
+        recorders.retain(|id, _| running.iter().any(|other| other.progress.plan.operation == *id));
+        recorders.insert(held.progress.plan.operation.clone(), recorder.clone());
+        recorder
+    }
+
+    pub(super) fn get(&self, operation: &OperationId) -> Option<Measurements> {
+        self.0.lock().get(operation).map(Recorder::get)
+    }
+
+    /// Returns the longest write pause of their last cutovers, in milliseconds.
     pub(crate) fn write_pause_ms(&self) -> u64 {
-        self.0.lock().write_pause_ms
+        let recorders = self.0.lock();
+        let pauses = recorders.values().map(|recorder| recorder.get().write_pause_ms);
+        pauses.max().unwrap_or(0)
     }
 }
 
@@ -165,13 +195,18 @@ mod tests {
 
     #[test]
     fn longest_failure_is_replicated() {
+        let held = crate::repartition::example(&"x".repeat(64));
         let mut measurements = Measurements {
             operation: "x".repeat(64),
             ..Measurements::default()
         };
         measurements.fail(&"\u{1}".repeat(10_000));
         let mut state = ControlState::default();
-        assert_eq!(state.apply(measurements.command().unwrap()), Response::Done);
-        assert_eq!(Measurements::replicated(&state), Some(measurements));
+        assert_eq!(state.apply(measurements.command(&held).unwrap()), Response::Done);
+        assert_eq!(Measurements::replicated(&state, &held), Some(measurements));
+        assert_eq!(
+            Measurements::replicated(&state, &crate::repartition::example("earlier")),
+            None
+        );
     }
 }

@@ -4,6 +4,7 @@
 //! The coordinator state machine (`tim_core::repartition`) chooses the next step, and `repartition::run_step`
 //! runs it. The control group stores the progress, so that the next leader can continue.
 
+mod coordinator;
 mod driver;
 mod fail_point;
 mod measurements;
@@ -18,7 +19,7 @@ mod steps;
 mod target_space;
 
 pub(crate) use driver::{Driver, drive};
-pub(crate) use measurements::Recorder;
+pub(crate) use measurements::Recorders;
 pub(crate) use planning::{Operation, Request};
 pub(crate) use requests::{cancel, estimate, start, update};
 pub(crate) use status::Status;
@@ -36,5 +37,35 @@ pub(crate) fn limits(repartition: &Repartition) -> Config {
     Config {
         max_pause_ms: requested.map_or(default.max_pause_ms, |pause| pause.min(PAUSE_MS_MAX)),
         ..default
+    }
+}
+
+/// Returns a move from `d0` to `d1` that is copying.
+#[cfg(test)]
+fn example(operation: &str) -> Repartition {
+    use tim_core::id::{DatabaseName, Epoch, Slot, Term};
+    use tim_core::repartition::{Direction, Kind, OperationId, Phase, Plan, Progress};
+    let plan = Plan {
+        operation: OperationId(operation.to_owned()),
+        from: Slot(0),
+        until: Slot(100),
+        source: DatabaseName::new("d0").unwrap(),
+        source_epoch: Epoch(1),
+        target: DatabaseName::new("d1").unwrap(),
+        target_epoch: Epoch(2),
+        homes: tim_core::map::HomePlacement::PerDatabase,
+        kind: Kind::Move,
+        direction: Direction::OneWay,
+    };
+    Repartition {
+        progress: Progress {
+            phase: Phase::Copying,
+            ..Progress::new(plan)
+        },
+        term: Term(3),
+        cancel: false,
+        started: 1,
+        options: Default::default(),
+        settings: Default::default(),
     }
 }

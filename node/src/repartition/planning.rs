@@ -15,6 +15,8 @@ pub(crate) struct Request {
     pub(crate) operation: Operation,
     /// Write pause limit of the cutover; `None` for the default.
     pub(crate) max_pause_ms: Option<u64>,
+    /// How many other repartitions may be running.
+    pub(crate) others_max: u32,
     pub(crate) settings: Settings,
 }
 
@@ -62,6 +64,12 @@ impl Request {
         }
     }
 
+    /// Returns whether the operation would use a database on this map. The request need not be valid.
+    pub(super) fn uses(&self, map: &PartitionMap, database: &DatabaseName) -> bool {
+        map.range_of(self.first_slot()).database == *database
+            || self.target_in(map).is_ok_and(|target| target == *database)
+    }
+
     /// Refuses an operation id that `plan` already uses for something else.
     pub(super) fn check_repeated(&self, plan: &Plan) -> Result<(), Report> {
         let same_target = self.target().is_none_or(|target| plan.target.as_str() == target);
@@ -104,7 +112,7 @@ impl Request {
         Err(Report::new(cause, detail))
     }
 
-    /// Returns the database that receives the slots, which must have passed [`Self::check_slots`].
+    /// Returns the database that receives the slots.
     pub(super) fn target_in(&self, map: &PartitionMap) -> Result<DatabaseName, Report> {
         let slot = self.first_slot();
         if self.kind() == Kind::Divide {
@@ -174,6 +182,7 @@ mod tests {
             from: Slot(from),
             operation,
             max_pause_ms: None,
+            others_max: 0,
             settings: Settings::default(),
         };
         let target = request.check_slots(&map).and_then(|()| request.target_in(&map));

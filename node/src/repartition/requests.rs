@@ -63,11 +63,9 @@ pub(crate) async fn start(runtime: &Runtime, control: &ControlGroup, request: Re
         }
         // The map and the target's contents are about to change, so other checks could refuse a valid
         // request.
-        if let Some(running) = view.state.running() {
-            return Err(refusal(&Refused::Running(
-                running.progress.plan.operation.clone(),
-            )));
-        }
+        let is_used = |name: &DatabaseName| view.state.map.iter().any(|map| request.uses(map, name));
+        let turn = view.state.check_turn(request.others_max, is_used);
+        turn.map_err(|refused| refusal(&refused))?;
         match plan(runtime, &view.state, &request) {
             Ok(plan) => break start_of(runtime, plan, &request),
             Err(Refusal::Final(report)) => return Err(report),
@@ -154,8 +152,9 @@ async fn has_unknown_standbys(runtime: &Runtime, plan: &Plan) -> bool {
 
 /// Returns the copy rate of the most recent repartition, unless it had a rate limit.
 fn unthrottled_rate(state: &ControlState) -> Option<u64> {
-    let measured = Measurements::replicated(state)?;
-    let held = state.repartitions.get(&OperationId(measured.operation))?;
+    let all = state.repartitions.values();
+    let measured = all.filter_map(|held| Some((held, Measurements::replicated(state, held)?)));
+    let (held, measured) = measured.max_by_key(|(held, _)| held.started)?;
     (held.settings.rows_per_second == 0 && measured.rows_per_second > 0).then_some(measured.rows_per_second)
 }
 
@@ -178,6 +177,7 @@ fn start_of(runtime: &Runtime, plan: Plan, request: &Request) -> Start {
             max_pause_ms: request.max_pause_ms,
             started_ms: clock::wall_ms(),
             rewind_epoch: runtime.databases.rewind_epoch(),
+            others_max: request.others_max,
         },
         settings: request.settings,
     }

@@ -1,4 +1,4 @@
-//! The leader's work after a rewind. It ends the running repartition if the rewind involves it, and publishes
+//! The leader's work after a rewind. It ends the running repartitions that the rewind involves, and publishes
 //! the map of the fences. Once the rewind is confirmed or undone, it deletes the rows that no fence serves.
 
 use super::Driver;
@@ -34,12 +34,11 @@ pub(super) enum Unfinished {
     Control(#[from] ProposeError),
 }
 
-/// What the leader does next.
+/// What the leader does with a running repartition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Duty {
-    /// It coordinates the running repartition, if there is one.
     Coordinate,
-    /// It runs [`Driver::after_rewind`].
+    /// It ends it with [`Driver::after_rewind`].
     Recover,
     /// It waits for the probes to spread the rewind.
     Wait,
@@ -55,15 +54,13 @@ fn is_unfinished(state: &ControlState, summary: &Summary) -> bool {
     !is_done(CLEANED_SETTING) && !waits
 }
 
-pub(super) fn duty(store: &Store, state: &ControlState) -> Duty {
+/// Returns whether [`Driver::after_rewind`] has work although it has no repartition to end.
+pub(super) fn needs_cleanup(store: &Store, state: &ControlState) -> bool {
+    state.running().is_empty() && is_unfinished(state, &store.rewind_summary())
+}
+
+pub(super) fn duty(store: &Store, running: &Repartition) -> Duty {
     let summary = store.rewind_summary();
-    let Some(running) = state.running() else {
-        return if is_unfinished(state, &summary) {
-            Duty::Recover
-        } else {
-            Duty::Coordinate
-        };
-    };
     let plan = &running.progress.plan;
     let began = running.options.rewind_epoch;
     let epoch = summary.repair.epoch;
@@ -141,16 +138,18 @@ fn outcome(running: &Repartition, map: &PartitionMap) -> Phase {
 }
 
 impl Driver {
-    /// `running` is a repartition that began before the epoch, and whose coordinator has stopped.
+    /// Ends repartitions that began before the epoch. All coordinators must have stopped. Unless these are
+    /// the last running ones, the cleanup is left for later, because it would delete the others' copies.
     #[tim_macros::boxed]
     pub(super) async fn after_rewind(
         &self,
         epoch: u64,
         term: Term,
-        running: Option<&Repartition>,
+        ending: &[&Repartition],
+        is_last: bool,
     ) -> Result<(), Unfinished> {
         let store = self.databases.store();
-        if let Some(running) = running {
+        for running in ending {
             // Its coordinator may have marked them again. One that is down and serves nothing aborts it when
             // it gets the epoch.
             let plan = &running.progress.plan;
@@ -165,16 +164,17 @@ impl Driver {
         self.publish_map(&map).await?;
         // The source of a completed repartition may be dropped, so that waits for the standbys.
         let is_failure = |held: &&Repartition| matches!(outcome(held, &map), Phase::Ended(_));
-        self.end(running.filter(is_failure), term, &map).await?;
-        let completed = running.filter(|held| !is_failure(held));
-        let may_clean = store.rewind_summary().state() != State::Unconfirmed;
+        let (failed, completed): (Vec<_>, Vec<_>) = ending.iter().copied().partition(is_failure);
+        self.end(&failed, term, &map).await?;
+        let may_clean = is_last && store.rewind_summary().state() != State::Unconfirmed;
         if may_clean {
             self.clean(&map).await?;
-        } else if let Some(held) = completed {
-            self.await_standbys(&map, held.progress.plan.from, held.progress.plan.until)
-                .await?;
+        } else {
+            for plan in completed.iter().map(|held| &held.progress.plan) {
+                self.await_standbys(&map, plan.from, plan.until).await?;
+            }
         }
-        self.end(completed, term, &map).await?;
+        self.end(&completed, term, &map).await?;
         let setting = if may_clean {
             CLEANED_SETTING
         } else {
@@ -185,17 +185,14 @@ impl Driver {
         Ok(self.control.propose(Command::Set { name, value }).await?)
     }
 
-    async fn end(
-        &self,
-        running: Option<&Repartition>,
-        term: Term,
-        map: &PartitionMap,
-    ) -> Result<(), ProposeError> {
-        let Some(running) = running else { return Ok(()) };
-        let mut progress = running.progress.clone();
-        progress.phase = outcome(running, map);
-        progress.statistics.finished_ms = clock::wall_ms();
-        self.control.propose(Command::Report { term, progress }).await
+    async fn end(&self, ending: &[&Repartition], term: Term, map: &PartitionMap) -> Result<(), ProposeError> {
+        for running in ending {
+            let mut progress = running.progress.clone();
+            progress.phase = outcome(running, map);
+            progress.statistics.finished_ms = clock::wall_ms();
+            self.control.propose(Command::Report { term, progress }).await?;
+        }
+        Ok(())
     }
 
     async fn publish_map(&self, map: &PartitionMap) -> Result<(), Unfinished> {
@@ -208,10 +205,8 @@ impl Driver {
             .clone()
             .ok_or(Unfinished::Fences)?;
         if held.ranges() != map.ranges() {
-            let map = PartitionMap::new(map.ranges().to_vec(), map.version().max(held.version() + 1));
-            self.control
-                .propose(Command::RestoreMap(map.map_err(|_| Unfinished::Fences)?))
-                .await?;
+            let map = map.clone().succeeding(&held);
+            self.control.propose(Command::RestoreMap(map)).await?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! A repartition's progress as any node reports it.
 
 use super::limits;
-use super::measurements::{Measurements, Recorder};
+use super::measurements::{Measurements, Recorders};
 use super::planning::kind_name;
 use super::steps::pause_exceeded;
 use serde::Serialize;
@@ -58,18 +58,20 @@ pub(crate) struct Status {
 }
 
 impl Status {
-    /// Returns the status of the running repartition, if there is one.
-    pub(crate) fn running(control: &ControlGroup, recorder: &Recorder) -> Option<Self> {
+    /// Returns the status of each running repartition, oldest first.
+    pub(crate) fn running(control: &ControlGroup, recorders: &Recorders) -> Vec<Self> {
         let view = Arc::clone(&control.view().borrow());
-        Some(Self::of(control, recorder, view.state.running()?))
+        let running = view.state.running().into_iter();
+        running.map(|held| Self::of(control, recorders, held)).collect()
     }
 
     /// Returns the status of `held`. On a node other than the coordinator, measurements are up to a second
     /// old.
-    pub(crate) fn of(control: &ControlGroup, recorder: &Recorder, held: &Repartition) -> Self {
+    pub(crate) fn of(control: &ControlGroup, recorders: &Recorders, held: &Repartition) -> Self {
         let group = Arc::clone(&control.status().borrow());
-        let own = Some(recorder.get()).filter(|own| group.is_leader && own.term == group.term);
-        let measured = own.or_else(|| Measurements::replicated(&control.view().borrow().state));
+        let own = recorders.get(&held.progress.plan.operation);
+        let own = own.filter(|own| group.is_leader && own.term == group.term);
+        let measured = own.or_else(|| Measurements::replicated(&control.view().borrow().state, held));
         let coordinator = group.leader.as_ref().map(|(_, name)| name.as_str().to_owned());
         Self::new(held, measured, coordinator)
     }
@@ -78,9 +80,9 @@ impl Status {
         let progress = &held.progress;
         let plan = &held.progress.plan;
         let statistics = &progress.statistics;
-        let measured =
-            measured.filter(|measured| measured.operation == plan.operation.0 && !progress.phase.is_final());
-        let measured = measured.unwrap_or_default();
+        let measured = measured
+            .filter(|_| !progress.phase.is_final())
+            .unwrap_or_default();
         // A former coordinator's row counts are still valid, but its rate and its failure are not.
         let is_current = coordinator.is_some() && measured.term == held.term;
         let failure = measured.failure.filter(|_| is_current);
@@ -212,36 +214,12 @@ fn percent(phase: &Phase, copied: u64, total: u64, verified: u64) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_core::control::StartOptions;
-    use tim_core::id::{DatabaseName, Epoch, Slot, Term};
-    use tim_core::map::HomePlacement;
-    use tim_core::repartition::{Direction, Hold, Kind, OperationId, Plan, Settings};
+    use tim_core::id::Term;
+    use tim_core::repartition::Hold;
 
     /// The status of a copy with 4,000 of 10,000 rows done at 2,000 rows per second, after `change`.
     fn copying(change: impl FnOnce(&mut Repartition, &mut Measurements)) -> Status {
-        let plan = Plan {
-            operation: OperationId("move".to_owned()),
-            from: Slot(0),
-            until: Slot(100),
-            source: DatabaseName::new("d0").unwrap(),
-            source_epoch: Epoch(1),
-            target: DatabaseName::new("d1").unwrap(),
-            target_epoch: Epoch(2),
-            homes: HomePlacement::PerDatabase,
-            kind: Kind::Move,
-            direction: Direction::OneWay,
-        };
-        let mut held = Repartition {
-            progress: Progress {
-                phase: Phase::Copying,
-                ..Progress::new(plan)
-            },
-            term: Term(3),
-            cancel: false,
-            started: 1,
-            options: StartOptions::default(),
-            settings: Settings::default(),
-        };
+        let mut held = crate::repartition::example("move");
         let mut measured = Measurements {
             operation: "move".to_owned(),
             term: Term(3),
@@ -277,7 +255,5 @@ mod tests {
         ] {
             assert_eq!(shown(stopped), (4_000, 0, None));
         }
-        let other = copying(|_, measured| measured.operation = "earlier".to_owned());
-        assert_eq!(shown(other), (0, 0, None));
     }
 }

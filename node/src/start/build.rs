@@ -162,7 +162,7 @@ pub(super) async fn build(
         config_hash: basis.config_hash,
         settings_agreed,
         started: Instant::now(),
-        repartition: repartition::Recorder::default(),
+        repartitions: repartition::Recorders::default(),
         backups: backups(&runtime, &service),
         retention_scans: Arc::default(),
         foreign_key_at_ms: AtomicU64::new(0),

@@ -164,7 +164,7 @@ fn run_leader_tasks(node: &Layers, links: Links, supervisor: &mut Supervisor) {
         control: node.control.clone(),
         databases: Arc::clone(&node.databases),
         health: Arc::clone(&node.health),
-        recorder: node.repartition.clone(),
+        recorders: node.repartitions.clone(),
     };
     supervisor.run("repartition", repartition::drive(driver));
     let rotation = storage_key::Coordinator {

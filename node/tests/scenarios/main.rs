@@ -125,6 +125,7 @@ mod operation {
     mod backups;
     mod certificates;
     mod clones;
+    mod concurrent_moves;
     mod cutoffs;
     mod database_removal;
     mod database_servers;

@@ -17,4 +17,4 @@ pub mod tasks;
 pub mod verdict;
 
 pub use document::{StatusDocument, Verdict};
-pub use observation::Observation;
+pub use observation::{Observation, RepartitionObservation};

@@ -97,6 +97,7 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
         repartition_databases: reply
             .repartition
             .into_iter()
+            .chain(reply.concurrent_repartitions)
             .flat_map(|running| [running.source_database, running.target_database])
             .collect(),
         database_causes: reply
@@ -203,6 +204,12 @@ pub fn sample_key(spec: &tim_crds::TimClusterSpec) -> String {
     crate::intent::hash(&(&spec.databases, &spec.partitioning))
 }
 
+/// See [`map_recency`](crate::observed::map_recency).
+pub fn recency(map: &control::PartitionMap) -> (u128, u64) {
+    let ranges = map.ranges.iter().map(|range| (range.from, range.epoch));
+    crate::observed::map_recency(ranges, map.version)
+}
+
 /// Returns the request that starts or estimates a repartition.
 pub fn start_request(start: &Start) -> StartRepartitionRequest {
     let request = &start.request;
@@ -222,6 +229,7 @@ pub fn start_request(start: &Start) -> StartRepartitionRequest {
         rows_per_second: start.rows_per_second,
         manual_cutover: start.manual_cutover,
         rollback_window_seconds: start.rollback_window_seconds,
+        concurrent_max: start.concurrent_max,
     }
 }
 

@@ -135,7 +135,7 @@ impl Usage<'_> {
         let known = self
             .reports()
             .filter(|report| report.map_version > 0 && !report.ranges.is_empty());
-        known.max_by_key(|report| report.map_version)
+        known.max_by_key(|report| report.map_recency())
     }
 
     /// Returns whether a serving node reports the newest map, with no range guessed.
@@ -191,7 +191,7 @@ pub fn parse_list(file: &[u8]) -> Vec<String> {
     names
 }
 
-fn enumerate(items: &[impl ToString]) -> String {
+pub(crate) fn enumerate(items: &[impl ToString]) -> String {
     let named: Vec<String> = items.iter().take(NAMED_MAX).map(ToString::to_string).collect();
     match items.len() - named.len() {
         0 => named.join(", "),

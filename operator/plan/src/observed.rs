@@ -8,9 +8,9 @@ use std::{
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::Report;
 use tim_crds::{
-    TimBackup, TimCluster, TimRepartition,
+    SLOT_COUNT, TimBackup, TimCluster, TimRepartition,
     cluster::{DataCenterState, ListenerName},
-    repartition::RepartitionPhase,
+    repartition::{Operation, RepartitionPhase},
 };
 
 use crate::action::{Action, ObjectId, SecretKind};
@@ -457,6 +457,30 @@ pub struct ReportedRange {
     pub epoch: u64,
 }
 
+/// Returns a key by which a newer partition map sorts higher, from each range's first slot and epoch.
+///
+/// Every change raises the epoch of some slots. The version only breaks ties, because concurrent repartitions
+/// can leave it unchanged.
+pub fn map_recency(ranges: impl Iterator<Item = (u32, u64)>, version: u64) -> (u128, u64) {
+    let mut ranges: Vec<(u32, u64)> = ranges.collect();
+    ranges.sort_unstable();
+    let ends = ranges.iter().skip(1).map(|next| next.0).chain([SLOT_COUNT]);
+    let weighted = ranges.iter().zip(ends);
+    let epochs =
+        weighted.map(|((from, epoch), until)| u128::from(*epoch) * u128::from(until.saturating_sub(*from)));
+    (epochs.sum(), version)
+}
+
+impl NodeReport {
+    /// See [`map_recency`].
+    pub fn map_recency(&self) -> (u128, u64) {
+        map_recency(
+            self.ranges.iter().map(|range| (range.from, range.epoch)),
+            self.map_version,
+        )
+    }
+}
+
 /// An unfinished TimRepartition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RepartitionSummary {
@@ -465,6 +489,8 @@ pub struct RepartitionSummary {
     pub created: Timestamp,
     /// Whether the nodes have accepted it.
     pub started: bool,
+    /// Whether the operator has created it for a layout.
+    pub is_step: bool,
     /// Whether it cannot start for a reason of its own, and so does not hold the queue.
     pub blocked: bool,
     /// Whether a rolling update must wait for it.
@@ -472,6 +498,8 @@ pub struct RepartitionSummary {
     /// Databases that it uses: the target and, once it runs, the source. They cannot leave the spec
     /// meanwhile.
     pub targets: Vec<String>,
+    /// The requested operation, until the nodes report its source and target.
+    pub pending: Option<Operation>,
     /// What it is waiting for, if an administrator can end the wait.
     pub awaits: Option<Awaits>,
 }
@@ -520,9 +548,13 @@ impl RepartitionSummary {
             name: repartition.metadata.name.clone().unwrap_or_default(),
             created: crate::repartition::first_created(repartition).unwrap_or(Timestamp::UNIX_EPOCH),
             started: status.is_some_and(|status| status.operation_id.is_some()),
+            is_step: crate::layout::step_number(repartition).is_some(),
             blocked: status.is_some_and(crate::repartition::is_blocked),
             defers_rollout: crate::repartition::defers_rollout(repartition),
             targets,
+            pending: status
+                .is_none_or(|status| status.ranges.is_empty())
+                .then(|| repartition.spec.operation.clone()),
             awaits: status.and_then(|status| match status.phase {
                 _ if crate::repartition::is_held(status) => None,
                 RepartitionPhase::Paused => Some(Awaits::Resume),

@@ -5,6 +5,7 @@
 //! and an operator that was killed before recording the start finds the operation again.
 
 mod checks;
+mod concurrency;
 mod hold;
 mod movement;
 mod record;
@@ -25,6 +26,7 @@ use tim_crds::{
 use crate::observed::{NodeReport, RepartitionSummary, ReportedRange};
 
 pub(crate) use checks::{defers_rollout, is_blocked};
+pub(crate) use concurrency::Concurrency;
 pub use hold::Hold;
 pub use movement::{Kind, Movement, Request, describe};
 pub(crate) use record::{first_created, last_status};
@@ -60,6 +62,11 @@ pub struct Observed {
 }
 
 impl Observed {
+    fn concurrency(&self) -> Concurrency {
+        let reports = self.nodes.iter().map(|(_, report)| report);
+        Concurrency::of(self.cluster.as_ref(), reports)
+    }
+
     /// Returns whether any node can only run a split with default settings.
     fn has_old_nodes(&self) -> bool {
         let mut nodes = self.nodes.iter();
@@ -164,6 +171,8 @@ pub struct Start {
     pub manual_cutover: bool,
     /// Length of the rollback window; 0 for none.
     pub rollback_window_seconds: u32,
+    /// How many repartitions may run, with this one.
+    pub concurrent_max: u32,
 }
 
 impl Start {
@@ -176,6 +185,7 @@ impl Start {
             rows_per_second: settings.rows_per_second,
             manual_cutover: spec.cutover.policy == CutoverPolicy::Manual,
             rollback_window_seconds: settings.rollback_window_seconds,
+            concurrent_max: 1,
         })
     }
 
@@ -319,7 +329,10 @@ fn next(observed: &Observed, waiting: bool) -> Option<Action> {
     if waiting || spec.paused || is_withdrawn(spec) || observed.known != OperationLookup::Nothing {
         return None;
     }
-    Start::new(operation_id(&observed.repartition), spec).map(Action::Start)
+    Some(Action::Start(Start {
+        concurrent_max: observed.concurrency().limit,
+        ..Start::new(operation_id(&observed.repartition), spec)?
+    }))
 }
 
 /// Returns the request that brings a running operation in line with the object.

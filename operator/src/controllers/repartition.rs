@@ -110,7 +110,7 @@ async fn observe(
         None => Vec::new(),
     };
     let name = repartition.name_any();
-    let newest = nodes.and_then(|nodes| nodes.reports.iter().max_by_key(|report| report.map_version));
+    let newest = nodes.and_then(|nodes| nodes.reports.iter().max_by_key(|report| report.map_recency()));
     let operation_id = planner::operation_id(repartition);
     Ok(Observed {
         now: Timestamp::now(),

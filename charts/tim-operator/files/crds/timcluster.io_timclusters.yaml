@@ -510,11 +510,12 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - {message: "TIM-C102 partitioning.balance.pauseOutsideWindows has no effect without maintenanceWindows", rule: "!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows || has(self.maintenanceWindows) && size(self.maintenanceWindows) > 0"}
+                  concurrentMoves: {description: "How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database\nnever do. Above 1, an open rollback window does not count. It takes effect at feature level 6.", maximum: 32.0, minimum: 1.0, type: integer}
                   defaults:
                     description: "Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode."
                     properties:
                       cutover: {default: Automatic, description: "With Manual, each step that moves data waits for approval before its cutover.", enum: [Automatic, Manual], type: string}
-                      rollbackWindowSeconds: {default: 0, description: "Seconds after each cutover during which the step can be rolled back. The next step waits for the\nwindow, in Balanced mode for at most 300 seconds.", maximum: 604800.0, minimum: 0.0, type: integer}
+                      rollbackWindowSeconds: {default: 0, description: "Seconds after each cutover during which the step can be rolled back. A step that it holds up waits\nfor the window, in Balanced mode for at most 300 seconds.", maximum: 604800.0, minimum: 0.0, type: integer}
                       rowsPerSecond: {default: 0, description: "Maximum rows copied per second; 0 is unlimited.", maximum: 1000000000.0, minimum: 0.0, type: integer}
                     type: object
                   layout:
@@ -760,7 +761,7 @@ spec:
                           type: object
                         type: array
                       moves:
-                        description: "The steps that copy data, in order."
+                        description: "The steps that copy data, in order. With `concurrentMoves`, a later one can begin early."
                         items:
                           description: "A step that copies data."
                           properties:
@@ -838,6 +839,10 @@ spec:
                 description: "Remaining steps towards the layout. Unset in Manual mode."
                 properties:
                   firstStep: {default: 0, description: "Number of the first TimRepartition (CLUSTER-layout-NUMBER) that belongs to this plan.", format: int64, type: integer}
+                  keptSteps:
+                    description: "Numbers of earlier TimRepartitions that belong to it too."
+                    items: {format: int64, type: integer}
+                    type: array
                   layoutHash: {description: "Hash of the layout that this plan is for.", maxLength: 64, type: string}
                   remaining: {default: 0, description: "Number of operations that have not changed the partition map yet.", format: int32, type: integer}
                   steps:
@@ -876,7 +881,12 @@ spec:
               partitions:
                 description: "The partition map, as the nodes report it."
                 properties:
-                  activeRepartition: {description: "Name of the running TimRepartition.", maxLength: 63, type: string}
+                  activeRepartition: {description: "Name of the oldest running TimRepartition.", maxLength: 63, type: string}
+                  concurrentRepartitions:
+                    description: "Names of the TimRepartitions that run beside it."
+                    items: {maxLength: 63, type: string}
+                    maxItems: 100
+                    type: array
                   epoch: {default: 0, description: "Highest epoch of any range in the map.", format: int64, type: integer}
                   map:
                     description: "Ranges in the map. Omitted if there are more than 64."

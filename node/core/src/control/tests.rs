@@ -1,3 +1,4 @@
+mod concurrent;
 mod operations;
 
 use super::*;
@@ -164,7 +165,7 @@ fn stale_terms_and_reports_after_the_end_are_refused() {
     let over = Refused::Over(OperationId("a".to_owned()));
     assert_eq!(state.apply(report(7, Phase::Copying)), Response::Refused(over));
     assert_eq!(state.apply(report(7, Phase::Completed)), Response::Done);
-    assert_eq!(state.running(), None);
+    assert!(state.running().is_empty());
 }
 
 #[test]
@@ -176,7 +177,7 @@ fn late_cancellation_is_refused() {
     assert_eq!(state.apply(cancel()), Response::Refused(Refused::TooLate));
     state.apply(report(1, Phase::Copying));
     assert_eq!(state.apply(cancel()), Response::Done);
-    assert!(state.running().unwrap().cancel);
+    assert!(state.running()[0].cancel);
     let unknown = Refused::Unknown(OperationId("z".to_owned()));
     assert_eq!(
         state.apply(Command::Cancel(OperationId("z".to_owned()))),
@@ -224,6 +225,7 @@ fn start_options_are_compatible_with_nodes_that_lack_them() {
         rewind_epoch: 0,
         max_pause_ms: Some(250),
         started_ms: 7,
+        others_max: 0,
     };
     let start = Start {
         options,
@@ -238,9 +240,9 @@ fn start_options_are_compatible_with_nodes_that_lack_them() {
     let mut state = with_map();
     state.apply(Command::Start(start));
     assert_eq!(state.apply(report(1, Phase::Copying)), Response::Done);
-    assert_eq!(state.running().unwrap().options, options);
+    assert_eq!(state.running()[0].options, options);
 
-    let mut old = serde_json::to_value(state.running().unwrap()).unwrap();
+    let mut old = serde_json::to_value(state.running()[0]).unwrap();
     old.as_object_mut().unwrap().remove("options").unwrap();
     old["progress"]
         .as_object_mut()
@@ -248,5 +250,5 @@ fn start_options_are_compatible_with_nodes_that_lack_them() {
         .remove("statistics")
         .unwrap();
     let held: Repartition = serde_json::from_value(old).unwrap();
-    assert_eq!(held.progress, state.running().unwrap().progress);
+    assert_eq!(held.progress, state.running()[0].progress);
 }

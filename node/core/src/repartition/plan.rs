@@ -100,6 +100,18 @@ impl Plan {
         self.source != self.target
     }
 
+    /// Returns whether a database is the source or the target.
+    #[must_use]
+    pub fn uses(&self, database: &DatabaseName) -> bool {
+        self.source == *database || self.target == *database
+    }
+
+    /// Returns whether two plans use a common database, and so cannot run concurrently.
+    #[must_use]
+    pub fn shares_database(&self, other: &Self) -> bool {
+        self.uses(&other.source) || self.uses(&other.target)
+    }
+
     /// Returns the plan of the reverse copy and the rollback: the same operation and slots, with source and
     /// target swapped and the next epoch. The reverse of a split is a merge, so a rollback restores the
     /// original ranges.

@@ -76,20 +76,6 @@ fn newest_moved(
         .max_by_key(|(_, fence)| fence.epoch)
 }
 
-/// Returns whether `candidate` has a higher epoch than `present` for some slot, and a lower one for none.
-fn is_newer(candidate: &PartitionMap, present: &PartitionMap) -> bool {
-    let starts = candidate
-        .ranges()
-        .iter()
-        .chain(present.ranges())
-        .map(|range| range.from);
-    let epochs: Vec<(Epoch, Epoch)> = starts
-        .map(|from| (candidate.range_of(from).epoch, present.range_of(from).epoch))
-        .collect();
-    // A mix of older and newer epochs means that the read overlapped a change. The next read resolves it.
-    epochs.iter().all(|(new, old)| new >= old) && epochs.iter().any(|(new, old)| new > old)
-}
-
 /// The fences of the databases that responded.
 struct Seen {
     fences: Vec<(DatabaseName, HomePlacement, Fence)>,
@@ -220,10 +206,13 @@ pub(super) async fn founding_map(
     level: FeatureLevel,
 ) -> Result<PartitionMap, StoreError> {
     let mut seen = read_fences(store, names).await;
-    // All nodes may have stopped between the two commits of a cutover.
-    if let Err(gap) = assemble(&seen.fences)
+    // All nodes may have stopped between the two commits of one or more cutovers.
+    let mut tried = None;
+    while let Err(gap) = assemble(&seen.fences)
+        && tried < Some(gap)
         && let Some((source, _)) = newest_moved(&seen.fences, gap)
     {
+        tried = Some(gap);
         repartition::finish_move(store, source, gap).await?;
         seen = read_fences(store, names).await;
     }
@@ -288,7 +277,7 @@ impl Databases {
     /// Installs and returns `candidate` if it is newer than the current map.
     pub fn adopt(&self, candidate: PartitionMap) -> Option<Arc<PartitionMap>> {
         let present = self.map.load_full();
-        if !is_newer(&candidate, &present) {
+        if !candidate.is_newer_than(&present) {
             return None;
         }
         let candidate = Arc::new(candidate);
@@ -549,51 +538,53 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn starting_node_completes_a_decided_cutover() {
+    async fn starting_node_completes_all_decided_cutovers() {
         use tim_core::repartition::{Direction, Kind, OperationId, Plan, Step};
         let directory = tempfile::tempdir().unwrap();
         let store = Store::new(tim_store::StoreConfig {
             cluster: "test".to_owned(),
             keys: tim_store::StorageKeys::single([1; 32].into()).unwrap(),
         });
-        let names = ["d0", "d1", "d2"].map(|name| DatabaseName::new(name).unwrap());
+        let names = ["d0", "d1", "d2", "d3", "d4"].map(|name| DatabaseName::new(name).unwrap());
         for name in &names {
             let dsn = format!("sqlite:{}/{name}.db", directory.path().display());
             let database = store.add(name.clone(), &dsn, tim_store::Limits::default());
             migration::prepare(&database.unwrap()).await.unwrap();
         }
         let partitioning = tim_config::Partitioning::default();
-        founding_map(&store, &partitioning, &names[..1], FeatureLevel::BASE)
+        let first = founding_map(&store, &partitioning, &names[..2], FeatureLevel::BASE)
             .await
             .unwrap();
-        let plan = Plan {
-            operation: OperationId("move".to_owned()),
-            from: Slot(0),
-            until: Slot(SLOT_COUNT),
-            source: names[0].clone(),
-            source_epoch: Epoch(1),
-            target: names[1].clone(),
-            target_epoch: Epoch(2),
-            homes: HomePlacement::PerDatabase,
-            kind: Kind::Move,
-            direction: Direction::OneWay,
-        };
-        let attempt = 1;
-        for step in [
-            Step::PrepareTarget,
-            Step::MarkSource,
-            Step::Close { attempt },
-            Step::Move { attempt },
-        ] {
-            repartition::run_step(&store, &plan, Term(1), &step)
-                .await
-                .unwrap();
+        for (range, target) in first.ranges().iter().zip(&names[2..]) {
+            let plan = Plan {
+                operation: OperationId(format!("to-{target}")),
+                from: range.from,
+                until: first.end_of(range.from),
+                source: range.database.clone(),
+                source_epoch: Epoch(1),
+                target: target.clone(),
+                target_epoch: Epoch(2),
+                homes: HomePlacement::PerDatabase,
+                kind: Kind::Move,
+                direction: Direction::OneWay,
+            };
+            let attempt = 1;
+            for step in [
+                Step::PrepareTarget,
+                Step::MarkSource,
+                Step::Close { attempt },
+                Step::Move { attempt },
+            ] {
+                repartition::run_step(&store, &plan, Term(1), &step)
+                    .await
+                    .unwrap();
+            }
         }
         let map = founding_map(&store, &partitioning, &names, FeatureLevel::BASE)
             .await
             .unwrap();
-        assert_eq!(map.databases(), [&names[1]]);
-        assert_eq!(store.database(&names[2]).unwrap().fences().await.unwrap(), []);
+        assert_eq!(map.databases(), [&names[2], &names[3]]);
+        assert_eq!(store.database(&names[4]).unwrap().fences().await.unwrap(), []);
     }
 
     #[test]
@@ -604,8 +595,8 @@ mod tests {
             of("d1", fence(1_000, SLOT_COUNT, 2, FenceState::Open)),
         ])
         .unwrap();
-        assert!(is_newer(&after, &before));
-        assert!(!is_newer(&before, &after));
-        assert!(!is_newer(&after, &after));
+        assert!(after.is_newer_than(&before));
+        assert!(!before.is_newer_than(&after));
+        assert!(!after.is_newer_than(&after));
     }
 }

@@ -27,7 +27,7 @@ causes! {
         name: "repartition_queued",
         reason: "Queued",
         what: "The repartition is queued.",
-        why: "Only one repartition runs at a time.",
+        why: "Another repartition uses one of its databases, or as many are running as `partitioning.concurrentMoves` allows, which is one by default.",
         meaning: "It starts automatically after the earlier ones finish.",
         remedy: "wait for the running repartition to finish",
         severity: Retried,

@@ -33,6 +33,7 @@ pub struct StatusReply {
     pub drain: ::core::option::Option<DrainProgress>,
     #[prost(message, repeated, tag = "14")]
     pub certificates: ::prost::alloc::vec::Vec<Certificate>,
+    /// The oldest running repartition.
     #[prost(message, optional, tag = "15")]
     pub repartition: ::core::option::Option<Repartition>,
     #[prost(uint64, tag = "16")]
@@ -102,6 +103,9 @@ pub struct StatusReply {
     pub jobs: ::prost::alloc::vec::Vec<JobStatus>,
     #[prost(message, repeated, tag = "92")]
     pub failing_tasks: ::prost::alloc::vec::Vec<FailingTask>,
+    /// Those that run beside `repartition`.
+    #[prost(message, repeated, tag = "93")]
+    pub concurrent_repartitions: ::prost::alloc::vec::Vec<Repartition>,
 }
 /// A periodic task whose steps have all failed for at least a minute. It does not affect health.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -562,6 +566,10 @@ pub struct StartRepartitionRequest {
     /// How long the cutover can be rolled back; 0 means no rollback and immediate cleanup.
     #[prost(uint32, tag = "9")]
     pub rollback_window_seconds: u32,
+    /// How many repartitions may run, with this one; 0 means 1. They must not share a database. Above 1, it needs
+    /// feature level 6, and an open rollback window does not count.
+    #[prost(uint32, tag = "10")]
+    pub concurrent_max: u32,
 }
 /// The whole desired state: every field replaces the current value. A refused request changes nothing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -362,6 +362,15 @@ impl Options {
         })
     }
 
+    /// Returns how many repartitions may run at once. In a tenth of the seeds it is several.
+    pub(crate) fn concurrent_moves(&self) -> u32 {
+        if self.mutation.is_none() && self.seed % 10 == 6 {
+            3
+        } else {
+            1
+        }
+    }
+
     /// Returns whether time passes between the transactions of a step that copies rows. In a quarter of the
     /// seeds it does not, which leaves more time for cutovers.
     pub(crate) fn has_slow_copies(&self) -> bool {

@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 use tim_core::control::{Command, ControlState};
 use tim_core::engine::Input;
-use tim_core::id::{Slot, Term};
+use tim_core::id::{DatabaseName, Slot, Term};
 use tim_core::map::{PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
-use tim_core::repartition::{self, Ending, Kind, Phase, Plan, Progress};
+use tim_core::repartition::{self, Ending, Kind, OperationId, Phase, Plan, Progress};
 
 use crate::database::fence::{Fence, Key, State};
 use crate::event::{DatabaseIndex, Event, NodeIndex};
@@ -49,6 +49,10 @@ pub struct Counts {
     pub pauses: u64,
     /// Leader changes while a repartition was running.
     pub failovers: u64,
+    /// Repartitions that started beside another.
+    pub concurrent: u64,
+    /// Repartitions that completed with a lower epoch than the map's highest.
+    pub overtaken: u64,
     /// Committed writes, during and between repartitions.
     pub writes: u64,
 }
@@ -79,8 +83,8 @@ pub(crate) struct Repartitions {
     leading: Option<(NodeIndex, u64)>,
     /// Every coordinator so far. A deposed one continues until it is refused.
     leaders: Vec<Leader>,
-    /// The stored progress of the running repartition, oldest first.
-    history: Vec<Progress>,
+    /// The stored progress of each running repartition, oldest first.
+    history: BTreeMap<OperationId, Vec<Progress>>,
     /// The version of each key's last committed write, in any database.
     committed: BTreeMap<Key, u64>,
     pub(crate) counts: Counts,
@@ -161,6 +165,23 @@ impl World {
 
     /// Keeps [`World::map`] equal to the fences, except while a range is between two databases.
     fn follow_fences(&mut self) {
+        let serving = self.served_ranges();
+        if serving.windows(2).any(|pair| pair[0].1 > pair[1].0.from) {
+            self.violate_i9(format!("two databases serve one slot: {serving:?}"));
+            return;
+        }
+        let slots: u32 = serving.iter().map(|(range, until)| until.0 - range.from.0).sum();
+        let ranges: Vec<Range> = serving.into_iter().map(|(range, _)| range).collect();
+        if slots == SLOT_COUNT
+            && ranges != self.map.ranges()
+            && let Ok(map) = PartitionMap::new(ranges, self.map.version() + 1)
+        {
+            self.map = Arc::new(map);
+        }
+    }
+
+    /// Returns the ranges that the fences serve, with their ends, in order.
+    fn served_ranges(&self) -> Vec<(Range, Slot)> {
         let mut serving: Vec<(Range, Slot)> = Vec::new();
         for database in &self.databases {
             let fences = database.fences.values().filter(|fence| fence.serves());
@@ -175,18 +196,7 @@ impl World {
             }));
         }
         serving.sort_by_key(|(range, _)| range.from);
-        if serving.windows(2).any(|pair| pair[0].1 > pair[1].0.from) {
-            self.violate_i9(format!("two databases serve one slot: {serving:?}"));
-            return;
-        }
-        let slots: u32 = serving.iter().map(|(range, until)| until.0 - range.from.0).sum();
-        let ranges: Vec<Range> = serving.into_iter().map(|(range, _)| range).collect();
-        if slots == SLOT_COUNT
-            && ranges != self.map.ranges()
-            && let Ok(map) = PartitionMap::new(ranges, self.map.version() + 1)
-        {
-            self.map = Arc::new(map);
-        }
+        serving
     }
 
     pub(crate) fn account_key(&self, account: usize) -> Key {
@@ -223,7 +233,17 @@ impl World {
     /// Counts and checks a repartition that has just ended.
     fn repartition_ended(&mut self, progress: &Progress) {
         let plan = &progress.plan;
+        // The ranges of other databases may be in the middle of a concurrent repartition.
+        let mut served = self.served_ranges();
+        served.retain(|(range, _)| plan.uses(&range.database));
         let state = &mut self.repartitions;
+        state.history.remove(&plan.operation);
+        let is_overtaken = self
+            .map
+            .ranges()
+            .iter()
+            .any(|range| range.epoch > plan.joined_epoch());
+        state.counts.overtaken += u64::from(is_overtaken && progress.phase == Phase::Completed);
         match (&progress.phase, plan.kind) {
             (Phase::Completed, Kind::Split) => state.counts.splits += 1,
             (Phase::Completed, Kind::Move) => state.counts.moves += 1,
@@ -234,8 +254,13 @@ impl World {
         }
         let settings = state.control.repartitions.get(&plan.operation);
         let wants_rollback = settings.is_some_and(|held| held.settings.wants_rollback());
-        let published = state.control.map.as_ref().map(PartitionMap::ranges);
-        let owner = &self.map.range_of(plan.from).database;
+        let published = state.control.map.iter().flat_map(PartitionMap::ranges);
+        let published = published.filter(|range| plan.uses(&range.database));
+        let is_published = published.eq(served.iter().map(|(range, _)| range));
+        let holder = served
+            .iter()
+            .find(|(range, until)| (range.from..*until).contains(&plan.from));
+        let owner = holder.map(|(range, _)| &range.database);
         let expected = match progress.phase {
             Phase::Completed => &plan.target,
             _ => &plan.source,
@@ -243,16 +268,17 @@ impl World {
         let mut fences = self
             .databases
             .iter()
+            .filter(|database| plan.uses(&database.name))
             .flat_map(|database| database.fences.values());
         let problem = if matches!(progress.phase, Phase::Ended(Ending::Failed(_))) {
             "it failed"
         } else if wants_rollback && progress.phase != Phase::RolledBack {
             "an accepted rollback did not happen"
-        } else if published != Some(self.map.ranges()) || owner != expected {
+        } else if !is_published || owner != Some(expected) {
             "the map, the fences and the outcome disagree"
         } else if fences.any(|fence| fence.marked) {
             "a fence is still marked"
-        } else if self.has_leftovers(plan) && !progress.target_abandoned {
+        } else if self.has_leftovers(plan, expected) && !progress.target_abandoned {
             "rows are left in a database that does not serve them"
         } else {
             return;
@@ -260,8 +286,7 @@ impl World {
         self.violate_i9(format!("{problem}: {progress:?}"));
     }
 
-    fn has_leftovers(&self, plan: &Plan) -> bool {
-        let owner = &self.map.range_of(plan.from).database;
+    fn has_leftovers(&self, plan: &Plan, owner: &DatabaseName) -> bool {
         let others = [&plan.source, &plan.target]
             .into_iter()
             .filter(|name| *name != owner);
@@ -279,9 +304,13 @@ impl World {
     /// Checks that no repartition is still running at the end of the run, and that each key is in exactly one
     /// database, with its last write. Only an abandoned target may keep a copy.
     pub(crate) fn finish_repartitions(&mut self) {
-        if let Some(held) = self.repartitions.control.running() {
+        let control = &self.repartitions.control;
+        if let Some(held) = control.running().first() {
             self.violate_i9(format!("a repartition did not end: {held:?}"));
             return;
+        }
+        if control.map.as_ref().map(PartitionMap::ranges) != Some(self.map.ranges()) {
+            self.violate_i9("the published map differs from the fences".to_owned());
         }
         for key in self.keys_in(Slot(0)..Slot(SLOT_COUNT)) {
             let mut serving = 0;

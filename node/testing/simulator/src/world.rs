@@ -119,7 +119,8 @@ impl World {
         let names: Vec<NodeName> = (0..node_count)
             .filter_map(|n| NodeName::new(format!("n{n}")).ok())
             .collect();
-        // Repartitions get an empty database of the other kind.
+        // Repartitions get empty databases of the other kind.
+        let spare_count = i32::from(options.has_repartitions()) * (2 * options.concurrent_moves() as i32 - 1);
         let homes = |n: i32| {
             if shared == (n < database_count) {
                 HomePlacement::PerDatabase
@@ -127,8 +128,7 @@ impl World {
                 HomePlacement::PerConversation
             }
         };
-        let mut database_names: Vec<(DatabaseName, HomePlacement)> = (0..database_count
-            + i32::from(options.has_repartitions()))
+        let mut database_names: Vec<(DatabaseName, HomePlacement)> = (0..database_count + spare_count)
             .filter_map(|n| Some((DatabaseName::new(format!("d{n}")).ok()?, homes(n))))
             .collect();
         let new_database = |(name, homes): &(DatabaseName, _)| Database::new(name.clone(), *homes);

@@ -19,6 +19,8 @@ pub struct Observation {
     pub paused: bool,
     /// Whether `partitioning.mode` is Declarative or Balanced.
     pub declarative: bool,
+    /// The spec's `partitioning.concurrentMoves`.
+    pub concurrent_moves: Option<u32>,
     /// The databases in the spec.
     pub databases: Vec<DeclaredDatabase>,
     /// The wanted nodes and any others that still exist, by ordinal.

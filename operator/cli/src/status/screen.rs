@@ -256,8 +256,12 @@ fn footer(status: &StatusDocument, now: Timestamp) -> Vec<String> {
             let eta = running
                 .eta_seconds
                 .map(|seconds| format!(", ETA {}", long_duration(seconds)));
+            let others = match status.repartitions.len() - 1 {
+                0 => String::new(),
+                count => format!(", and {count} more"),
+            };
             format!(
-                "{} {}{percent}{}",
+                "{} {}{percent}{}{others}",
                 running.name,
                 running.phase,
                 eta.unwrap_or_default()

@@ -57,7 +57,7 @@ impl Observation {
     pub fn newest_map(&self) -> Option<&PartitionMap> {
         self.replies()
             .filter_map(|reply| reply.map.as_ref())
-            .max_by_key(|map| map.version)
+            .max_by_key(|map| tim_plan::control_api::recency(map))
     }
 
     /// Returns the control group as reported by the node with the highest applied index.

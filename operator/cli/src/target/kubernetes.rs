@@ -645,6 +645,7 @@ fn observation(
             .get(labels::ANNOTATION_PAUSE)
             .is_some_and(|value| value == "true"),
         declarative: !cluster.spec.partitioning.mode.is_manual(),
+        concurrent_moves: cluster.spec.partitioning.concurrent_moves,
         databases: tim_plan::node_config::databases(cluster)
             .into_iter()
             .map(|name| DeclaredDatabase {

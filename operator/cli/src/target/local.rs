@@ -439,6 +439,7 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
             .get(tim_crds::labels::ANNOTATION_PAUSE)
             .is_some_and(|value| value == "true"),
         declarative: !cluster.spec.partitioning.mode.is_manual(),
+        concurrent_moves: cluster.spec.partitioning.concurrent_moves,
         databases: seen
             .places
             .iter()

@@ -110,6 +110,9 @@ impl<'a> Context<'a> {
         let cluster = find_cluster(self.target, Some(&selection.cluster)).await?;
         self.terminal.message(self.target.describe(&cluster));
         let all = self.target.repartitions(&cluster).await?;
+        if selection.name.is_none() {
+            check_one_running(&all, &cluster)?;
+        }
         let mut object = select(all, &cluster, selection.name.as_deref())?;
         let name = object.name_any();
         change.check(&object, &self.invocation)?;
@@ -248,6 +251,21 @@ fn phase(object: &TimRepartition) -> Phase {
         .as_ref()
         .map(|status| status.phase)
         .unwrap_or_default()
+}
+
+/// A change without a name must not hit an arbitrary one of several running repartitions.
+fn check_one_running(all: &[TimRepartition], cluster: &str) -> Outcome<()> {
+    let has_begun = |object: &&TimRepartition| object.status.iter().any(|status| !status.ranges.is_empty());
+    let running = all
+        .iter()
+        .filter(has_begun)
+        .filter(|object| !phase(object).is_final());
+    let names: Vec<String> = running.map(ResourceExt::name_any).collect();
+    if names.len() <= 1 {
+        return Ok(());
+    }
+    let observed = format!("{cluster} has several running repartitions: {}", names.join(", "));
+    Err(Failure::usage(observed).remedy("name one of them after the cluster"))
 }
 
 /// Returns the named repartition, or else the active one, or else the latest.

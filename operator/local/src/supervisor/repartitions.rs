@@ -133,7 +133,7 @@ impl Supervisor {
         cluster: &Observed,
     ) -> planner::Observed {
         let reports = cluster.nodes.iter().filter_map(|node| node.report.as_ref());
-        let newest = reports.max_by_key(|report| report.map_version);
+        let newest = reports.max_by_key(|report| report.map_recency());
         let name = repartition.name_any();
         let operation_id = planner::operation_id(&repartition);
         planner::Observed {

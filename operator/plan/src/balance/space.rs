@@ -68,7 +68,7 @@ impl Space<'_> {
     }
 
     /// Records a step if it fits, and returns whether it does. The source's rows count until the step's
-    /// cleanup, which ends before the next step begins.
+    /// cleanup, which ends before another step uses that database.
     fn apply(self, sizes: &mut Sizes, step: &Movement) -> bool {
         let bytes = self.bytes.between(step.from, step.until);
         if !step.moves_data() || bytes == 0.0 {

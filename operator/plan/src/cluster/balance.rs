@@ -24,7 +24,7 @@ use crate::{
     action::Action,
     balance::Verdict,
     intent::Intent,
-    observed::{Awaits, Observed, ReportedRange},
+    observed::{Awaits, Observed, RepartitionSummary, ReportedRange},
     repartition::Movement,
 };
 use measured::Measured;
@@ -114,7 +114,14 @@ fn describe(report: &Report) -> String {
 /// Describes a map that no plan would improve.
 fn rest(inputs: &Inputs<'_>, measured: &Measured<'_>, is_uneven: bool) -> (Outcome, Activity) {
     // This cancels the running step of an abandoned plan.
-    let mut outcome = layout::converge(inputs.observed, inputs.ranges, inputs.map.clone(), &[], None);
+    let mut outcome = layout::converge(
+        inputs.observed,
+        inputs.ranges,
+        inputs.map.clone(),
+        &[],
+        None,
+        &|_| true,
+    );
     let mut holders = inputs.map.iter().map(|range| &range.database);
     let activity = if let Some(name) = holders.find(|name| !inputs.weights.contains_key(*name)) {
         let detail = format!("databases: \"{name}\" cannot be emptied, because the others have no room");
@@ -157,18 +164,32 @@ fn pursue(
     let hold = unmet
         .as_deref()
         .or((!plan.started).then_some("starting the plan"));
-    let mut outcome = layout::converge(observed, inputs.ranges, plan.layout.clone(), &remaining, hold);
-    if hold.is_none() && remaining.iter().any(Movement::moves_data) {
+    let fits = |steps: &[Movement]| {
+        let measured = inputs.measured;
+        measured.is_some_and(|measured| measured.overfilled(&inputs.map, steps).is_none())
+    };
+    let mut outcome = layout::converge(
+        observed,
+        inputs.ranges,
+        plan.layout.clone(),
+        &remaining,
+        hold,
+        &fits,
+    );
+    if hold.is_none() {
         let overdue = observed
             .layout_steps
             .iter()
-            .filter(|step| has_long_window(observed, step));
+            .filter(|step| has_long_window(observed, step) && holds_up_a_move(inputs, step, &remaining));
         let names = overdue.filter_map(|step| step.metadata.name.clone());
         outcome
             .actions
             .extend(names.map(|name| Action::FinishRepartition { name }));
     }
     plan.warnings = inputs.warnings(&remaining);
+    if !plan.started {
+        inputs.correct_duration(plan, &remaining);
+    }
     plan.started |= wait.is_none();
     if plan.started {
         progress::update(plan, &remaining, &observed.layout_steps);
@@ -210,16 +231,10 @@ fn unhealthy(observed: &Observed, intent: &Intent, map: &[Range], plan: &Balance
 /// Returns what the next step waits for on a healthy cluster.
 fn wait(observed: &Observed, plan: &BalancePlan) -> Option<Activity> {
     // Its cutover would outdate the plan. The step of an earlier plan is cancelled, or belongs to this one.
-    let is_step = |name: &String| {
-        observed
-            .layout_steps
-            .iter()
-            .any(|step| step.metadata.name.as_ref() == Some(name))
-    };
     let mut others = observed
         .repartitions
         .iter()
-        .filter(|other| !other.blocked && !is_step(&other.name));
+        .filter(|other| !other.blocked && !other.is_step);
     if !plan.started
         && let Some(other) = others.find(|other| other.awaits != Some(Awaits::WindowEnd))
     {
@@ -242,6 +257,18 @@ fn wait(observed: &Observed, plan: &BalancePlan) -> Option<Activity> {
         BalanceState::Waiting,
         format!("waiting for the maintenance window at {opening}"),
     ))
+}
+
+fn holds_up_a_move(inputs: &Inputs<'_>, step: &TimRepartition, remaining: &[Movement]) -> bool {
+    let concurrency = layout::concurrency(inputs.observed);
+    let mut moves = remaining.iter().filter(|movement| movement.moves_data());
+    RepartitionSummary::of(step).is_some_and(|step| {
+        moves.any(|movement| {
+            !concurrency
+                .awaited(Some(movement), &[&step], inputs.ranges)
+                .is_empty()
+        })
+    })
 }
 
 /// Returns whether a step's rollback window has been open, and unused, for [`ROLLBACK_WAIT_MAX`].

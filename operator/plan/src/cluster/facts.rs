@@ -179,7 +179,7 @@ pub(super) fn best_group_report(observed: &Observed) -> Option<&NodeReport> {
 pub(super) fn best_map_report(observed: &Observed) -> Option<&NodeReport> {
     reports(observed)
         .filter(|report| !report.ranges.is_empty())
-        .max_by_key(|report| report.map_version)
+        .max_by_key(|report| report.map_recency())
 }
 
 fn reports(observed: &Observed) -> impl Iterator<Item = &NodeReport> {

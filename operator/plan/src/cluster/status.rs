@@ -174,9 +174,19 @@ fn partitions(observed: &Observed, before: Option<Partitions>) -> Option<Partiti
     waiting.sort_by(|left, right| {
         (!left.started, left.created, &left.name).cmp(&(!right.started, right.created, &right.name))
     });
-    let mut names = waiting.into_iter().map(|repartition| repartition.name.clone());
-    partitions.active_repartition = names.next();
-    partitions.queued_repartitions = names.take(QUEUED_SHOWN_MAX).collect();
+    let mut waiting = waiting.into_iter();
+    partitions.active_repartition = waiting.next().map(|first| first.name.clone());
+    let names = |is_running: bool| {
+        let others = waiting
+            .clone()
+            .filter(|other| other.pending.is_none() == is_running);
+        others
+            .take(QUEUED_SHOWN_MAX)
+            .map(|other| other.name.clone())
+            .collect()
+    };
+    partitions.concurrent_repartitions = names(true);
+    partitions.queued_repartitions = names(false);
     Some(partitions)
 }
 

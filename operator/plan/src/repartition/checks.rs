@@ -34,9 +34,12 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
         ));
     }
     if let Some(first) = ahead(observed) {
-        let reason = first
-            .awaits
-            .map_or(": one repartition runs at a time", Awaits::explanation);
+        let rule = if observed.concurrency().is_sequential() {
+            ": one repartition runs at a time"
+        } else {
+            ": it uses one of the same databases, or partitioning.concurrentMoves is reached"
+        };
+        let reason = first.awaits.map_or(rule, Awaits::explanation);
         let detail = format!("queued behind {}{reason}", first.name);
         return Some(Report::new(&repartition::ONE_AT_A_TIME, detail));
     }
@@ -134,7 +137,7 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
     })
 }
 
-/// Returns the repartition ahead of this one in the queue: a started one, or else an older one that is not
+/// Returns the first repartition that this one must wait for: a started one, or else an older one that is not
 /// blocked.
 fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
     let own = &observed.repartition;
@@ -148,10 +151,13 @@ fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
     fn turn(other: &RepartitionSummary) -> (bool, Option<Timestamp>, &str) {
         (!other.started, Some(other.created), other.name.as_str())
     }
-    let others = observed.others.iter();
-    others
-        .filter(|other| !other.blocked && turn(other) < own_turn)
-        .min_by_key(|other| turn(other))
+    let mut earlier: Vec<_> = observed.others.iter().collect();
+    earlier.retain(|other| !other.blocked && turn(other) < own_turn);
+    let movement = movement::describe(&own.spec.operation, &observed.ranges).ok();
+    let awaited = observed
+        .concurrency()
+        .awaited(movement.as_ref(), &earlier, &observed.ranges);
+    awaited.into_iter().min_by_key(|other| turn(other))
 }
 
 /// Returns the nodes' reason for refusing to start the operation.

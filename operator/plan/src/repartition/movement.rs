@@ -89,6 +89,16 @@ impl Movement {
         self.source != self.target
     }
 
+    /// Returns whether a database is the source or the target.
+    pub fn uses(&self, database: &str) -> bool {
+        self.source == database || self.target == database
+    }
+
+    /// Returns whether two operations use a common database, and so cannot run concurrently.
+    pub fn shares_database(&self, other: &Self) -> bool {
+        self.uses(&other.source) || self.uses(&other.target)
+    }
+
     /// Returns the `spec.operation` that has this effect.
     pub fn operation(&self) -> Operation {
         match self.kind {

@@ -1,3 +1,6 @@
+mod holds;
+mod queue;
+
 use serde_json::json;
 use tim_crds::{Time, repartition::Operation};
 use tim_proto::control::v1 as api;
@@ -74,6 +77,7 @@ fn start() -> Action {
         rows_per_second: 0,
         manual_cutover: false,
         rollback_window_seconds: 0,
+        concurrent_max: 1,
     })
 }
 
@@ -174,74 +178,6 @@ fn wait_is_reported_until_its_cause_clears() {
             plan.actions
         );
         assert_eq!(plan.problem.map(|report| report.cause().code), Some(code));
-    }
-}
-
-#[test]
-fn queue_runs_started_repartition_then_oldest() {
-    let other = |name: &str, seconds: i64, started| RepartitionSummary {
-        name: name.into(),
-        created: now() + SignedDuration::from_secs(seconds),
-        started,
-        blocked: false,
-        defers_rollout: started,
-        targets: Vec::new(),
-        awaits: None,
-    };
-    for (other, waits) in [
-        (other("older", -5, false), true),
-        (other("newer", 5, false), false),
-        (other("begun", 5, true), true),
-    ] {
-        let name = other.name.clone();
-        let mut observed = observed();
-        observed.others = vec![other];
-        let plan = step(&mut observed);
-        assert_eq!(!plan.actions.contains(&start()), waits, "{name}");
-        assert!(plan.problem.is_none(), "waiting for its turn is no problem");
-        if waits {
-            assert_eq!(
-                plan.status.phase_reason,
-                Some(format!(
-                    "waiting: TIM-R103 queued behind {name}: one repartition runs at a time"
-                ))
-            );
-        }
-    }
-}
-
-#[test]
-fn repartition_that_cannot_start_does_not_hold_the_queue() {
-    fn refuse(observed: &mut Observed, code: &str) {
-        observed.refusal = Some((code.into(), "refused".into()));
-    }
-    type Fault = fn(&mut Observed);
-    let cases: [(&str, Fault, bool); 7] = [
-        (
-            "undeclared target",
-            |o| o.cluster.as_mut().expect("a cluster").spec.databases.truncate(1),
-            false,
-        ),
-        ("already split", |o| o.ranges[1].from = 262_144, false),
-        ("refused by the nodes", |o| refuse(o, "TIM-R101"), false),
-        ("unreachable target", |o| refuse(o, "TIM-R106"), false),
-        ("no leader", |o| refuse(o, "TIM-N111"), true),
-        ("no node", |o| o.known = OperationLookup::Silence, true),
-        (
-            "running",
-            |o| o.known = report(RepartitionPhase::Copying, 1),
-            true,
-        ),
-    ];
-    for (case, fault, holds) in cases {
-        let mut first = observed();
-        first.repartition.metadata.name = Some("first".into());
-        first.repartition.metadata.creation_timestamp = Some(Time(now() - SignedDuration::from_secs(5)));
-        fault(&mut first);
-        step(&mut first);
-        let mut second = observed();
-        second.others = RepartitionSummary::of(&first.repartition).into_iter().collect();
-        assert_eq!(step(&mut second).actions.contains(&start()), !holds, "{case}");
     }
 }
 
@@ -399,6 +335,7 @@ fn move_and_merge_start_with_their_settings() {
             rows_per_second: 500,
             manual_cutover: true,
             rollback_window_seconds: 60,
+            concurrent_max: 1,
         };
         assert_eq!(crate::control_api::start_request(&start), expected);
     }
@@ -783,90 +720,4 @@ fn stored_annotation_applies_only_to_its_own_request() {
         assert_eq!(operation_id(&copy), "op-1");
         assert_eq!(last_status(&copy), None);
     }
-}
-
-/// Makes the repartition the step of a balanced plan, on a node at this feature level.
-fn balance(observed: &mut Observed, feature_level: u32, settings: serde_json::Value) {
-    observed.repartition.metadata.labels =
-        Some([(labels::LABEL_LAYOUT_STEP.to_owned(), "1".to_owned())].into());
-    let partitioning = json!({"mode": "Balanced", "balance": settings});
-    observed.cluster.as_mut().expect("a cluster").spec.partitioning =
-        serde_json::from_value(partitioning).expect("a partitioning");
-    let report = NodeReport {
-        feature_level,
-        feature_level_max: feature_level,
-        open_databases: vec!["d0".into(), "d2".into()],
-        ..NodeReport::default()
-    };
-    observed.nodes = vec![("chat-0".into(), report)];
-}
-
-#[test]
-fn step_starts_and_cuts_over_only_while_the_conditions_of_its_plan_hold() {
-    let mut observed = observed();
-    balance(&mut observed, 6, json!({}));
-    let set_hold = |observed: &mut Observed, hold: Option<&str>| {
-        let status = json!({"balance": {"state": "Waiting", "message": "", "hold": hold}});
-        observed.cluster.as_mut().expect("a cluster").status = serde_json::from_value(status).ok();
-    };
-    set_hold(&mut observed, Some("waiting until all nodes are serving"));
-    assert_eq!(step(&mut observed).actions, [Action::AddFinalizer]);
-    assert!(phase_reason(&mut observed).contains("TIM-R133 waiting until all nodes"));
-    set_hold(&mut observed, None);
-    assert_eq!(step(&mut observed).actions, [start()]);
-
-    observed.known = report(RepartitionPhase::ReadyToCutOver, 200);
-    set_hold(&mut observed, Some("waiting until all nodes are serving"));
-    let held = Settings {
-        hold: Hold::Cutover,
-        ..Settings::default()
-    };
-    assert_eq!(step(&mut observed).actions, [update(held)]);
-    assert!(phase_reason(&mut observed).starts_with("TIM-R133"));
-    assert_eq!(
-        RepartitionSummary::of(&observed.repartition)
-            .expect("a summary")
-            .awaits,
-        None
-    );
-    reported(&mut observed).settings = held;
-    assert_eq!(step(&mut observed).actions, []);
-    observed.cluster.as_mut().expect("a cluster").spec.partitioning = Default::default();
-    assert_eq!(step(&mut observed).actions, [update(Settings::default())]);
-}
-
-#[test]
-fn closed_window_or_mixed_versions_hold_a_step_and_older_nodes_pause_it() {
-    use RepartitionPhase::{Copying, Verifying};
-    // The feature level, `pauseOutsideWindows`, whether the window is open, the phase, and the result.
-    for (level, pauses, is_open, phase, hold, paused) in [
-        (6, true, true, Copying, Hold::None, false),
-        (6, false, false, Copying, Hold::Cutover, false),
-        (6, true, false, Copying, Hold::Copy, false),
-        (5, false, false, Copying, Hold::None, false),
-        (5, false, false, Verifying, Hold::None, true),
-        (5, true, false, Copying, Hold::None, true),
-    ] {
-        let mut observed = started(json!({}), phase);
-        let window = json!({"start": if is_open { "11:00" } else { "13:00" }, "durationMinutes": 120});
-        let settings = json!({"maintenanceWindows": [window], "pauseOutsideWindows": pauses});
-        balance(&mut observed, level, settings);
-        let wanted = Settings {
-            hold,
-            paused,
-            ..Settings::default()
-        };
-        let updates = Vec::from_iter((wanted != Settings::default()).then(|| update(wanted)));
-        assert_eq!(step(&mut observed).actions, updates, "{level} {pauses} {phase:?}");
-    }
-    let mut observed = started(json!({}), Copying);
-    balance(&mut observed, 6, json!({}));
-    observed.repartition.metadata.labels = None;
-    observed.nodes.push(observed.nodes[0].clone());
-    observed.nodes[1].1.version = "newer".into();
-    let held = Settings {
-        hold: Hold::Copy,
-        ..Settings::default()
-    };
-    assert_eq!(step(&mut observed).actions, [update(held)]);
 }

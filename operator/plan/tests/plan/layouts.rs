@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod balanced;
+mod histories;
 
 use jiff::SignedDuration;
 use serde_json::json;

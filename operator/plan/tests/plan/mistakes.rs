@@ -73,9 +73,11 @@ fn set_repartition(world: &mut World, runs: bool) {
         name: "split".into(),
         created: world.model.now,
         started: true,
+        is_step: false,
         blocked: false,
         defers_rollout: true,
         targets: Vec::new(),
+        pending: None,
         awaits: None,
     }));
 }

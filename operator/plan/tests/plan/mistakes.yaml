@@ -137,6 +137,7 @@ fields:
   partitioning.balance.maintenanceWindows[0].start: [2am, schema]
   partitioning.balance.pauseOutsideWindows: [always, schema]
   partitioning.balance.spareThresholdPercent: [0, schema]
+  partitioning.concurrentMoves: [0, schema]
   partitioning.defaults.cutover: [Auto, schema]
   partitioning.defaults.rollbackWindowSeconds: [-1, schema]
   partitioning.defaults.rowsPerSecond: [-1, schema]

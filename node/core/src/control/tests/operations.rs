@@ -61,7 +61,7 @@ fn enter(state: &mut ControlState, phase: Phase, revision: u64) -> Response {
     let progress = Progress {
         phase,
         revision,
-        ..state.running().unwrap().progress.clone()
+        ..state.running()[0].progress.clone()
     };
     let term = Term(1);
     state.apply(Command::Report { term, progress })
@@ -184,7 +184,7 @@ fn plain_split_is_encoded_as_in_the_first_release() {
         format!(r#"{{"plan":{released},"phase":"Preparing","rows_copied":0,"cutovers":0,"mismatches":0}}"#);
     let stored = format!(r#"{{"progress":{progress},"term":0,"cancel":false,"started":1}}"#);
     let held: Repartition = serde_json::from_str(&stored).unwrap();
-    assert_eq!(Some(&held), started(plan("a").into()).running());
+    assert_eq!(started(plan("a").into()).running(), [&held]);
 }
 
 #[test]

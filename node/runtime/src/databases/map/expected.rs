@@ -23,19 +23,18 @@ pub(in crate::databases) struct Expected {
     empty: Mutex<BTreeSet<DatabaseName>>,
 }
 
-/// Returns the databases whose rows the running repartition needs. A lost target can be replaced after a
+/// Returns the databases whose rows the running repartitions need. A lost target can be replaced after a
 /// cancellation.
 fn moving(state: &ControlState) -> BTreeSet<DatabaseName> {
-    let Some(running) = state.running() else {
-        return BTreeSet::new();
-    };
-    let plan = &running.progress.plan;
-    let phase = &running.progress.phase;
-    match phase {
-        Phase::Undoing(_) => BTreeSet::new(),
-        _ if running.cancel && phase.can_cancel() => BTreeSet::new(),
-        _ => [plan.source.clone(), plan.target.clone()].into(),
-    }
+    let mut running = state.running();
+    running.retain(|held| {
+        let phase = &held.progress.phase;
+        !(matches!(phase, Phase::Undoing(_)) || held.cancel && phase.can_cancel())
+    });
+    let plans = running.iter().map(|held| &held.progress.plan);
+    plans
+        .flat_map(|plan| [plan.source.clone(), plan.target.clone()])
+        .collect()
 }
 
 impl Databases {
@@ -53,7 +52,7 @@ impl Databases {
         }
     }
 
-    /// Returns whether a database holds a range, or rows of the running repartition.
+    /// Returns whether a database holds a range, or rows of a running repartition.
     pub(in crate::databases) fn should_hold_data(&self, name: &DatabaseName) -> bool {
         self.is_in_map(name) || self.expected.moving.lock().contains(name)
     }

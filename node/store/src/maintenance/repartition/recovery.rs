@@ -1,5 +1,5 @@
 //! The databases' part in recovering the control group: fencing off its old coordinators, and rebuilding the
-//! running repartition from the fences, because the surviving Raft state may be stale or missing.
+//! running repartitions from the fences, because the surviving Raft state may be stale or missing.
 
 mod record;
 
@@ -64,8 +64,8 @@ pub async fn reconcile(
 ) -> Result<ControlState, StoreError> {
     let snapshot = snapshot(store, &map).await?;
     let records = record::collect(&snapshot.fences, &map);
-    let mut repartitions = state.repartitions.values_mut();
-    if let Some(running) = repartitions.find(|held| !held.progress.phase.is_final()) {
+    let repartitions = state.repartitions.values_mut();
+    for running in repartitions.filter(|held| !held.progress.phase.is_final()) {
         let known = &mut running.progress;
         match records
             .iter()
@@ -79,16 +79,18 @@ pub async fn reconcile(
                 known.phase = Phase::Completed;
             }
             None => {
-                let superseded = record::newest_epoch(&map) >= known.plan.target_epoch
-                    || records.iter().any(|record| record.stage == Stage::Marked);
+                let epoch = known.plan.target_epoch;
+                let superseded = record::newest_epoch(&map, &known.plan) >= epoch
+                    || record::has_successor(&records, &known.plan, epoch);
                 known.phase = snapshot.unrecorded_phase(known, superseded);
             }
         }
     }
-    if let Some(record) = records.iter().find(|record| record.is_latest)
-        && !state.repartitions.contains_key(&record.plan.operation)
-        && state.running().is_none()
-    {
+    for record in records.iter().filter(|record| record.is_latest) {
+        let is_free = state.check_turn(u32::MAX, |database| record.plan.uses(database));
+        if state.repartitions.contains_key(&record.plan.operation) || is_free.is_err() {
+            continue;
+        }
         let mut progress = Progress::new(with_homes(store, record.plan.clone()));
         snapshot.resume(&mut progress, record);
         let mut settings = Settings::default();
@@ -99,18 +101,17 @@ pub async fn reconcile(
             // A rewind would have removed its marks.
             let options = StartOptions {
                 rewind_epoch: store.rewind_epoch(),
+                others_max: state.running().len() as u32,
                 ..StartOptions::default()
             };
             state.insert_with(progress, options, settings);
         }
     }
-    if state
-        .map
-        .as_ref()
-        .is_none_or(|held| held.version() < map.version())
-    {
-        state.map = Some(map);
-    }
+    state.map = Some(match state.map {
+        Some(held) if held.version() < map.version() || map.is_newer_than(&held) => map.succeeding(&held),
+        Some(held) => held,
+        None => map,
+    });
     Ok(state)
 }
 

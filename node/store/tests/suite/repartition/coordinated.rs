@@ -123,7 +123,7 @@ impl Coordination {
             cutover_retry_ms: 10,
             ..Config::default()
         });
-        let running = self.state.running().unwrap().clone();
+        let running = self.state.running()[0].clone();
         let operation = running.progress.plan.operation.clone();
         let settings = running.settings;
         let stays_switched = !settings.rollback && settings.rollback_window_seconds > 0;

@@ -1,13 +1,15 @@
 //! A repartition continues from the fences after the control group has lost all or part of its record.
 
 use tim_core::control::{ControlState, StartOptions};
-use tim_core::id::Term;
+use tim_core::id::{Epoch, Slot, Term};
+use tim_core::map::{HomePlacement, PartitionMap};
+use tim_core::placement::SLOT_COUNT;
 use tim_core::repartition::{Ending, Kind, OperationId, Phase, Plan, Progress, Step};
-use tim_store::{Store, StoreError, repartition};
+use tim_store::{Store, StoreError, migration, repartition};
 
 use super::coordinated::Coordination;
 use super::fixture::*;
-use crate::support::{Engine, database_name, on_every_engine, whole, within_limit};
+use crate::support::{Engine, Fresh, database_name, on_every_engine, whole, within_limit};
 
 on_every_engine!(
     old_coordinator_is_fenced_off,
@@ -90,7 +92,7 @@ async fn split_completes_from_a_stale_or_missing_record() {
             .await
             .unwrap();
         assert_eq!(state.map, Some(map));
-        let resumed = &state.running().unwrap().progress.plan;
+        let resumed = &state.running()[0].progress.plan;
         assert_eq!(
             (&resumed.operation, resumed.target_epoch),
             (&plan.operation, plan.target_epoch)
@@ -109,7 +111,7 @@ async fn divide_completes_from_a_stale_record() {
         split.plan.kind = Kind::Divide;
         split.plan.target = database_name("d0");
         let store = split.node().await;
-        tim_store::migration::prepare(&store.database(&database_name("d1")).unwrap())
+        migration::prepare(&store.database(&database_name("d1")).unwrap())
             .await
             .unwrap();
         if has_divided {
@@ -119,7 +121,7 @@ async fn divide_completes_from_a_stale_record() {
         let state = repartition::reconcile(&store, stale, map_of_fences(&store).await)
             .await
             .unwrap();
-        let phase = match state.running() {
+        let phase = match state.running().first() {
             Some(_) => resume(&store, &state).await,
             None => state.repartitions[&split.plan.operation].progress.phase.clone(),
         };
@@ -144,7 +146,7 @@ async fn split_that_was_being_undone_is_cleaned_up() {
     ));
     assert_eq!(fences(&store, "d1").await, []);
     let state = repartition::reconcile(&store, stale, whole("d0")).await.unwrap();
-    assert_eq!(state.running(), None, "nothing is left to undo");
+    assert!(state.running().is_empty(), "nothing is left to undo");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -159,7 +161,7 @@ async fn later_split_replaces_a_stale_one_and_the_map_never_goes_back() {
     };
     let stale = surviving_state(&earlier, Some(Phase::Marking));
     let state = repartition::reconcile(&store, stale, whole("d0")).await.unwrap();
-    assert_eq!(state.running().unwrap().progress.plan.operation, plan.operation);
+    assert_eq!(state.running()[0].progress.plan.operation, plan.operation);
     assert!(state.repartitions[&earlier.operation].progress.phase.is_final());
 
     let newer = whole("d0")
@@ -259,9 +261,8 @@ async fn full_rollback_and_merge_survive_losing_the_control_state(engine: Engine
 
     store.remove(&database_name("d1"));
     lose_state(&mut coordination).await;
-    assert_eq!(
-        coordination.state.running(),
-        None,
+    assert!(
+        coordination.state.running().is_empty(),
         "a removed database needs no cleanup"
     );
     check_filled_in(&store, coordination.map(), &filled).await;
@@ -288,6 +289,101 @@ async fn stale_record_ends_as_the_fences_show() {
             }
             assert_eq!(coordination.run().await, end);
             assert_eq!((coordination.map(), &map_of_fences(&store).await), (&map, &map));
+        }
+    }
+}
+
+/// The later repartition has the higher epoch and cuts over first, so the map's version stays behind.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_repartitions_are_recovered_in_any_order_of_their_cutovers() {
+    // How many have cut over, and whether the state knows them.
+    for (switched, is_known) in [0, 1, 2]
+        .into_iter()
+        .flat_map(|count| [(count, false), (count, true)])
+    {
+        let split = Split::new(Engine::Sqlite, Engine::Sqlite).await;
+        let others = [Fresh::new(Engine::Sqlite).await, Fresh::new(Engine::Sqlite).await];
+        let (store, _) = crate::support::node_with(
+            crate::support::CLUSTER,
+            crate::support::KEY,
+            "d0",
+            &split.source.dsn,
+        );
+        let dsns = [
+            ("d1", &split.target.dsn),
+            ("d2", &others[0].dsn),
+            ("d3", &others[1].dsn),
+        ];
+        store
+            .configure(dsns.map(|(name, dsn)| (database_name(name), dsn)))
+            .unwrap();
+        let holders = ["d0", "d2"].map(|name| (database_name(name), HomePlacement::PerConversation));
+        let first = PartitionMap::even(&holders).unwrap();
+        for name in ["d0", "d1", "d2", "d3"] {
+            migration::prepare(&store.database(&database_name(name)).unwrap())
+                .await
+                .unwrap();
+        }
+        for (name, _) in &holders {
+            migration::create_fences(&store.database(name).unwrap(), &first)
+                .await
+                .unwrap();
+        }
+        let plan = |source, target, from, until, epoch| Plan {
+            operation: OperationId(format!("to-{target}")),
+            from,
+            until,
+            source: database_name(source),
+            target: database_name(target),
+            target_epoch: Epoch(epoch),
+            kind: Kind::Move,
+            ..split.plan.clone()
+        };
+        let plans = [
+            plan("d2", "d3", HALF, Slot(SLOT_COUNT), 5),
+            plan("d0", "d1", Slot(0), HALF, 2),
+        ];
+        let mut state = ControlState {
+            map: Some(first),
+            ..ControlState::default()
+        };
+        for (index, plan) in plans.iter().enumerate() {
+            let mut steps = vec![Step::PrepareTarget, Step::MarkSource];
+            if index < switched {
+                steps.extend([
+                    Step::Close { attempt: 1 },
+                    Step::Move { attempt: 1 },
+                    Step::OpenTarget,
+                ]);
+            }
+            for step in steps {
+                repartition::run_step(&store, plan, Term(1), &step).await.unwrap();
+            }
+            if index == 0 {
+                state.map = Some(map_of_fences(&store).await);
+            }
+            if is_known {
+                state.insert(Progress::new(plan.clone()), StartOptions::default());
+            }
+        }
+
+        let map = map_of_fences(&store).await;
+        let mut coordination = Coordination::new(&store);
+        coordination.state = repartition::reconcile(&store, state, map.clone()).await.unwrap();
+        let case = format!("{switched} switched, known: {is_known}");
+        assert_eq!(coordination.map().ranges(), map.ranges(), "{case}");
+        assert_eq!(coordination.state.running().len(), 2, "{case}");
+        coordination.term = NEW_TERM.0;
+        coordination.run().await;
+        coordination.run().await;
+        for plan in &plans {
+            let held = &coordination.state.repartitions[&plan.operation].progress;
+            let range = coordination.map().range_of(plan.from);
+            assert_eq!(
+                (&held.phase, &range.database, range.epoch),
+                (&Phase::Completed, &plan.target, plan.target_epoch),
+                "{case}"
+            );
         }
     }
 }

@@ -1,21 +1,23 @@
-//! An administrator who starts one repartition after another and changes their settings at random.
+//! An administrator who starts repartitions and changes their settings at random.
 
-use tim_core::control::{Command, Repartition, Response, Start};
+use tim_core::control::{Command, Refused, Repartition, Response, Start};
 use tim_core::id::{Epoch, Slot};
 use tim_core::map::PartitionMap;
 use tim_core::repartition::{Direction, Event, Hold, Kind, OperationId, Plan, Progress, Settings};
 
 use crate::world::World;
 
-/// With this many ranges, none is split.
+/// With this many ranges for each concurrent move, none is split.
 const RANGES_MAX: usize = 5;
 
 impl World {
     pub(super) fn administer(&mut self) {
-        match self.repartitions.control.running().cloned() {
-            Some(held) => self.intervene(&held),
-            None if !self.calm => self.start_repartition(),
-            None => {}
+        let running: Vec<Repartition> = self.repartitions.control.running().into_iter().cloned().collect();
+        for held in &running {
+            self.intervene(held);
+        }
+        if !self.calm && (running.is_empty() || self.options.concurrent_moves() > 1) {
+            self.start_repartition(&running);
         }
     }
 
@@ -24,7 +26,8 @@ impl World {
         matches!(self.options.seed % 5, 0 | 3)
     }
 
-    fn start_repartition(&mut self) {
+    /// The control group refuses a plan that cannot run beside the `running` ones.
+    fn start_repartition(&mut self, running: &[Repartition]) {
         let Some(map) = self.repartitions.control.map.clone() else {
             return;
         };
@@ -34,12 +37,20 @@ impl World {
             rollback_window_seconds: u32::from(plan.is_reversible()) * self.between(1, 8) as u32,
             ..Settings::default()
         };
-        let start = Start {
+        let mut start = Start {
             settings,
             ..Start::from(plan.clone())
         };
+        start.options.others_max = self.options.concurrent_moves() - 1;
         match self.repartitions.control.apply(Command::Start(start)) {
-            Response::Done => self.repartitions.history = vec![Progress::new(plan)],
+            Response::Done => {
+                let state = &mut self.repartitions;
+                state.counts.concurrent += u64::from(!running.is_empty());
+                state
+                    .history
+                    .insert(plan.operation.clone(), vec![Progress::new(plan)]);
+            }
+            Response::Refused(Refused::Running(_)) if !running.is_empty() => {}
             Response::Refused(refused) => self.violate_i9(format!("{plan:?} was refused: {refused}")),
         }
     }
@@ -50,11 +61,12 @@ impl World {
         let until = map.end_of(range.from);
         let below = map.range_below(range.from);
         let count = self.databases.len();
+        let ranges_max = RANGES_MAX * self.options.concurrent_moves() as usize;
         let other =
             (self.database_index(&range.database) + self.between(1, count as u64 - 1) as usize) % count;
         let (kind, from, target) = match (self.random_choice(5), below) {
             (0 | 1, Some(below)) => (Kind::Merge, range.from, self.database_index(&below.database)),
-            (0..4, _) if ranges.len() < RANGES_MAX && until.0 - range.from.0 > 1 => {
+            (0..4, _) if ranges.len() < ranges_max && until.0 - range.from.0 > 1 => {
                 let at = self.between(u64::from(range.from.0) + 1, u64::from(until.0) - 1);
                 if self.divides_and_holds() && self.chance(0.4) {
                     (
@@ -102,8 +114,13 @@ impl World {
                 settings.rows_per_second = 0;
             }
             0 => {
-                if self.repartitions.control.apply(Command::Cancel(operation)) == Response::Done {
-                    self.notify_current(Event::Cancel);
+                if self
+                    .repartitions
+                    .control
+                    .apply(Command::Cancel(operation.clone()))
+                    == Response::Done
+                {
+                    self.notify_current(&operation, Event::Cancel);
                 }
                 return;
             }
@@ -119,14 +136,13 @@ impl World {
                 settings.approved = settings.approved || self.chance(0.3);
             }
         }
-        if self
-            .repartitions
-            .control
-            .apply(Command::Update { operation, settings })
-            == Response::Done
+        if self.repartitions.control.apply(Command::Update {
+            operation: operation.clone(),
+            settings,
+        }) == Response::Done
         {
             self.repartitions.counts.pauses += u64::from(settings.paused && !held.settings.paused);
-            self.notify_current(Event::Settings(settings));
+            self.notify_current(&operation, Event::Settings(settings));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The control group's leaders and their coordinators. They crash and stall with their nodes, and a new one
 //! may start from outdated progress while the old one's steps are still in flight.
 
-use tim_core::control::{Command, Response};
+use tim_core::control::{Command, Repartition, Response};
 use tim_core::id::Term;
 use tim_core::repartition::{Config, Coordinator, Effect, Event, OperationId, Plan, Step, StepError};
 
@@ -46,19 +46,29 @@ impl World {
             let state = &mut self.repartitions;
             state.term = Term(state.term.0 + 1);
             state.leading = Some((node, self.nodes[node].boot));
-            state.counts.failovers += u64::from(state.control.running().is_some());
+            state.counts.failovers += u64::from(!state.control.running().is_empty());
         }
-        let state = &self.repartitions;
-        let is_active =
-            |leader: &Leader| leader.term == state.term && leader.coordinator.progress().is_some();
-        if !state.leaders.last().is_some_and(is_active) {
-            self.lead();
+        let running: Vec<Repartition> = self.repartitions.control.running().into_iter().cloned().collect();
+        for held in running {
+            let state = &self.repartitions;
+            let is_active =
+                |leader: &Leader| leader.term == state.term && leader.coordinator.progress().is_some();
+            let newest = self.newest_leader(&held.progress.plan.operation);
+            if !newest.is_some_and(|index| is_active(&state.leaders[index])) {
+                self.lead(held);
+            }
         }
     }
 
-    fn lead(&mut self) {
-        let state = &self.repartitions;
-        let (Some(held), Some((node, boot))) = (state.control.running().cloned(), state.leading) else {
+    /// Returns the coordinator that a new one for this repartition would follow.
+    fn newest_leader(&self, operation: &OperationId) -> Option<usize> {
+        let is_sequential = self.options.concurrent_moves() == 1;
+        let mut leaders = self.repartitions.leaders.iter();
+        leaders.rposition(|leader| is_sequential || leader.operation == *operation)
+    }
+
+    fn lead(&mut self, held: Repartition) {
+        let Some((node, boot)) = self.repartitions.leading else {
             return;
         };
         if self.nodes[node].status != Status::Up {
@@ -66,8 +76,9 @@ impl World {
         }
         let mut progress = held.progress;
         if self.storm && self.chance(0.3) {
-            let index = self.random_choice(self.repartitions.history.len() as u64);
-            progress = self.repartitions.history[index as usize].clone();
+            let operation = &progress.plan.operation;
+            let index = self.random_choice(self.repartitions.history[operation].len() as u64);
+            progress = self.repartitions.history[operation][index as usize].clone();
         }
         let config = Config {
             cutover_retry_ms: 500,
@@ -97,12 +108,12 @@ impl World {
         }
     }
 
-    /// Notifies the newest coordinator if it drives the running repartition.
-    pub(super) fn notify_current(&mut self, event: Event) {
-        let state = &self.repartitions;
-        let running = state.control.running().map(|held| &held.progress.plan.operation);
-        if state.leaders.last().map(|leader| &leader.operation) == running && running.is_some() {
-            self.notify(state.leaders.len() - 1, event);
+    /// Notifies the newest coordinator of a running repartition.
+    pub(super) fn notify_current(&mut self, operation: &OperationId, event: Event) {
+        if let Some(leader) = self.newest_leader(operation)
+            && self.repartitions.leaders[leader].operation == *operation
+        {
+            self.notify(leader, event);
         }
     }
 
@@ -161,14 +172,12 @@ impl World {
     }
 
     pub(super) fn propose(&mut self, leader: usize, command: Command) {
-        let running = self.repartitions.control.running();
-        let running = running.map(|held| held.progress.plan.operation.clone());
+        let state = &self.repartitions;
+        let is_running = state.history.contains_key(&state.leaders[leader].operation);
         let event = match (self.repartitions.control.apply(command.clone()), command) {
             (Response::Refused(_), Command::Report { .. }) => Event::Deposed,
             // A former leader has repeated a finished split, whose range has been merged since.
-            (Response::Refused(_), Command::Publish(operation)) if running.as_ref() != Some(&operation) => {
-                Event::PersistFailed
-            }
+            (Response::Refused(_), Command::Publish(_)) if !is_running => Event::PersistFailed,
             (Response::Refused(refused), command) => {
                 return self.violate_i9(format!("{command:?} was refused: {refused}"));
             }
@@ -177,8 +186,13 @@ impl World {
                     self.violate_i9(format!("a verification found a difference: {progress:?}"));
                 }
                 if !progress.phase.is_final() {
-                    self.repartitions.history.push(progress);
-                } else if running.is_some() && self.repartitions.control.running().is_none() {
+                    let operation = progress.plan.operation.clone();
+                    self.repartitions
+                        .history
+                        .entry(operation)
+                        .or_default()
+                        .push(progress);
+                } else if is_running {
                     self.repartition_ended(&progress);
                 }
                 Event::Persisted

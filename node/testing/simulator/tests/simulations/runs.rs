@@ -113,6 +113,17 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
 }
 
 #[test]
+fn chat_invariants_hold_during_concurrent_repartitions() {
+    let report = short(6);
+    assert_eq!(report.violations, []);
+    let ran = report.repartitions;
+    assert!(
+        ran.concurrent > 10 && ran.overtaken > 0 && ran.rollbacks > 0,
+        "{ran:?}"
+    );
+}
+
+#[test]
 #[ignore = "slow"]
 fn full_chat_invariants_hold_during_repartitions() {
     for seed in 6..=40 {

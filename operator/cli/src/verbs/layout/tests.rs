@@ -40,6 +40,7 @@ fn declarative(differs: &str, message: &str) -> TimCluster {
     let plan = LayoutPlan {
         layout_hash: String::new(),
         first_step: 1,
+        kept_steps: Vec::new(),
         remaining: 3,
         steps: vec!["merge: slots 262144 … 1048575 move from d1 to d0".into()],
     };

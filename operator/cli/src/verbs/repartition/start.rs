@@ -10,11 +10,11 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{OutputFormat, write_document};
 use crate::quantity::{bytes, count, long_duration};
 use crate::question::confirm;
-use crate::status::Observation;
+use crate::status::{Observation, RepartitionObservation};
 use crate::target::{Destination, Estimate, Request, find_cluster};
 use std::time::Duration;
 use tim_catalogue::command_line;
-use tim_catalogue::repartition::{AWAITING_STANDBYS, OPERATION_UNSUPPORTED};
+use tim_catalogue::repartition::{AWAITING_STANDBYS, ONE_AT_A_TIME, OPERATION_UNSUPPORTED};
 use tim_core::repartition::{ASSUMED_COPY_RATE, LATER_PHASES_PER_COPY};
 use tim_plan::repartition::{Kind, Movement, Start};
 use tokio::time::Instant;
@@ -186,6 +186,19 @@ pub(super) fn check_options(request: &Request, options: &StartOptions) -> Outcom
     }
 }
 
+/// Returns a repartition that a new one would wait for.
+fn ahead<'a>(observed: &'a Observation, movement: &Movement) -> Option<&'a RepartitionObservation> {
+    let limit = observed.concurrent_moves.unwrap_or(1) as usize;
+    let all = observed.repartitions.iter();
+    if limit <= 1 {
+        return observed.repartitions.first();
+    }
+    let sharing = all
+        .clone()
+        .find(|other| other.databases.iter().any(|name| movement.uses(name)));
+    sharing.or_else(|| all.filter(|other| other.phase != "Switched").nth(limit - 1))
+}
+
 fn summary(request: &Request) -> String {
     let Movement {
         source,
@@ -247,9 +260,13 @@ pub(super) fn details(
         );
         rows.push(("Standbys", warning));
     }
-    if let Some(first) = observed.repartitions.first() {
+    // The nodes estimate it as if it ran alone.
+    let obstacle = estimate.obstacle.as_ref();
+    if let Some(first) = ahead(observed, &request.movement) {
         rows.push(("Queued", format!("behind {} ({})", first.name, first.phase)));
-    } else if let Some(cause) = &estimate.obstacle {
+    } else if let Some(cause) =
+        obstacle.filter(|cause| cause.code != ONE_AT_A_TIME.code || observed.repartitions.is_empty())
+    {
         rows.push((
             "Warning",
             format!("cannot start yet: {} {}", cause.code, cause.detail),

@@ -147,6 +147,10 @@ fn default_selection_is_the_running_one_then_the_queue_then_the_latest() {
         select(all.clone(), "chat", Some("old")).unwrap().name_any(),
         "old"
     );
+    assert!(check_one_running(&all, "chat").is_ok());
+    let concurrent = [all.clone(), vec![object("other", Phase::Copying, 4)]].concat();
+    let ambiguous = check_one_running(&concurrent, "chat").unwrap_err();
+    assert!(ambiguous.to_string().contains("running, other"), "{ambiguous}");
     while let Some(expected) = all.last().map(ResourceExt::name_any) {
         assert_eq!(select(all.clone(), "chat", None).unwrap().name_any(), expected);
         all.pop();

@@ -9,18 +9,12 @@ const UNFINISHED_PERCENT_MAX: u32 = 99;
 
 /// Updates the percentages of a plan that has begun.
 pub(super) fn update(plan: &mut BalancePlan, remaining: &[Movement], steps: &[TimRepartition]) {
-    let next = remaining.iter().find(|step| step.moves_data());
-    let current = next.map_or(Some(plan.moves.len()), |next| {
-        let mut moves = plan.moves.iter();
-        moves.position(|planned| {
-            (planned.from..planned.until).contains(&next.from) && planned.target == next.target
-        })
-    });
-    let Some(current) = current else {
-        return;
-    };
-    for (index, planned) in plan.moves.iter_mut().enumerate() {
-        planned.percent = if index == current {
+    for planned in &mut plan.moves {
+        let remains = remaining.iter().any(|step| {
+            let overlaps = step.from < planned.until && planned.from < step.until;
+            overlaps && step.moves_data() && step.target == planned.target
+        });
+        planned.percent = if remains {
             // The estimate of the rows rises during a copy.
             let running = steps
                 .iter()
@@ -31,7 +25,7 @@ pub(super) fn update(plan: &mut BalancePlan, remaining: &[Movement], steps: &[Ti
                     .min(UNFINISHED_PERCENT_MAX)
             })
         } else {
-            (index < current).then_some(100)
+            Some(100)
         };
     }
     // Every move counts, also an empty one.

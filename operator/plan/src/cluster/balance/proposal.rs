@@ -8,6 +8,7 @@ use tim_crds::cluster::{BalancePlan, Database, PlannedMove, Range};
 use super::measured::{BYTES_IGNORED, Measured, capacity, is_near};
 use crate::{
     balance::{Verdict, Weights},
+    cluster::layout::concurrency,
     intent::hash,
     layout::{self, Movable, steps, steps_in_order},
     observed::{Observed, ReportedRange},
@@ -184,9 +185,6 @@ impl<'a> Inputs<'a> {
 
     fn propose(&self, layout: Vec<Range>, steps: &[Movement], measured: &Measured<'_>) -> BalancePlan {
         let copying = steps.iter().filter(|step| step.moves_data());
-        let rows = copying
-            .clone()
-            .map(|step| measured.rows().between(step.from, step.until));
         let moves: Vec<PlannedMove> = copying
             .map(|step| PlannedMove {
                 from: step.from,
@@ -204,7 +202,7 @@ impl<'a> Inputs<'a> {
             weights_hash: hash(&self.weights),
             started: false,
             bytes: moves.iter().map(|planned| planned.bytes).sum(),
-            seconds: measured.seconds(rows.sum()) + STEP_SECONDS * steps.len() as u64,
+            seconds: self.seconds(steps, measured),
             moves,
             layout,
             percent: None,
@@ -213,7 +211,20 @@ impl<'a> Inputs<'a> {
         }
     }
 
-    /// Names the targets that serve chat and whose space is unknown.
+    fn seconds(&self, steps: &[Movement], measured: &Measured<'_>) -> u64 {
+        let limit = concurrency(self.observed).limit as usize;
+        let rows = |step: &Movement| measured.rows().between(step.from, step.until);
+        measured.seconds(critical_path(steps, limit, rows)) + STEP_SECONDS * steps.len() as u64
+    }
+
+    /// Follows a change of the rate limit or of the concurrency, which leaves the proposal and its ID valid.
+    pub(super) fn correct_duration(&self, plan: &mut BalancePlan, remaining: &[Movement]) {
+        let now = self.measured.map(|measured| self.seconds(remaining, measured));
+        let is_off = |now: &u64| !is_near(*now as f64, plan.seconds as f64, SIZE_DRIFT_MAX, 60.0);
+        plan.seconds = now.filter(is_off).unwrap_or(plan.seconds);
+    }
+
+    /// Names the targets that serve chat and whose space is unknown, and a concurrency that has no effect.
     pub(super) fn warnings(&self, steps: &[Movement]) -> Vec<String> {
         let copying = steps.iter().filter(|step| step.moves_data());
         let targets: BTreeSet<&String> = copying.map(|step| &step.target).collect();
@@ -221,12 +232,38 @@ impl<'a> Inputs<'a> {
         let is_unknown = |name: &&String| capacity(&self.observed.cluster.spec, name).is_none();
         let warning =
             |name| format!("{name} serves chat and has no capacity, so its free space is not checked");
+        let wanted = self.observed.cluster.spec.partitioning.concurrent_moves;
+        let is_limited = wanted.is_some_and(|wanted| wanted > concurrency(self.observed).limit);
         targets
             .into_iter()
             .filter(is_serving)
             .filter(is_unknown)
             .map(warning)
+            .chain(is_limited.then(|| "moves run one at a time until the feature level is 6".to_owned()))
             .collect()
+    }
+}
+
+/// Returns the cost of the longest chain of moves, if each starts once its databases are free and fewer than
+/// `limit` are running.
+fn critical_path(steps: &[Movement], limit: usize, cost: impl Fn(&Movement) -> f64) -> f64 {
+    let mut pending: Vec<&Movement> = steps.iter().filter(|step| step.moves_data()).collect();
+    let mut running: Vec<(f64, &Movement)> = Vec::new();
+    let mut now = 0.0;
+    loop {
+        pending.retain(|step| {
+            let waits =
+                running.len() >= limit || running.iter().any(|(_, other)| other.shares_database(step));
+            if !waits {
+                running.push((now + cost(step), *step));
+            }
+            waits
+        });
+        let Some(end) = running.iter().map(|(end, _)| *end).reduce(f64::min) else {
+            return now;
+        };
+        now = end;
+        running.retain(|(end, _)| *end > now);
     }
 }
 

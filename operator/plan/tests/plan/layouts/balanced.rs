@@ -18,7 +18,7 @@ const FIRST: [&str; 1] = ["create chat-layout-1"];
 
 impl World {
     /// Two databases with 128 GiB each. With weight 3, `d1` needs half of `d0`.
-    fn balanced(weight: u32, settings: Value) -> Self {
+    pub(super) fn balanced(weight: u32, settings: Value) -> Self {
         let mut world = Self::new(&[]);
         let partitioning = &mut world.observed.cluster.spec.partitioning;
         partitioning.mode = PartitioningMode::Balanced;
@@ -39,7 +39,7 @@ impl World {
         world
     }
 
-    fn database(&mut self, index: usize) -> &mut Database {
+    pub(super) fn database(&mut self, index: usize) -> &mut Database {
         &mut self.observed.cluster.spec.databases[index]
     }
 
@@ -47,7 +47,7 @@ impl World {
         self.observed.nodes[0].report.as_mut().unwrap()
     }
 
-    fn usage(&mut self) -> &mut SlotUsage {
+    pub(super) fn usage(&mut self) -> &mut SlotUsage {
         self.leader().balance.as_mut().unwrap().usage.as_mut().unwrap()
     }
 
@@ -293,6 +293,55 @@ fn rollback_window_holds_the_next_step_for_five_minutes() {
     world.rests(State::Moving, "rollback window");
     world.observed.now += SignedDuration::from_mins(5);
     assert_eq!(world.settle(), ["finish chat-layout-1"]);
+}
+
+/// Three databases grow to six, with this many concurrent moves.
+fn doubled(limit: u32, settings: Value) -> World {
+    let mut world = World::balanced(1, settings);
+    world.set_databases(6);
+    world.observed.cluster.spec.partitioning.concurrent_moves = Some(limit);
+    world.publish(&[(0, "d0"), (85 * 4_096, "d1"), (170 * 4_096, "d2")]);
+    world
+}
+
+#[test]
+fn doubling_runs_its_moves_at_once_and_the_estimate_follows_the_limit() {
+    let mut world = doubled(1, json!({"approval": "Manual"}));
+    let sequential = world.rests(State::AwaitingApproval, "").plan.unwrap();
+    world.observed.cluster.spec.partitioning.concurrent_moves = Some(3);
+    let concurrent = world.rests(State::AwaitingApproval, "").plan.unwrap();
+    assert_eq!(concurrent.id, sequential.id);
+    assert!(concurrent.seconds * 5 < sequential.seconds * 2, "{concurrent:?}");
+    world.approve(concurrent.id);
+    assert_eq!(world.settle().len(), 3);
+    world.rests(State::Moving, "chat-layout-1, chat-layout-2, chat-layout-3");
+}
+
+#[test]
+fn edit_cancels_only_the_concurrent_step_that_it_makes_needless() {
+    let mut world = World::new(&[(0, "d2"), (HALF, "d3")]);
+    world.set_databases(4);
+    world.observed.cluster.spec.partitioning.concurrent_moves = Some(2);
+    assert_eq!(world.settle().len(), 2);
+    world.declare(&[(0, "d2"), (HALF, "d1")]);
+    assert_eq!(world.settle(), ["cancel chat-layout-2"]);
+    world.report(Phase::Canceled);
+    assert_eq!(world.settle(), NOTHING);
+    assert!(world.condition("Stalled").starts_with("False"));
+    world.observed.layout_steps.reverse();
+    world.report(Phase::Failed);
+    assert!(world.condition("Stalled").contains("chat-layout-1 is Failed"));
+}
+
+#[test]
+fn rollback_window_that_holds_up_no_move_stays_open() {
+    let mut world = doubled(2, Value::Null);
+    let defaults = json!({"rollbackWindowSeconds": 86_400});
+    world.observed.cluster.spec.partitioning.defaults = serde_json::from_value(defaults).unwrap();
+    assert_eq!(world.settle().len(), 2);
+    world.cut_over(1);
+    world.observed.now += SignedDuration::from_hours(1);
+    assert_eq!(world.settle(), ["create chat-layout-3"]);
 }
 
 #[test]

@@ -85,17 +85,17 @@ metrics! {
 
     REPARTITION_ROWS_COPIED: Gauge = "tim.repartition.rows_copied" {
         unit: "{row}",
-        description: "rows copied by the running repartition",
+        description: "rows copied by the running repartitions",
     }
 
     REPARTITION_ROWS_ESTIMATED: Gauge = "tim.repartition.rows_estimated" {
         unit: "{row}",
-        description: "estimated rows that the running repartition has to copy",
+        description: "estimated rows that the running repartitions have to copy",
     }
 
     REPARTITION_ETA: Gauge = "tim.repartition.eta" {
         unit: "s",
-        description: "estimated time until the copy is complete; 0 if unknown",
+        description: "estimated time until the running copies are complete; 0 if unknown",
     }
 
     REPARTITION_STEP_FAILURES: Counter = "tim.repartition.step_failures" {
@@ -115,11 +115,11 @@ metrics! {
 
     REPARTITION_VERIFY_MISMATCHES: Gauge = "tim.repartition.verify_mismatches" {
         unit: "{verification}",
-        description: "failed verifications of the running repartition",
+        description: "failed verifications of the running repartitions",
     }
 
     REPARTITION_PHASE_METRIC: Gauge = "tim.repartition.phase" {
         unit: "1",
-        description: "repartition phase: 0 idle, 1 preparing, 2 copying, 3 catching up, 4 verifying, 5 cutting over, 6 cleaning, 8 cancelling, 11 ready to cut over, 12 switched, 13 rolling back, 15 paused",
+        description: "lowest phase of the running repartitions: 0 idle, 1 preparing, 2 copying, 3 catching up, 4 verifying, 5 cutting over, 6 cleaning, 8 cancelling, 11 ready to cut over, 12 switched, 13 rolling back, 15 paused",
     }
 }

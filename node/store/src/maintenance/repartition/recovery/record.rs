@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use tim_core::id::{DatabaseName, Epoch};
-use tim_core::map::PartitionMap;
+use tim_core::map::{PartitionMap, Range};
 use tim_core::repartition::{Direction, OperationId, Plan};
 
-use crate::sql::fence::{Fence, FenceState};
+use crate::sql::fence::{Fence, FenceState, Moving};
 
 /// The stages of a repartition, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,34 +29,71 @@ pub(super) struct Record {
     pub(super) plan: Plan,
     pub(super) stage: Stage,
     pub(super) cutovers: u32,
-    /// No later repartition has left a trace, so this is the only one that can be unfinished.
+    /// No later repartition has left a trace on its databases or slots, so it can be unfinished.
     pub(super) is_latest: bool,
     /// The highest epoch that it has written or, before its cutover, will write.
     epoch: Epoch,
 }
 
-pub(super) fn newest_epoch(map: &PartitionMap) -> Epoch {
-    let epochs = map.ranges().iter().map(|range| range.epoch);
+/// Returns the highest epoch of the plan's slots and of the ranges of its databases. Only those rise in the
+/// order of the repartitions, because others may run concurrently.
+pub(super) fn newest_epoch(map: &PartitionMap, plan: &Plan) -> Epoch {
+    let is_related = |range: &&Range| {
+        plan.uses(&range.database) || (range.from < plan.until && plan.from < map.end_of(range.from))
+    };
+    let epochs = map.ranges().iter().filter(is_related).map(|range| range.epoch);
     epochs.max().unwrap_or(Epoch(0))
+}
+
+/// Returns whether a repartition that shares a database with `plan` is still copying, or has reached `epoch`.
+pub(super) fn has_successor(records: &[Record], plan: &Plan, epoch: Epoch) -> bool {
+    records.iter().any(|other| {
+        other.plan.operation != plan.operation
+            && other.plan.shares_database(plan)
+            && (other.stage == Stage::Marked || other.epoch >= epoch)
+    })
 }
 
 /// Returns one record per repartition, from the fence that shows its latest stage.
 pub(super) fn collect(fences: &[(DatabaseName, Fence)], map: &PartitionMap) -> Vec<Record> {
     let mut found: Vec<Record> = fences
         .iter()
-        .filter_map(|(database, fence)| read(database, fence, map))
+        .filter_map(|(database, fence)| read(database, fence, fences, map))
         .collect();
     found.sort_by_key(|record| (record.stage, record.epoch));
-    let newest = (found.iter().map(|record| record.epoch)).fold(newest_epoch(map), Epoch::max);
-    let mut records = BTreeMap::new();
-    for mut record in found {
-        record.is_latest = record.epoch == newest;
-        records.insert(record.plan.operation.clone(), record);
+    let by_operation = found
+        .into_iter()
+        .map(|record| (record.plan.operation.clone(), record));
+    let mut records: Vec<Record> = BTreeMap::from_iter(by_operation).into_values().collect();
+    for index in 0..records.len() {
+        let Record {
+            plan, stage, epoch, ..
+        } = &records[index];
+        let is_followed =
+            newest_epoch(map, plan) > *epoch || has_successor(&records, plan, Epoch(epoch.0 + 1));
+        records[index].is_latest = *stage == Stage::Marked || !is_followed;
     }
-    records.into_values().collect()
+    records
 }
 
-fn read(database: &DatabaseName, fence: &Fence, map: &PartitionMap) -> Option<Record> {
+/// Returns the epoch that a cutover will give the range. Without the target's fence, it is a guess, and a
+/// wrong one fails the repartition before its cutover.
+fn planned_epoch(moving: &Moving, fences: &[(DatabaseName, Fence)], map: &PartitionMap) -> Epoch {
+    let incoming = fences.iter().find(|(database, fence)| {
+        *database == moving.other
+            && fence.state == FenceState::Incoming
+            && fence.belongs_to(&moving.operation)
+    });
+    let newest = map.ranges().iter().map(|range| range.epoch.0).max();
+    incoming.map_or(Epoch(newest.unwrap_or(0) + 1), |(_, fence)| fence.epoch)
+}
+
+fn read(
+    database: &DatabaseName,
+    fence: &Fence,
+    fences: &[(DatabaseName, Fence)],
+    map: &PartitionMap,
+) -> Option<Record> {
     let moving = fence.moving.as_ref()?;
     let joined = u64::from(fence.from < moving.from && moving.other != *database);
     // The stage, whether this database is the forward source, and how often the epoch has risen since the
@@ -73,7 +110,7 @@ fn read(database: &DatabaseName, fence: &Fence, map: &PartitionMap) -> Option<Re
         (_, false, true) => (Stage::MovedBack, true, 1 + joined),
     };
     let epoch = match stage {
-        Stage::Marked => Epoch(newest_epoch(map).0 + 1),
+        Stage::Marked => planned_epoch(moving, fences, map),
         _ => fence.epoch,
     };
     let (source, target) = if is_source {

@@ -1,0 +1,67 @@
+//! Which repartitions may run at once. The nodes enforce the same rule; the operator applies it to name the
+//! reason for a wait, and to choose the steps of a layout.
+
+use tim_crds::TimCluster;
+
+use super::{Movement, describe};
+use crate::observed::{Awaits, NodeReport, RepartitionSummary, ReportedRange};
+
+/// The feature level from which the nodes run repartitions concurrently.
+const CONCURRENCY_FEATURE_LEVEL: u32 = 6;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Concurrency {
+    /// How many may run at once; at least 1.
+    pub(crate) limit: u32,
+}
+
+impl Concurrency {
+    /// The feature level never falls, but a node that is starting may not know it yet.
+    pub(crate) fn of<'a>(
+        cluster: Option<&TimCluster>,
+        mut reports: impl Iterator<Item = &'a NodeReport>,
+    ) -> Self {
+        let wanted = cluster.and_then(|cluster| cluster.spec.partitioning.concurrent_moves);
+        let is_enabled = reports.any(|report| report.feature_level >= CONCURRENCY_FEATURE_LEVEL);
+        Self {
+            limit: wanted.filter(|_| is_enabled).unwrap_or(1).max(1),
+        }
+    }
+
+    pub(crate) fn is_sequential(self) -> bool {
+        self.limit == 1
+    }
+
+    /// Returns those of the `earlier` repartitions that `movement` must wait for. One that does not fit the
+    /// map is `None`, and waits for all of them, because any may create its range.
+    pub(crate) fn awaited<'a>(
+        self,
+        movement: Option<&Movement>,
+        earlier: &[&'a RepartitionSummary],
+        ranges: &[ReportedRange],
+    ) -> Vec<&'a RepartitionSummary> {
+        let Some(movement) = movement.filter(|_| !self.is_sequential()) else {
+            return earlier.to_vec();
+        };
+        let mut sharing = earlier.to_vec();
+        sharing.retain(|other| other.may_share_database(movement, ranges));
+        // The step of a layout is created only when it may start, so it counts before it has.
+        let mut working = earlier.to_vec();
+        working.retain(|other| (other.started || other.is_step) && other.awaits != Some(Awaits::WindowEnd));
+        if sharing.is_empty() && working.len() >= self.limit as usize {
+            working
+        } else {
+            sharing
+        }
+    }
+}
+
+impl RepartitionSummary {
+    /// Also true if its databases are not known yet.
+    pub(crate) fn may_share_database(&self, movement: &Movement, ranges: &[ReportedRange]) -> bool {
+        match &self.pending {
+            None => self.targets.iter().any(|database| movement.uses(database)),
+            Some(operation) => describe(operation, ranges).map_or(true, |own| own.shares_database(movement)),
+        }
+    }
+}
