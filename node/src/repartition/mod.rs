@@ -13,10 +13,10 @@ mod planning;
 mod preflight;
 mod requests;
 mod rewind;
+mod space;
 mod standbys;
 mod status;
 mod steps;
-mod target_space;
 
 pub(crate) use driver::{Driver, drive};
 pub(crate) use measurements::Recorders;

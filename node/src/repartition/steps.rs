@@ -2,8 +2,8 @@
 
 use super::measurements::{Rate, Recorder};
 use super::pacing::{DrainTime, Pacing};
+use super::space::{TargetSpace, reclaim_after};
 use super::standbys::StandbyWait;
-use super::target_space::TargetSpace;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,11 +92,11 @@ impl Steps {
         let result = match tokio::time::timeout(limit, self.execute(plan, term, step)).await {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
-                let filled = self
-                    .space
-                    .lock()
-                    .await
-                    .observe(&self.databases, plan, step, &result);
+                let filled =
+                    self.space
+                        .lock()
+                        .await
+                        .observe(&self.databases.map(), plan, step, result.as_ref().err());
                 filled.map_or_else(|| step_result(result), |reason| Err(StepError::Never(reason)))
             }
             Err(_) => {
@@ -107,6 +107,7 @@ impl Steps {
         match &result {
             Ok(done) => {
                 self.succeeded(plan, step, done);
+                reclaim_after(&self.databases, plan, step, done);
                 self.pace(plan, step, done, started.elapsed()).await;
             }
             Err(StepError::Retry(reason) | StepError::Never(reason)) => {

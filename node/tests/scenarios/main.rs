@@ -131,7 +131,7 @@ mod operation {
     mod database_servers;
     mod databases;
     mod failures;
-    mod filled_target;
+    mod filled_disks;
     mod full_maintenance;
     mod gauges;
     mod idle_sessions;

@@ -2,7 +2,7 @@
 //! the keys reads only the indexes.
 //!
 //! Nothing waits for a vacuum. If it fails or is late, that check reads more pages, with the same result. A
-//! vacuum also frees the space of a deleted copy.
+//! vacuum also frees the space of the rows that a cleanup has deleted.
 
 use std::time::Duration;
 
@@ -44,9 +44,14 @@ impl Move<'_> {
 /// Starts to make the space of deleted rows available again. Other engines than PostgreSQL need no request.
 pub fn reclaim_space(database: &Database) {
     if database.engine() == Engine::Postgres {
-        let tables = MOVING.map(|table| table.name).join(", ");
-        let text = format!("VACUUM (PARALLEL 0) {tables}");
-        tokio::spawn(vacuum(database.clone(), text, Speed::Autovacuum));
+        let database = database.clone();
+        tokio::spawn(async move {
+            // On a full disk, one table's vacuum can fail, which would end a statement for all.
+            for table in MOVING {
+                let text = format!("VACUUM (PARALLEL 0) {}", table.name);
+                vacuum(database.clone(), text, Speed::Autovacuum).await;
+            }
+        });
     }
 }
 

@@ -1,13 +1,14 @@
-//! A copy runs out of space in a PostgreSQL database that also serves chat.
+//! Repartitions when a PostgreSQL database that serves chat has run out of space.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::database::{Kind, Server};
 use crate::support::person::{DIRECT_HISTORY, texts};
-use crate::support::repartition::{await_control_group, start, until_phase};
+use crate::support::repartition::{await_control_group, split_request, start, until, until_phase};
 use crate::support::small_disk::SmallDisk;
 use crate::support::{TestCluster, eventually, operator, replace_file};
-use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_proto::control::v1::{Repartition, RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
+use tim_wire::{Command, Encoding, TimAck, WireStruct};
 
 const LARGE_MESSAGES: usize = 160;
 /// The smallest reserve, and less than the copy needs.
@@ -76,6 +77,49 @@ async fn copy_that_fills_a_serving_target_gives_the_space_back() {
     }
     eventually("the release of the reserve", async || {
         number("SELECT count(*) FROM pg_class WHERE relname = 'space_reserve'") == 0
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and a database server"]
+async fn move_from_a_full_source_brings_its_chats_back() {
+    let disk = SmallDisk::mount(128);
+    let server = Server::start_below(Kind::Postgres, disk.path()).unwrap();
+    let source = server.create_database().unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    replace_file(&cluster.directory.path().join("dsn/d0"), &server.dsn(&source));
+    cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+    cluster.run_all().await;
+    await_control_group(&cluster).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    let large = "x".repeat(50_000);
+    alice.send_text(&bob, &large).await;
+
+    disk.fill();
+    alice.say(&bob, &large).await;
+    let refusal = alice
+        .frame_where(|frame| frame.command() == Some(Command::Ack))
+        .await;
+    let error = TimAck::decode_payload(&refusal.payload, Encoding::Thrift)
+        .unwrap()
+        .error;
+    assert!(error.unwrap().info.unwrap().starts_with("TIM-S107"));
+    let mut control = operator::connect(&cluster, 0).await;
+    assert_eq!(start(&mut control, split_request("move", 2, 0)).await, None);
+    let is_served = |found: &Repartition| found.serving_database == "d1";
+    until(&mut control, "move", is_served).await;
+    alice.send_text(&bob, "after").await;
+    assert!(texts(alice.newest(DIRECT_HISTORY, &bob, 2).await) == ["after", large.as_str()]);
+    until_phase(&mut control, "move", RepartitionPhase::Succeeded).await;
+
+    // A table's first vacuum needs space for its visibility map.
+    disk.free();
+    assert_eq!(start(&mut control, split_request("next", 1, 0)).await, None);
+    eventually("the vacuum of the source", async || {
+        let query = "SELECT vacuum_count FROM pg_stat_user_tables WHERE relname = 'tim_message'";
+        server.sql_in(&source, query).unwrap() != "0"
     })
     .await;
 }
