@@ -2160,6 +2160,8 @@ spec:
                 may kill a draining node''.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])'
               rule: self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the cluster.
             properties:
               availableReplicas:
@@ -2603,7 +2605,8 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: Spec generation that this status reflects.
+                description: Spec generation that this status reflects; -1 until the
+                  operator has seen the cluster.
                 format: int64
                 type: integer
               partitions:

@@ -5,7 +5,7 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use schemars::{Schema, SchemaGenerator, json_schema};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 /// The formats in these schemas that Kubernetes recognises.
 const KNOWN_FORMATS: [&str; 3] = ["int32", "int64", "date-time"];
@@ -78,14 +78,23 @@ pub(crate) fn published(
     let mut value = serde_json::to_value(definition)?;
     if let Some(schema) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
         polish(schema);
+        // Flux takes an object without a status for healthy. The other kinds cannot have this default,
+        // because a missing status tells their controllers that the object has been restored.
+        if definition.spec.names.kind == "TimCluster" {
+            schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
+        }
     }
     serde_json::from_value(value)
 }
 
-/// Returns the OpenAPI schema of a published definition.
+/// Returns the OpenAPI schema of a published definition, for manifests. They get no default status.
 pub(crate) fn open_api(definition: &CustomResourceDefinition) -> Option<Value> {
     let validation = definition.spec.versions.first()?.schema.as_ref()?;
-    serde_json::to_value(validation.open_api_v3_schema.as_ref()?).ok()
+    let mut schema = serde_json::to_value(validation.open_api_v3_schema.as_ref()?).ok()?;
+    if let Some(Value::Object(status)) = schema.pointer_mut("/properties/status") {
+        status.remove("default");
+    }
+    Some(schema)
 }
 
 fn polish(schema: &mut Value) {

@@ -14,7 +14,7 @@ use crate::{Condition, Time};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TimClusterStatus {
-    /// Spec generation that this status reflects.
+    /// Spec generation that this status reflects; -1 until the operator has seen the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Human-readable summary of the cluster state. Use conditions for automation.

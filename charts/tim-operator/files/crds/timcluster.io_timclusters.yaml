@@ -712,6 +712,7 @@ spec:
             - {message: "TIM-C102 federation cannot be combined with dataCenter. try: separate TimClusters, with a standby host for each user", rule: "!has(self.federation) || !has(self.dataCenter)"}
             - {messageExpression: "'TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes may kill a draining node'.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])", rule: "self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds"}
           status:
+            default: {observedGeneration: -1}
             description: "Observed state of the cluster."
             properties:
               availableReplicas: {default: 0, description: "Number of ready nodes that are not draining.", format: int32, type: integer}
@@ -877,7 +878,7 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys: [name]
                 x-kubernetes-list-type: map
-              observedGeneration: {description: "Spec generation that this status reflects.", format: int64, type: integer}
+              observedGeneration: {description: "Spec generation that this status reflects; -1 until the operator has seen the cluster.", format: int64, type: integer}
               partitions:
                 description: "The partition map, as the nodes report it."
                 properties:

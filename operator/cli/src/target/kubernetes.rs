@@ -659,7 +659,7 @@ fn observation(
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller: if current {
             Controller::Current
-        } else if status.observed_generation.is_none() && age > FIRST_STATUS_MAX {
+        } else if status.observed_generation < Some(1) && age > FIRST_STATUS_MAX {
             Controller::Missing
         } else {
             Controller::Behind
