@@ -109,6 +109,8 @@ pub(crate) struct Inner {
     pub(crate) drain: Mutex<DrainPosition>,
     pub(crate) arrivals: tokio::sync::Mutex<Arrivals>,
     pub(crate) large_reads: Arc<tokio::sync::Semaphore>,
+    /// Held during a repartition's vacuum, which has a connection outside the pool.
+    pub(crate) vacuum: tokio::sync::Mutex<()>,
     pub(crate) shared: Arc<Shared>,
     layout: RwLock<Layout>,
     /// The fences as last seen.
@@ -324,6 +326,7 @@ impl Database {
                 drain: Mutex::default(),
                 arrivals: tokio::sync::Mutex::default(),
                 large_reads: Arc::new(tokio::sync::Semaphore::new(super::large_reads::PERMITS)),
+                vacuum: tokio::sync::Mutex::default(),
                 timeline,
                 connections,
                 limits,

@@ -6,8 +6,6 @@
 
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-
 use super::Move;
 use crate::sql::connection::{Speed, run_ddl};
 use crate::sql::dsn::Engine;
@@ -17,9 +15,6 @@ use crate::sql::store::Database;
 
 /// Longer than `deadlock_timeout`, after which an autovacuum of the same table gives way.
 const LOCK_WAIT: Duration = Duration::from_secs(5);
-
-/// Each vacuum has a connection outside the pool.
-static CONNECTIONS: Semaphore = Semaphore::const_new(2);
 
 impl Move<'_> {
     pub(super) fn start_vacuums(&self, table: &'static Table) {
@@ -56,8 +51,8 @@ pub fn reclaim_space(database: &Database) {
 }
 
 async fn vacuum(database: Database, text: String, speed: Speed) {
-    let _permit = CONNECTIONS.acquire().await;
     let inner = &database.inner;
+    let _turn = inner.vacuum.lock().await;
     let lineage = inner.timeline.lineage(database.engine());
     let result = run_ddl(&inner.dsn.target, lineage, inner.limits, LOCK_WAIT, speed, &text).await;
     if let Err(error) = result {
