@@ -4,6 +4,7 @@ mod autoscaling;
 mod backup;
 mod balance;
 mod drain;
+mod flux;
 mod layout;
 mod operator;
 mod reinstallation;
