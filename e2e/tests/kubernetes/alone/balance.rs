@@ -1,9 +1,10 @@
 //! Balanced mode under checked chat, with an operator that is killed midway.
 
 use anyhow::Context as _;
-use kube::api::ListParams;
+use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use tim_crds::cluster::{BalanceState, BalanceStatus};
+use tim_crds::repartition::RepartitionPhase;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_e2e::chat_checker::{Chat, Plan};
 use tim_e2e::kubernetes::Sandbox;
@@ -62,6 +63,63 @@ async fn full_data_spreads_from_two_databases_to_four_and_three_without_loss() -
         anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
         anyhow::ensure!(pod_identities(&cluster).await? == pods, "a node was restarted");
         eprintln!("balance: {tally:?}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn full_concurrent_moves_outlast_an_update_a_scale_out_and_a_killed_operator() -> anyhow::Result<()> {
+    Sandbox::run("concurrent-moves", async |sandbox| {
+        sandbox.apply_file("examples/postgresql.yaml").await?;
+        // Both moves are copying when the disruptions begin, and neither can end before them.
+        let defaults = json!({"rowsPerSecond": 1, "cutover": "Manual"});
+        let partitioning = json!({"mode": "Balanced", "concurrentMoves": 2, "defaults": defaults});
+        let spec = json!({"replicas": 2, "databases": databases(2), "partitioning": partitioning});
+        let cluster = Cluster::apply(sandbox, spec).await?;
+        cluster.until_serving(2).await?;
+        let pods = pod_identities(&cluster).await?;
+        let server = cluster.service().await?;
+        let plan = Plan {
+            pairs: 16,
+            ..Plan::named("concurrent")
+        };
+        let mut chat = Chat::start(&plan, |_| server.clone()).await?;
+        chat.until_all_chat(20).await?;
+        create_databases(sandbox, &["d2", "d3"]).await?;
+        cluster.patch(json!({"databases": databases(4)})).await?;
+        let steps = sandbox.api::<TimRepartition>();
+        let names = ["chat-layout-1", "chat-layout-2"];
+        let is_copying = |step: &TimRepartition| {
+            step.status
+                .iter()
+                .any(|status| status.phase == RepartitionPhase::Copying)
+        };
+        for name in names {
+            until_there(&steps, name, "the step copies", is_copying).await?;
+        }
+
+        let setting = json!({"inline": {"sessions": {"per_account_max": 10}}});
+        cluster.patch(json!({"replicas": 3, "config": setting})).await?;
+        kill_operator(&sandbox.surroundings.client).await?;
+        cluster.until_serving(3).await?;
+        let updated = pod_identities(&cluster).await?;
+        anyhow::ensure!(
+            pods.keys().all(|pod| !updated.contains_key(pod)),
+            "a node was not updated"
+        );
+        chat.until_all_chat(SOME).await?;
+        for name in names {
+            let release = Patch::Merge(json!({"spec": {"throttle": null, "cutover": {"approved": true}}}));
+            steps.patch(name, &PatchParams::default(), &release).await?;
+        }
+        cluster.patch(json!({"partitioning": {"defaults": null}})).await?;
+        until_even(sandbox, &cluster, 4).await?;
+        chat.until_all_chat(SOME).await?;
+        let tally = chat.end().await?;
+        anyhow::ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
+        eprintln!("concurrent moves: {tally:?}");
         Ok(())
     })
     .await
