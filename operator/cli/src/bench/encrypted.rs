@@ -65,7 +65,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let reader = open()?;
     let added = reader.device().await.add_device(&keys[0], DEVICE_NAME).await;
     added.map_err(failed)?;
-    let (pages, page_requests, mut lost) = read_pages(open, &Chat::Peer(ids[0].clone()), &mids).await?;
+    let (pages, page_requests, mut lost) =
+        read_pages(&bench.live, open, &Chat::Peer(ids[0].clone()), &mids).await?;
     let (room, room_lost) = first_room_messages(&mut login, &sender, &reader, &ids[1..]).await?;
     lost += room_lost;
     Ok(Figures {
@@ -132,6 +133,7 @@ async fn send(
 /// Reads pages from all over the history, each on a device without cached keys. Returns their latencies, the
 /// most requests that one took, and the number of messages that were missing or unreadable.
 async fn read_pages(
+    live: &Live,
     open: impl Fn() -> Outcome<Encryption>,
     chat: &Chat,
     mids: &[i64],
@@ -150,6 +152,7 @@ async fn read_pages(
         let mut items = page.map_err(failed)?.messages.into_iter();
         for expected in (end.saturating_sub(PAGE_SIZE)..end).rev() {
             lost += u64::from(items.next().and_then(sequence) != Some(expected as u64));
+            Live::raise(&live.delivered);
         }
     }
     Ok((times, requests, lost))
