@@ -7,6 +7,7 @@ mod released_company;
 mod released_peers;
 mod released_repair;
 mod released_tenants;
+mod running_move;
 mod staff;
 mod traffic;
 
