@@ -18,7 +18,7 @@ use tim_client::wire::extension::TimHistoryItem;
 use tim_client::wire::structs::business;
 
 const PAGE_SIZE: usize = 30;
-const PAGE_SAMPLES: usize = 300;
+const PAGE_SAMPLES_MAX: usize = 300;
 const ROOM_SAMPLES: usize = 5;
 const SETUPS_AT_ONCE: usize = 16;
 const ADMISSIONS_AT_ONCE: usize = 100;
@@ -141,8 +141,9 @@ async fn read_pages(
     let mut times = Times::new();
     let mut requests = 0;
     let mut lost = 0;
-    for sample in 1..=PAGE_SAMPLES {
-        let end = (mids.len() * sample).div_ceil(PAGE_SAMPLES);
+    let samples = mids.len().div_ceil(PAGE_SIZE).min(PAGE_SAMPLES_MAX);
+    for sample in 1..=samples {
+        let end = (mids.len() * sample).div_ceil(samples);
         let before = mids[..end].last().map(|mid| mid + 1);
         let device = open()?;
         let started = Instant::now();
