@@ -318,6 +318,38 @@ fn doubling_runs_its_moves_at_once_and_the_estimate_follows_the_limit() {
 }
 
 #[test]
+fn move_overtakes_a_waiting_one_only_if_it_does_not_need_the_room_that_it_frees() {
+    for (capacity, overtakes) in [("400Gi", true), ("160Gi", false)] {
+        let mut world = World::balanced(1, json!({"approval": "Manual"}));
+        world.set_databases(4);
+        world.database(1).capacity = Some(capacity.into());
+        world.observed.cluster.spec.partitioning.concurrent_moves = Some(2);
+        let mut status = world.rests(State::AwaitingApproval, "");
+        let plan = status.plan.as_mut().unwrap();
+        let moves = json!([
+            {"from": HALF + QUARTER, "until": 2 * HALF, "source": "d1", "target": "d2", "bytes": 0},
+            {"from": QUARTER, "until": HALF, "source": "d0", "target": "d1", "bytes": 0},
+        ]);
+        let layout = [(0, "d0"), (QUARTER, "d1"), (HALF + QUARTER, "d2")];
+        let layout = layout.map(|(from, database)| json!({"from": from, "database": database}));
+        plan.moves = serde_json::from_value(moves).unwrap();
+        plan.layout = serde_json::from_value(json!(layout)).unwrap();
+        plan.started = true;
+        world.approve(plan.id.clone());
+        world.observed.cluster.status.as_mut().unwrap().balance = Some(status);
+        // It keeps the first move waiting.
+        let mut manual = tim_crds::TimRepartition::new("manual", Default::default());
+        manual.status.get_or_insert_default().ranges = vec![RangeProgress {
+            source: "d3".into(),
+            target: "d2".into(),
+            ..RangeProgress::default()
+        }];
+        world.manual.push(manual);
+        assert_eq!(world.settle() == FIRST, overtakes, "{capacity}");
+    }
+}
+
+#[test]
 fn edit_cancels_only_the_concurrent_step_that_it_makes_needless() {
     let mut world = World::new(&[(0, "d2"), (HALF, "d3")]);
     world.set_databases(4);
