@@ -3,16 +3,18 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::database::{Kind, Server};
+use crate::support::load::Pair;
 use crate::support::people::PRIVATE;
 use crate::support::person::{DIRECT_HISTORY, Person, texts};
 use crate::support::raw::{auth, post};
 use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
 use crate::support::rewind::acknowledge;
 use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, operator, replace_file};
+use std::time::Duration;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_proto::control::v1::{
-    RepartitionOperation, RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest,
+    Repartition, RepartitionOperation, RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest,
 };
 use tim_test_support::send_signal;
 use tim_wire::structs::business;
@@ -317,4 +319,41 @@ async fn source_whose_standby_missed_the_cutover_is_backed_up_and_takes_the_rang
     assert_eq!(start(&mut control, merge).await, None);
     until_phase(&mut control, "back", RepartitionPhase::Succeeded).await;
     assert_eq!(send(&cluster, &bob, "back").await, ["back", "moved", "old"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn split_that_stops_yielding_to_a_lagging_standby_says_so() {
+    let (cluster, mut servers) = run(1, "d1", ALL_IN_D0).await;
+    await_control_group(&cluster).await;
+    let _pair = Pair::begin(&cluster, 0, Duration::from_millis(100)).await;
+    let primary = &servers.primary;
+    let target = primary.sql("SELECT datname FROM pg_database ORDER BY oid DESC LIMIT 1");
+    // The copy then takes several turns, and the drains between them are long.
+    let mut slow = "CREATE FUNCTION slow() RETURNS trigger LANGUAGE plpgsql \
+                    AS 'BEGIN PERFORM pg_sleep(1.1); RETURN NULL; END';"
+        .to_owned();
+    for table in [
+        "account",
+        "account_conversation",
+        "conversation",
+        "member",
+        "message",
+    ] {
+        slow += &format!("CREATE TRIGGER slow AFTER INSERT ON tim_{table} EXECUTE FUNCTION slow();");
+    }
+    primary.sql_in(&target.unwrap(), &slow).unwrap();
+    servers.lag().await;
+    let log = "SELECT pg_logical_emit_message(true, 'lag', repeat('x', 70 << 20))";
+    servers.primary.sql(log).unwrap();
+
+    let mut control = operator::connect(&cluster, 0).await;
+    assert_eq!(
+        start(&mut control, split_request("split", 1, PAUSE_MS)).await,
+        None
+    );
+    let is_reported = |found: &Repartition| found.cause.iter().any(|cause| cause.code == "TIM-R134");
+    let cause = until(&mut control, "split", is_reported).await.cause.unwrap();
+    assert!(cause.detail.contains("database d1"), "{cause:?}");
+    assert!(send_signal(servers.sender.unwrap(), "CONT").unwrap());
 }
