@@ -1,4 +1,4 @@
-//! Exponential backoff. Callers count their failures and add any jitter.
+//! Exponential backoff. Callers add any jitter.
 
 use std::time::Duration;
 
@@ -34,11 +34,50 @@ impl Backoff {
     pub fn delay_ms(self, earlier_failures: u32) -> u64 {
         u64::try_from(self.delay(earlier_failures).as_millis()).unwrap_or(u64::MAX)
     }
+
+    /// Starts counting the failures of one retry loop.
+    #[must_use]
+    pub const fn retries(self) -> Retries {
+        Retries {
+            backoff: self,
+            failures: 0,
+        }
+    }
+}
+
+/// The position of a retry loop in its [`Backoff`].
+#[derive(Debug, Clone)]
+pub struct Retries {
+    backoff: Backoff,
+    failures: u32,
+}
+
+impl Retries {
+    /// Counts a failure, and returns the delay before the next attempt.
+    pub fn next_delay(&mut self) -> Duration {
+        let delay = self.backoff.delay(self.failures);
+        self.failures = self.failures.saturating_add(1);
+        delay
+    }
+
+    /// Returns to the shortest delay.
+    pub fn reset(&mut self) {
+        self.failures = 0;
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn retries_back_off_until_they_are_reset() {
+        let mut retries = Backoff::from_millis(50, 300).retries();
+        let delays = [(); 5].map(|()| retries.next_delay().as_millis());
+        assert_eq!(delays, [50, 100, 200, 300, 300]);
+        retries.reset();
+        assert_eq!(retries.next_delay().as_millis(), 50);
+    }
 
     #[test]
     fn delay_doubles_up_to_the_maximum_without_overflow() {

@@ -6,8 +6,8 @@ use crate::backlog::Backlog;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_cluster::links::Links;
+use tim_core::backoff::Backoff;
 use tim_core::id::NodeName;
 use tim_core::stream::{Event, Message};
 use tim_peer::streams::item;
@@ -19,7 +19,7 @@ const ITEMS_AT_ONCE: usize = 512;
 /// A call takes no further item once it has this many bytes.
 const BYTES_AT_ONCE: usize = 2 << 20;
 /// Backoff after a failed call. Messages that are queued meanwhile share the next attempt.
-const RETRY: Duration = Duration::from_millis(50);
+const BACKOFF: Backoff = Backoff::from_millis(50, 400);
 
 #[derive(Debug, Clone)]
 struct SendQueue {
@@ -74,12 +74,15 @@ impl SendQueues {
         };
         send_queues.insert(to.clone(), sender.clone());
         let way = PeerContext {
-            links: self.links.clone(),
             inputs: self.inputs.clone(),
             waiting: Arc::clone(&sender.waiting),
             to: to.clone(),
         };
-        tokio::spawn(carry(way, messages));
+        let links = self.links.clone();
+        let to = to.clone();
+        tokio::spawn(carry(way, messages, move |items| {
+            call(links.clone(), to.clone(), items)
+        }));
         sender
     }
 
@@ -89,13 +92,24 @@ impl SendQueues {
 }
 
 struct PeerContext {
-    links: Links,
     inputs: mpsc::UnboundedSender<Input>,
     waiting: Arc<Backlog>,
     to: NodeName,
 }
 
-async fn carry(way: PeerContext, mut queue: mpsc::UnboundedReceiver<Message>) {
+#[derive(Debug, Clone, Copy)]
+enum Failure {
+    /// Nothing was sent.
+    NoLink,
+    Call,
+}
+
+async fn carry<Call: Future<Output = Result<(), Failure>>>(
+    way: PeerContext,
+    mut queue: mpsc::UnboundedReceiver<Message>,
+    mut call: impl FnMut(Vec<peer::StreamItem>) -> Call,
+) {
+    let mut retries = BACKOFF.retries();
     while let Some(first) = queue.recv().await {
         let mut bytes = first.content_bytes();
         let mut items = Vec::with_capacity(1);
@@ -107,26 +121,65 @@ async fn carry(way: PeerContext, mut queue: mpsc::UnboundedReceiver<Message>) {
             bytes += message.content_bytes();
             items.extend(item(message));
         }
-        let arrived = call(&way, items).await;
+        let result = call(items).await;
         way.waiting.give_back(bytes);
-        if !arrived {
-            let unreached = Input::Event(Event::Unreached(way.to.clone()));
-            // The streams end only with the process.
-            let _ = way.inputs.send(unreached);
-            tokio::time::sleep(RETRY).await;
+        let delay = match result {
+            Ok(()) => {
+                retries.reset();
+                continue;
+            }
+            // Connection attempts have their own backoff, and a longer wait would delay failovers.
+            Err(Failure::NoLink) => BACKOFF.min,
+            Err(Failure::Call) => retries.next_delay(),
+        };
+        let unreached = Input::Event(Event::Unreached(way.to.clone()));
+        // The streams end only with the process.
+        let _ = way.inputs.send(unreached);
+        tokio::time::sleep(delay).await;
+    }
+}
+
+async fn call(links: Links, to: NodeName, items: Vec<peer::StreamItem>) -> Result<(), Failure> {
+    let link = links.link(&to).await.map_err(|_| Failure::NoLink)?;
+    match link.streams().carry(peer::CarryRequest { items }).await {
+        Ok(_) => Ok(()),
+        Err(status) => {
+            tracing::debug!(peer = %to, %status, "a part of the streams did not arrive");
+            Err(Failure::Call)
         }
     }
 }
 
-async fn call(way: &PeerContext, items: Vec<peer::StreamItem>) -> bool {
-    let Ok(link) = way.links.link(&way.to).await else {
-        return false;
-    };
-    match link.streams().carry(peer::CarryRequest { items }).await {
-        Ok(_) => true,
-        Err(status) => {
-            tracing::debug!(peer = %way.to, %status, "a part of the streams did not arrive");
-            false
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    /// Returns the number of calls in two seconds, with a queue that is never empty.
+    async fn count_calls(failure: Failure) -> u32 {
+        let way = PeerContext {
+            inputs: mpsc::unbounded_channel().0,
+            waiting: Arc::new(Backlog::new(1)),
+            to: NodeName::new("n1").unwrap(),
+        };
+        let (queue, messages) = mpsc::unbounded_channel();
+        let refill = || queue.send(Message::Gone(Vec::new())).unwrap();
+        refill();
+        let mut n_calls = 0;
+        let carried = carry(way, messages, |_| {
+            n_calls += 1;
+            refill();
+            std::future::ready(Err(failure))
+        });
+        tokio::time::timeout(Duration::from_secs(2), carried)
+            .await
+            .unwrap_err();
+        n_calls
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_calls_back_off_but_a_missing_link_is_reported_promptly() {
+        assert_eq!(count_calls(Failure::Call).await, 8);
+        assert!(count_calls(Failure::NoLink).await >= 39);
     }
 }

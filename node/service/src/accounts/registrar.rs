@@ -5,6 +5,7 @@ use super::{Accounts, creation, replication};
 use std::error::Error as _;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_core::backoff::Backoff;
 use tim_core::border::account::AccountRecord;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DataCenters, MESSAGE_BYTES_MAX};
@@ -20,7 +21,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const CREATE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many error responses end a creation earlier.
 const ERROR_RESPONSES_MAX: u32 = 3;
-const RETRY_DELAY: Duration = Duration::from_millis(200);
+const BACKOFF: Backoff = Backoff::from_millis(200, 1_600);
 
 pub(super) fn client(channel: Channel) -> AccountsClient<Channel> {
     AccountsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -89,6 +90,7 @@ async fn request_creation(
     let mut channel = connected.map_err(|_| "not connected")?;
     let attempts = async {
         let mut error_responses = 0;
+        let mut retries = BACKOFF.retries();
         loop {
             let status = match client(channel).create_account(request.clone()).await {
                 Ok(response) => return Ok(response.into_inner()),
@@ -99,7 +101,7 @@ async fn request_creation(
             if error_responses == ERROR_RESPONSES_MAX {
                 return Err(status.message().to_owned());
             }
-            tokio::time::sleep(RETRY_DELAY).await;
+            tokio::time::sleep(retries.next_delay()).await;
             channel = data_centers.connected(registrar).await;
         }
     };

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::backoff::Backoff;
 use tim_core::id::NodeName;
 use tim_core::mailbox::MailboxId;
 use tim_core::placement;
@@ -25,10 +26,12 @@ use tokio::task::{AbortHandle, JoinSet};
 use tonic::{Request, Response, Status};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY: Duration = Duration::from_millis(500);
-/// How often the view is checked for new owners, and how many mailboxes then register again per [`RETRY`].
+const BACKOFF: Backoff = Backoff::from_millis(500, 4_000);
+/// How often the view is checked for new owners.
 const VIEW_INTERVAL: Duration = Duration::from_secs(1);
+/// The batch size and pause for registering with new owners.
 const REGISTRATIONS_AT_ONCE: usize = 5_000;
+const REGISTRATION_PAUSE: Duration = Duration::from_millis(500);
 
 /// What one node has yet to learn about a mailbox.
 #[derive(Debug, Default)]
@@ -148,7 +151,7 @@ impl Mailboxes {
             for id in ids {
                 self.subscribers.register(*id);
             }
-            tokio::time::sleep(RETRY).await;
+            tokio::time::sleep(REGISTRATION_PAUSE).await;
         }
         *previous = view;
         Ok(())
@@ -181,28 +184,39 @@ fn decode(ids: &[Bytes]) -> impl Iterator<Item = MailboxId> {
     ids.iter().filter_map(|id| id[..].try_into().ok().map(MailboxId))
 }
 
-/// Sends a queue to one node, with one call at a time.
+/// Sends a queue to one node.
 fn send(runtime: Arc<Runtime>, node: NodeName, queue: Arc<Queue>) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        loop {
-            let notices = queue.take().await;
-            let call = async {
-                let link = runtime.peers.links().link(&node).await.ok()?;
-                link.mailboxes().announce(encode(&notices)).await.ok()
-            };
-            if let Ok(Some(_)) = tokio::time::timeout(CALL_TIMEOUT, Box::pin(call)).await {
-                continue;
-            }
-            for (id, failed) in notices {
-                queue.push(id, |newer| {
-                    newer.wakes |= failed.wakes;
-                    newer.is_changed |= failed.is_changed;
-                    newer.is_registered = newer.is_registered.or(failed.is_registered);
-                });
-            }
-            tokio::time::sleep(RETRY).await;
+    Box::pin(carry(queue, move |request| {
+        let links = runtime.peers.links().clone();
+        let node = node.clone();
+        Box::pin(async move {
+            let link = links.link(&node).await.ok()?;
+            link.mailboxes().announce(request).await.ok().map(drop)
+        })
+    }))
+}
+
+/// Makes one call at a time. The notices of a failed one are merged with newer ones, and sent again.
+async fn carry(
+    queue: Arc<Queue>,
+    mut call: impl FnMut(AnnounceMailboxesRequest) -> BoxFuture<'static, Option<()>>,
+) {
+    let mut retries = BACKOFF.retries();
+    loop {
+        let notices = queue.take().await;
+        if let Ok(Some(())) = tokio::time::timeout(CALL_TIMEOUT, call(encode(&notices))).await {
+            retries.reset();
+            continue;
         }
-    })
+        for (id, failed) in notices {
+            queue.push(id, |newer| {
+                newer.wakes |= failed.wakes;
+                newer.is_changed |= failed.is_changed;
+                newer.is_registered = newer.is_registered.or(failed.is_registered);
+            });
+        }
+        tokio::time::sleep(retries.next_delay()).await;
+    }
 }
 
 /// Receives the announcements of other nodes.
@@ -239,5 +253,25 @@ impl mailboxes_server::Mailboxes for Receiver {
             }
         }
         Ok(Response::new(AnnounceMailboxesReply {}))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_notices_are_resent_with_backoff() {
+        let queue = Arc::<Queue>::default();
+        queue.push(MailboxId([1; 32]), |notice| notice.wakes = true);
+        let mut sent = Vec::new();
+        let carried = carry(queue, |request| {
+            sent.push(request.ids.len());
+            Box::pin(std::future::ready(None))
+        });
+        tokio::time::timeout(Duration::from_secs(10), carried)
+            .await
+            .unwrap_err();
+        assert_eq!(sent, [1; 5]);
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::Runtime;
 use tokio::sync::{broadcast, watch};
@@ -16,7 +16,7 @@ use tokio_stream::StreamExt as _;
 /// Maximum events buffered for a watcher before it misses some.
 const WAITING_MAX: usize = 4_096;
 /// Backoff before reconnecting to a node.
-const RETRY: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::from_millis(1_000, 4_000);
 
 /// An account went online or offline.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -164,8 +164,10 @@ async fn forward_local(source: Arc<PresenceFeed>) {
 }
 
 async fn forward_peer(source: Arc<PresenceFeed>, name: NodeName) {
+    let mut retries = BACKOFF.retries();
     loop {
         if let Some(mut stream) = source.runtime.peers.watch_online(&name).await {
+            retries.reset();
             while let Some(Ok(change)) = stream.next().await {
                 if let Ok(account) = AccountId::new(change.account) {
                     let online = change.online;
@@ -173,6 +175,6 @@ async fn forward_peer(source: Arc<PresenceFeed>, name: NodeName) {
                 }
             }
         }
-        tokio::time::sleep(RETRY).await;
+        tokio::time::sleep(retries.next_delay()).await;
     }
 }
