@@ -248,7 +248,8 @@ pub struct Config {
     pub max_subscriptions: usize,
     /// The maximum bytes of frames that are kept for resending, per session and room.
     pub max_unsettled_bytes: usize,
-    /// The timeout after which a node fails over from an unresponsive relay, in milliseconds.
+    /// The timeout after which a node fails over from an unresponsive relay, in milliseconds. It grows while
+    /// neither of the room's nodes responds.
     pub answer_timeout_ms: u64,
     /// The delay before retrying after both of a room's nodes have failed, in milliseconds.
     pub retry_ms: u64,

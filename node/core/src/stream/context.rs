@@ -1,11 +1,15 @@
 //! The context that the parts of the machine share while one event is handled.
 
 use super::{Config, Effect, Message};
+use crate::backoff::Backoff;
 use crate::id::{NodeName, VirtualRoomId};
 use crate::placement::{self, SHARD_REPLICAS};
 use crate::time::Moment;
 use crate::view::View;
 use smallvec::SmallVec;
+
+/// The longest timeout, as a multiple of [`Config::answer_timeout_ms`].
+const TIMEOUT_FACTOR_MAX: u64 = 4;
 
 /// The relay of a room and its backup.
 pub(super) type Owners = SmallVec<[NodeName; SHARD_REPLICAS]>;
@@ -63,6 +67,14 @@ impl RelayTarget {
 
     pub(super) fn is(&self, node: &NodeName) -> bool {
         self.target.as_ref() == Some(node)
+    }
+
+    /// Returns the target's timeout. It doubles once both nodes have failed to respond, because they are then
+    /// more likely slow than gone, and each failover resends everything.
+    pub(super) fn timeout_ms(&self, config: &Config) -> u64 {
+        let first_ms = config.answer_timeout_ms;
+        let doublings = u32::try_from(self.hops.saturating_sub(1)).unwrap_or(u32::MAX);
+        Backoff::from_millis(first_ms, first_ms.saturating_mul(TIMEOUT_FACTOR_MAX)).delay_ms(doublings)
     }
 
     /// Records a response.

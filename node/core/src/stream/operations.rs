@@ -30,7 +30,7 @@ struct PendingOperation {
 impl PendingOperation {
     fn send(&mut self, request: u64, turn: &mut EventContext<'_>) {
         self.paused = false;
-        self.next = turn.now.plus_ms(turn.config.answer_timeout_ms);
+        self.next = turn.now.plus_ms(self.choice.timeout_ms(turn.config));
         if let Some(target) = self.choice.target.clone() {
             let message = Message::Ask {
                 request,
@@ -121,6 +121,7 @@ impl Operations {
             let other = owners.into_iter().find(|owner| owner != from);
             if other.is_some() {
                 asked.is_half_known = true;
+                asked.choice.answered();
                 asked.choice.target = other;
                 return asked.send(request, turn);
             }

@@ -227,7 +227,7 @@ impl Publisher {
                         lane.send_all((room, *session), turn);
                     }
                 } else if !lane.waiting.is_empty()
-                    && turn.now.since_ms(lane.progress) >= turn.config.answer_timeout_ms
+                    && turn.now.since_ms(lane.progress) >= lane.choice.timeout_ms(turn.config)
                 {
                     lane.pass_over((room, *session), turn);
                 }

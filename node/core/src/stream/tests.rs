@@ -27,6 +27,8 @@ struct Network {
     forms: BTreeMap<SessionId, Form>,
     refused: Vec<SessionId>,
     dropped: u64,
+    /// The pushes and operations that were sent to other nodes.
+    n_requests: usize,
     next_request: u64,
 }
 
@@ -52,6 +54,7 @@ impl Network {
             forms: BTreeMap::new(),
             refused: Vec::new(),
             dropped: 0,
+            n_requests: 0,
             next_request: 0,
         }
     }
@@ -68,6 +71,8 @@ impl Network {
         for effect in effects {
             match effect {
                 Effect::Send { to, message } => {
+                    self.n_requests +=
+                        usize::from(matches!(message, Message::Push { .. } | Message::Ask { .. }));
                     let due = self.now.plus_ms(HOP_MS);
                     let wire = self.wires.entry((at.clone(), to)).or_default();
                     wire.push_back((due, message));
@@ -488,6 +493,24 @@ fn stream_survives_losing_its_backup_and_a_view_change() {
     sorted.dedup();
     assert_eq!(sorted, heard, "in order and never twice");
     assert_eq!(heard.last(), all_frames().last());
+}
+
+#[test]
+fn requests_back_off_while_relay_and_backup_are_both_silent() {
+    let mut network = Network::new(&NAMES);
+    let (room, owners) = room_of(&NAMES, |owners| owners == [node("b"), node("c")]);
+    network.create("a", 1, "alice", &room);
+    network.run(10);
+    network.frozen = owners;
+
+    network.n_requests = 0;
+    network.push("a", 1, "alice", &room, b"one");
+    network.run(5_000);
+    assert_eq!((network.n_requests, network.dropped), (5, 1));
+
+    network.n_requests = 0;
+    let outcome = network.ask("d", 2, &room, Operation::Subscribe(Form::Struct));
+    assert_eq!((network.n_requests, outcome), (5, Outcome::Unavailable));
 }
 
 #[test]
