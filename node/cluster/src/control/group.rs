@@ -24,6 +24,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::control::{Command, Response};
 use tim_core::id::NodeName;
 use tim_proto::peer::v1::raft_server::RaftServer;
@@ -34,7 +35,7 @@ use tokio_util::sync::CancellationToken;
 /// The total timeout of a command or a membership change.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay before a retry when there is no leader, or the target was not the leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const BACKOFF: Backoff = Backoff::from_millis(200, 1_600);
 /// The timeout of a leadership transfer.
 pub(super) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a member may take to receive and store a snapshot.
@@ -439,6 +440,7 @@ impl Shared {
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         let mut reason = "there is none".to_owned();
         let mut hint: Option<NodeName> = None;
+        let mut retries = BACKOFF.retries();
         loop {
             let status = self.status();
             let known = hint
@@ -460,7 +462,12 @@ impl Shared {
                 Ok(Answer::Unknown(said)) => reason = said,
                 Err(_) => return Err(reason),
             }
-            tokio::time::sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
+            let delay = match hint {
+                Some(_) => BACKOFF.min,
+                None => retries.next_delay(),
+            };
+            let until = deadline.min(Instant::now() + delay);
+            wait_for_new_leader(self.status.subscribe(), &status, until).await;
             if Instant::now() >= deadline {
                 return Err(reason);
             }
@@ -491,6 +498,17 @@ impl Shared {
         let links = futures::future::join_all(names.iter().map(|name| self.links.link(name))).await;
         links.into_iter().filter_map(Result::ok).collect()
     }
+}
+
+/// Waits until there is another leader than in `before`, but no longer than `until`. A backoff thus adds
+/// nothing to a failover.
+pub(super) async fn wait_for_new_leader(
+    mut status: watch::Receiver<Arc<ControlStatus>>,
+    before: &ControlStatus,
+    until: Instant,
+) {
+    let elected = status.wait_for(|status| status.leader.is_some() && status.leader != before.leader);
+    drop(tokio::time::timeout_at(until, elected).await);
 }
 
 async fn start(
@@ -530,6 +548,7 @@ async fn start(
     let network = Network {
         links: links.clone(),
         contact: contact.clone(),
+        lease: settings.election_max,
     };
     Raft::new(stored.raft_id, Arc::new(config), network, log, machine)
         .await

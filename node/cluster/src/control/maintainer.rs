@@ -7,12 +7,14 @@ use super::group::Shared;
 use super::leader::{self, Answer};
 use super::machine::ControlView;
 use super::recovery;
+use super::schedule::Schedule;
 use super::types::GroupNode;
 use super::voters::{Candidate, Presence, Step, next_step};
-use crate::membership::MemberState;
+use crate::membership::{MemberState, Members};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::backoff::{Backoff, Retries};
 use tim_core::control::Command;
 use tim_proto::peer::v1::ReadMapRequest;
 use tokio::time::Instant;
@@ -21,15 +23,20 @@ use tokio::time::Instant;
 /// down is never notified: a learner requests no votes, and its file still names the former leader.
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(15);
 /// The delay after a failed confirmation.
-const CONFIRM_RETRY: Duration = Duration::from_secs(2);
+const CONFIRM_BACKOFF: Backoff = Backoff {
+    min: Duration::from_secs(2),
+    max: CONFIRM_INTERVAL,
+};
 
 /// Runs until the group is stopped on this node.
 pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
     let mut maintainer = GroupMaintainer {
+        joins: Schedule::new(shared.settings.step),
         shared,
         founder,
         leader_seen: Instant::now(),
         confirm_at: Instant::now(),
+        confirmations: CONFIRM_BACKOFF.retries(),
         nobody_since: None,
         presence: HashMap::new(),
         last_complaint: String::new(),
@@ -54,6 +61,9 @@ struct GroupMaintainer {
     leader_seen: Instant,
     /// When to confirm this node's membership with the leader.
     confirm_at: Instant,
+    confirmations: Retries,
+    /// When a node without state queries its peers, given the gossip members and its Raft ID and group.
+    joins: Schedule<(Arc<Members>, (u64, u64))>,
     /// Since when no node has been found to have any state.
     nobody_since: Option<Instant>,
     presence: HashMap<String, (Kind, Instant)>,
@@ -83,6 +93,10 @@ impl GroupMaintainer {
             return self.lead().await;
         }
         if status.group == 0 || status.voters.is_empty() {
+            let inputs = (self.shared.members.borrow().clone(), self.shared.identity());
+            if !self.joins.begin(inputs, Instant::now()) {
+                return Ok(());
+            }
             return self.find_a_place().await;
         }
         self.nobody_since = None;
@@ -95,9 +109,10 @@ impl GroupMaintainer {
         if self.confirm_at <= Instant::now() {
             let confirmed = self.join().await;
             let pause = if confirmed {
+                self.confirmations.reset();
                 CONFIRM_INTERVAL
             } else {
-                CONFIRM_RETRY
+                self.confirmations.next_delay()
             };
             self.confirm_at = Instant::now() + pause;
         }

@@ -2,8 +2,10 @@
 
 use super::codec::{VERSION, decode, encode};
 use super::contact::Contact;
+use super::in_flight::InFlight;
 use super::types::{GroupNode, Snapshot, TypeConfig, Vote};
-use crate::links::Links;
+use crate::links::{CALL_TIMEOUT, Links};
+use futures::future::BoxFuture;
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -16,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use tim_core::id::NodeName;
 use tim_proto::peer::v1::RaftMessage;
 use tim_proto::peer::v1::raft_client::RaftClient;
@@ -35,6 +38,8 @@ pub(super) struct SnapshotMessage {
 pub(super) struct Network {
     pub(super) links: Links,
     pub(super) contact: Arc<Contact>,
+    /// How long a follower refuses to vote after it has heard its leader.
+    pub(super) lease: Duration,
 }
 
 /// The client for one other member.
@@ -43,6 +48,7 @@ pub(super) struct Member {
     contact: Arc<Contact>,
     target: u64,
     node: String,
+    appends: InFlight<RaftMessage, Result<RaftMessage, Failure>>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -54,6 +60,9 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             contact: self.contact.clone(),
             target,
             node: node.name.clone(),
+            // openraft dates an acknowledgement by its latest attempt. That must be within the lease which
+            // the first attempt has renewed, so that the follower cannot have elected another leader by then.
+            appends: InFlight::new(self.lease * 3 / 4),
         }
     }
 }
@@ -102,23 +111,28 @@ impl From<Failure> for RPCError<TypeConfig> {
 }
 
 impl Member {
-    async fn call<A: DeserializeOwned>(
-        &self,
-        procedure: Procedure,
-        request: &impl Serialize,
-        option: &RPCOption,
-    ) -> Result<A, Failure> {
+    fn message(&self, request: &impl Serialize) -> Result<RaftMessage, Failure> {
         let body = encode(request).map_err(|error| Failure::Call(error.to_string()))?;
-        let message = RaftMessage {
+        Ok(RaftMessage {
             version: VERSION,
             body: body.into(),
             target: self.target,
             without_quorum: self.contact.is_without_quorum(),
-        };
-        let exchange = async {
-            let node = NodeName::new(&self.node).map_err(|error| Failure::NoLink(error.to_string()))?;
-            let link = self
-                .links
+        })
+    }
+
+    /// Returns a future that sends the message when it is polled.
+    fn send(
+        &self,
+        procedure: Procedure,
+        message: RaftMessage,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<RaftMessage, Failure>> {
+        let links = self.links.clone();
+        let node = self.node.clone();
+        let exchange = async move {
+            let node = NodeName::new(node).map_err(|error| Failure::NoLink(error.to_string()))?;
+            let link = links
                 .link(&node)
                 .await
                 .map_err(|error| Failure::NoLink(error.to_string()))?;
@@ -131,12 +145,27 @@ impl Member {
                     _ => Failure::Call(status.to_string()),
                 })
         };
-        let reply = match tokio::time::timeout(option.soft_ttl(), exchange).await {
-            Ok(reply) => reply?,
-            Err(_) => return Err(Failure::Call("timed out".to_owned())),
-        };
-        decode(&reply.get_ref().body).map_err(|error| Failure::Call(error.to_string()))
+        Box::pin(async move {
+            match tokio::time::timeout(timeout, exchange).await {
+                Ok(reply) => reply.map(Response::into_inner),
+                Err(_) => Err(Failure::Call("timed out".to_owned())),
+            }
+        })
     }
+
+    async fn call<A: DeserializeOwned>(
+        &self,
+        procedure: Procedure,
+        request: &impl Serialize,
+        option: &RPCOption,
+    ) -> Result<A, Failure> {
+        let message = self.message(request)?;
+        response(&self.send(procedure, message, option.hard_ttl()).await?)
+    }
+}
+
+fn response<A: DeserializeOwned>(reply: &RaftMessage) -> Result<A, Failure> {
+    decode(&reply.body).map_err(|error| Failure::Call(error.to_string()))
 }
 
 impl RaftNetworkV2<TypeConfig> for Member {
@@ -145,9 +174,14 @@ impl RaftNetworkV2<TypeConfig> for Member {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        Ok(self.call(Procedure::AppendEntries, &request, &option).await?)
+        let message = self.message(&request)?;
+        // openraft's own timeout is one heartbeat interval, after which it would resend the entries at once.
+        let send = self.send(Procedure::AppendEntries, message.clone(), CALL_TIMEOUT);
+        let joined = self.appends.call(message, send).await;
+        let reply = joined.unwrap_or_else(|error| Err(Failure::Call(error.to_string())))?;
+        Ok(response(&reply)?)
     }
 
     async fn vote(

@@ -90,6 +90,30 @@ async fn reopened(folder: &std::path::Path) -> Stored {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn backoff_of_a_request_ends_early_only_for_a_new_leader() {
+    let led_by = |leader: Option<usize>| ControlStatus {
+        leader: leader.map(|index| (index as u64, name(index))),
+        ..ControlStatus::default()
+    };
+    for (before, after, ends_early) in [
+        (None, None, false),
+        (Some(1), Some(1), false),
+        (Some(1), None, false),
+        (None, Some(1), true),
+        (Some(1), Some(2), true),
+    ] {
+        let (_sender, status) = watch::channel(Arc::new(led_by(after)));
+        let until = tokio::time::Instant::now() + Duration::from_secs(1);
+        group::wait_for_new_leader(status, &led_by(before), until).await;
+        assert_eq!(
+            tokio::time::Instant::now() < until,
+            ends_early,
+            "{before:?} to {after:?}"
+        );
+    }
+}
+
 /// A fake of the bootstrap row and the fences.
 #[derive(Default)]
 struct Database {
