@@ -4,8 +4,8 @@
 
 use super::founder::Founder;
 use super::group::Shared;
-use super::quorum::assess;
 use super::recovery::survey;
+use super::schedule::Schedule;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,15 +22,21 @@ const ROW_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn run(shared: Arc<Shared>, founder: Arc<dyn Founder>) {
     let step = shared.settings.step;
     let mut checked: Option<Instant> = None;
+    let mut surveys = Schedule::new(step * STEPS_WITHOUT_LEADER);
     loop {
         let has_leader = shared.status().leader.is_some();
         if !has_leader || checked.is_none_or(|at| at.elapsed() >= step * STEPS_WITH_LEADER) {
             checked = Some(Instant::now());
             let named = check_group(&shared, founder.as_ref()).await;
             let group = named.unwrap_or_else(|| shared.group());
-            if shared.status().leader.is_none() && group != 0 {
-                let reports = survey(&shared).await.reports;
-                shared.set_diagnosis(assess(group, &reports));
+            let status = shared.status();
+            if status.quorum.is_none() {
+                // There has been a leader since the last survey.
+                surveys.reset();
+            }
+            let members = shared.members.borrow().clone();
+            if status.leader.is_none() && group != 0 && surveys.begin((members, group), Instant::now()) {
+                shared.set_diagnosis(survey(&shared).await.quorum(group));
             }
         }
         tokio::time::sleep(step * STEPS_WITHOUT_LEADER).await;

@@ -2,8 +2,8 @@
 //! Pure.
 //!
 //! Recovery is advised only if a group that existed has lost its quorum, never while one is being founded,
-//! joined or started, or is holding an election. `tim status` repeats this decision and makes none of its
-//! own.
+//! joined or started, is holding an election, or has slow voters. `tim status` repeats this decision and
+//! makes none of its own.
 
 use super::quorum::Quorum;
 use super::status::ControlStatus;
@@ -42,15 +42,15 @@ impl OutageDetector {
             .filter(|quorum| **quorum != Quorum::Available);
         let grace = match loss {
             Some(Quorum::Lost { .. }) => LOSS_GRACE,
-            Some(Quorum::Unreachable { .. }) if self.has_seen_leader => LOSS_GRACE,
+            Some(Quorum::Slow { .. } | Quorum::Unreachable { .. }) if self.has_seen_leader => LOSS_GRACE,
             _ => START_GRACE,
         };
         (leaderless > grace).then(|| match loss {
+            None | Some(Quorum::Slow { .. }) => Report::new(&NO_LEADER, NO_ELECTION).with_remedy(
+                "check the nodes' CPU and disk load, their databases and the network between them",
+            ),
             Some(loss) => Report::new(&NO_LEADER, loss.to_string()).with_remedy(
                 "restore the missing nodes; if they or their volumes are lost, run tim recover CLUSTER",
-            ),
-            None => Report::new(&NO_LEADER, NO_ELECTION).with_remedy(
-                "check the nodes' CPU and disk load, their databases and the network between them",
             ),
         })
     }
@@ -93,6 +93,7 @@ mod tests {
     fn recovery_is_advised_only_for_a_lost_quorum() {
         let voters = vec!["n2".to_owned(), "n3".to_owned()];
         let lost = Quorum::Lost { lost: voters.clone() };
+        let slow = Quorum::Slow { slow: voters.clone() };
         let unreachable = Quorum::Unreachable {
             unreachable: voters,
             lost: Vec::new(),
@@ -112,6 +113,8 @@ mod tests {
                 Some(unreachable.clone()),
                 (121, true),
             ),
+            ("running voters are slow", true, Some(slow.clone()), (6, false)),
+            ("a new node joins slow voters", false, Some(slow), (121, false)),
             ("all volumes are new", false, Some(Quorum::Unknown), (121, true)),
             ("running voters are gone", true, Some(unreachable), (6, true)),
             ("voters have lost their state", false, Some(lost), (6, true)),

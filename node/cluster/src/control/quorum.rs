@@ -27,6 +27,11 @@ pub(super) struct MemberReport {
 pub enum Quorum {
     /// It has a leader, enough reachable voters to elect one, or a founder that is about to create it.
     Available,
+    /// It may have enough running voters, but too few responded in time. Recovery would not help.
+    Slow {
+        /// Nodes that gossip reports as alive, and that did not respond.
+        slow: Vec<String>,
+    },
     /// It can elect one only if unreachable voters return.
     Unreachable {
         /// Voters that do not respond or whose Raft engine has failed.
@@ -47,6 +52,11 @@ impl fmt::Display for Quorum {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Available => formatter.write_str("a majority of the voters is reachable"),
+            Self::Slow { slow } => write!(
+                formatter,
+                "running, but not responding in time: {}",
+                slow.join(", ")
+            ),
             Self::Unreachable { unreachable, lost } => {
                 write!(formatter, "no quorum: cannot reach {}", unreachable.join(", "))?;
                 if lost.is_empty() {
@@ -64,8 +74,9 @@ impl fmt::Display for Quorum {
     }
 }
 
-/// Assesses `group` by the voters of its most recent log.
-pub(super) fn assess(group: u64, reports: &[MemberReport]) -> Quorum {
+/// Assesses `group` by the voters of its most recent log. `silent` has the nodes that sent no report,
+/// although gossip reports them as alive.
+pub(super) fn assess(group: u64, reports: &[MemberReport], silent: &BTreeSet<String>) -> Quorum {
     let members = || reports.iter().filter(|report| report.group == group);
     if members().any(|member| member.has_leader) {
         return Quorum::Available;
@@ -80,13 +91,17 @@ pub(super) fn assess(group: u64, reports: &[MemberReport]) -> Quorum {
             .any(|report| report.raft_id == group && !report.failed);
         return if is_being_founded {
             Quorum::Available
-        } else {
+        } else if silent.is_empty() {
             Quorum::Unknown
+        } else {
+            let slow = silent.iter().cloned().collect();
+            Quorum::Slow { slow }
         };
     };
     let mut unreachable = BTreeSet::new();
     let mut lost = BTreeSet::new();
     let mut is_available = true;
+    let mut is_running = true;
     let mut is_possible = true;
     for voters in &newest.voter_sets {
         let mut n_alive = 0;
@@ -104,11 +119,16 @@ pub(super) fn assess(group: u64, reports: &[MemberReport]) -> Quorum {
             }
         }
         is_available &= n_alive > voters.len() / 2;
+        let n_slow = voters.values().filter(|node| silent.contains(*node)).count();
+        is_running &= n_alive + n_slow > voters.len() / 2;
         is_possible &= voters.len() - n_lost > voters.len() / 2;
     }
     let lost = lost.into_iter().collect();
     if is_available {
         Quorum::Available
+    } else if is_running {
+        let slow = unreachable.intersection(silent).cloned().collect();
+        Quorum::Slow { slow }
     } else if is_possible {
         let unreachable = unreachable.into_iter().collect();
         Quorum::Unreachable { unreachable, lost }
@@ -122,6 +142,7 @@ mod tests {
     use super::*;
 
     const GROUP: u64 = 7;
+    const NONE: &BTreeSet<String> = &BTreeSet::new();
 
     fn member(id: u64, voter_sets: &[&[u64]]) -> MemberReport {
         let named = |ids: &&[u64]| ids.iter().map(|id| (*id, format!("n{id}"))).collect();
@@ -146,8 +167,8 @@ mod tests {
     fn group_is_available_while_its_founder_initialises_it() {
         let founder = wiped(1);
         let group = founder.raft_id;
-        assert_eq!(assess(group, &[wiped(2), founder]), Quorum::Available);
-        assert_eq!(assess(group, &[wiped(2)]), Quorum::Unknown);
+        assert_eq!(assess(group, &[wiped(2), founder], NONE), Quorum::Available);
+        assert_eq!(assess(group, &[wiped(2)], NONE), Quorum::Unknown);
     }
 
     #[test]
@@ -197,8 +218,56 @@ mod tests {
                 "no reachable node has the control group's state",
             ),
         ] {
-            assert_eq!(assess(GROUP, &reports).to_string(), expected, "{reports:?}");
+            assert_eq!(assess(GROUP, &reports, NONE).to_string(), expected, "{reports:?}");
         }
-        assert_eq!(assess(GROUP + 1, &[of_three(1), of_three(2)]), Quorum::Unknown);
+        assert_eq!(
+            assess(GROUP + 1, &[of_three(1), of_three(2)], NONE),
+            Quorum::Unknown
+        );
+    }
+
+    #[test]
+    fn silent_voters_that_gossip_sees_are_slow_and_not_gone() {
+        let of_three = |id| member(id, &[&[1, 2, 3]]);
+        for (reports, silent, expected) in [
+            (
+                vec![of_three(1), of_three(2)],
+                vec!["n3"],
+                "a majority of the voters is reachable",
+            ),
+            (
+                vec![of_three(1)],
+                vec!["n2", "n3", "n4"],
+                "running, but not responding in time: n2, n3",
+            ),
+            (
+                vec![of_three(1)],
+                vec!["n2"],
+                "running, but not responding in time: n2",
+            ),
+            (
+                vec![wiped(4)],
+                vec!["n1"],
+                "running, but not responding in time: n1",
+            ),
+            (vec![of_three(1)], vec!["n4"], "no quorum: cannot reach n2, n3"),
+            (
+                vec![of_three(4)],
+                vec!["n1"],
+                "no quorum: cannot reach n1, n2, n3",
+            ),
+            (
+                vec![of_three(4), wiped(2), wiped(3)],
+                vec!["n1"],
+                "quorum permanently lost: Raft state lost on n2, n3",
+            ),
+        ] {
+            let silent = silent.into_iter().map(str::to_owned).collect();
+            assert_eq!(
+                assess(GROUP, &reports, &silent).to_string(),
+                expected,
+                "{silent:?}"
+            );
+        }
     }
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use tim_core::id::{NodeName, Term};
 use tim_proto::peer::v1::{ReadMapReply, ReadMapRequest};
 
-/// A node that has not responded after this long counts as unreachable.
+/// A node that has not responded after this long counts as slow if gossip sees it, and else as unreachable.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Added to the highest known term. An old group that is only cut off cannot hold this many elections before
 /// it stops.
@@ -32,8 +32,17 @@ const TERM_GAP: u64 = 1_000_000;
 
 /// The responses of all reachable nodes, including this one.
 pub(super) struct Survey {
-    pub(super) reports: Vec<MemberReport>,
+    reports: Vec<MemberReport>,
+    /// The nodes without a report that gossip reports as alive.
+    silent: BTreeSet<String>,
     newest: ControlView,
+}
+
+impl Survey {
+    /// Returns whether `group` can elect a leader.
+    pub(super) fn quorum(&self, group: u64) -> Quorum {
+        assess(group, &self.reports, &self.silent)
+    }
 }
 
 /// Returns this node's report.
@@ -64,10 +73,17 @@ pub(super) async fn survey(shared: &Shared) -> Survey {
     let replies = futures::future::join_all(names.iter().map(|name| query(shared, name))).await;
     let mut survey = Survey {
         reports: vec![own_report(shared)],
+        silent: shared
+            .members
+            .borrow()
+            .nodes()
+            .keys()
+            .map(ToString::to_string)
+            .collect(),
         newest: ControlView::clone(&shared.view()),
     };
     for reply in replies.into_iter().flatten() {
-        // An older node sends no report and counts as unreachable.
+        // An older node sends no report, as if it had not responded.
         survey.reports.extend(decode::<MemberReport>(&reply.member).ok());
         let Ok(state) = decode(&reply.state) else {
             continue;
@@ -79,6 +95,9 @@ pub(super) async fn survey(shared: &Shared) -> Survey {
         if view.is_newer_than(&survey.newest) {
             survey.newest = view;
         }
+    }
+    for report in &survey.reports {
+        survey.silent.remove(&report.node);
     }
     survey
 }
@@ -100,9 +119,9 @@ pub(super) async fn recover(shared: &Shared, founder: &dyn Founder, force: bool)
     }
     let old_group = founder.group().await?.ok_or(RecoverError::NotFounded)?;
     let survey = survey(shared).await;
-    match assess(old_group, &survey.reports) {
+    match survey.quorum(old_group) {
         Quorum::Lost { .. } => {}
-        Quorum::Unreachable { .. } | Quorum::Unknown if force => {}
+        Quorum::Slow { .. } | Quorum::Unreachable { .. } | Quorum::Unknown if force => {}
         quorum => return Err(RecoverError::Refused(quorum)),
     }
     // Fail before anything is changed if a database that holds a range is down.

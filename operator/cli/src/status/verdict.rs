@@ -569,10 +569,13 @@ fn control_group(observed: &Observation) -> Option<Assessment> {
     if observed.control_leader().is_some() {
         return None;
     }
-    let meaning = format!(
-        "Messaging continues; partition map changes are blocked.{}",
-        recovery_advice(observed)
-    );
+    let advice = match observed.leader_diagnosis() {
+        Some(NO_ELECTION) => {
+            " Check the nodes' CPU and disk load, their databases and the network between them.".to_owned()
+        }
+        _ => recovery_advice(observed),
+    };
+    let meaning = format!("Messaging continues; partition map changes are blocked.{advice}");
     Some(match observed.leader_diagnosis() {
         None => Assessment::new(
             Verdict::Progressing,

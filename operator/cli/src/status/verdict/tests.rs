@@ -294,6 +294,8 @@ fn recovery_is_advised_only_if_a_node_reports_a_lost_quorum() {
         });
         assert_eq!(verdict(&observed), expected);
         assert_eq!(judge(&observed).meaning.contains("tim recover"), is_advised);
+        let names_load = judge(&observed).meaning.contains("CPU and disk load");
+        assert_eq!(names_load, detail == Some(NO_ELECTION));
         observed.nodes[1].reply = None;
         observed.nodes[2].reply = None;
         assert_eq!(verdict(&observed).1, code(&node::NODE_UNREACHABLE));
