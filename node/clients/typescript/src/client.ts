@@ -28,14 +28,8 @@ import {
 import { isNetworkId } from "./network.ts";
 import { CHANGE_PASSWORD, type JobKind } from "./outbox.ts";
 import type { PrivateContacts } from "./private_contacts.ts";
-import {
-  checkSearch,
-  type SearchCursor,
-  type SearchOptions,
-  type SearchPage,
-  searchPage,
-  startSearch,
-} from "./search.ts";
+import { type SearchOptions, type SearchPage, searchPage } from "./search.ts";
+import { checkSearch, type SearchCursor, startSearch } from "./search_cursor.ts";
 import { Command, type Payload, toBase64 } from "./wire.ts";
 
 /** `rtype` of command 41. */

@@ -60,7 +60,8 @@ export {
 export type { Fetch, HttpResponse } from "./platform.ts";
 export type { PrivateContacts } from "./private_contacts.ts";
 export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "./private_model.ts";
-export type { SearchCursor, SearchOptions, SearchPage } from "./search.ts";
+export type { SearchOptions, SearchPage } from "./search.ts";
+export type { SearchCursor } from "./search_cursor.ts";
 export {
   beginSignOn,
   endSignOn,

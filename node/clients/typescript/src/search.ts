@@ -2,28 +2,12 @@
 
 import type { HistoryMessage, HistoryPage } from "./extension.ts";
 import type { Conversation } from "./model.ts";
-import { clock, toUtf8 } from "./platform.ts";
+import { clock } from "./platform.ts";
+import type { SearchCursor, Source } from "./search_cursor.ts";
 
 /** One call ends after this many requests, or with the first response after this time. */
 const REQUESTS_MAX = 10;
 const BUDGET_MS = 500;
-const TEXT_BYTES_MAX = 256;
-
-/** An encrypted conversation, or the server if it names none. */
-interface Source {
-  conversation?: Conversation;
-  /** The server's token, or the `mid` that the next page of history ends before. */
-  position?: string | number;
-  /** No match that is still to be fetched is newer. */
-  newest: number;
-  matches: HistoryMessage[];
-  isExhausted?: boolean;
-}
-
-/** Continues a search with the same text and conversation. It holds messages, and its fields are not part of the API. */
-export interface SearchCursor {
-  readonly sources: readonly Source[];
-}
 
 export interface SearchOptions {
   /** Default: all of the account's conversations. */
@@ -118,17 +102,6 @@ export function matcher(query: string): (message: Searched) => boolean {
 }
 
 const upperBound = ({ matches, newest }: Source) => matches[0]?.timestamp ?? newest;
-
-export function checkSearch(text: string, limit: number): void {
-  if (!text || toUtf8(text).length > TEXT_BYTES_MAX || !(limit >= 1)) {
-    throw new RangeError(`a search needs a text of 1 to ${TEXT_BYTES_MAX} bytes, and a limit of at least 1`);
-  }
-}
-
-/** Each source has the time of its newest message, if that is known. */
-export const startSearch = (sources: { conversation?: Conversation; timestamp?: number }[]): SearchCursor => ({
-  sources: sources.map(({ conversation, timestamp = Infinity }) => ({ conversation, newest: timestamp, matches: [] })),
-});
 
 /** Leaves `cursor` unchanged, so that a failed call can be repeated. */
 export async function searchPage(host: Host, text: string, cursor: SearchCursor, limit: number): Promise<SearchPage> {

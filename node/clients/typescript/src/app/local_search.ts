@@ -4,7 +4,8 @@
 
 import type { HistoryMessage } from "../extension.ts";
 import type { Conversation } from "../model.ts";
-import { checkSearch, foldedText, matcher, wordsOf } from "../search.ts";
+import { foldedText, matcher, wordsOf } from "../search.ts";
+import { checkSearch } from "../search_cursor.ts";
 import { chatId, conversationOf, decode, Key, type Store } from "./store.ts";
 
 export interface LocalSearchOptions {
