@@ -1,5 +1,6 @@
 import { expect, test } from "../support/fixtures.ts";
 import { holdDatabase, holdFrames } from "../support/hold.ts";
+import { fillLocalStorage } from "../support/stores.ts";
 import {
   actOn,
   choose,
@@ -51,7 +52,7 @@ test("without a server, a reload shows the chats, and sends what was queued once
   await alice.shows("#peer-state", "online");
   await expect(alice.at("#toast")).toBeEmpty();
 
-  expect(await histories(alice)).toEqual(["tim.history.alice"]);
+  expect(await histories(alice)).toEqual(["tim.history.v2:alice"]);
   await logOut(alice);
   await expect.poll(() => histories(alice)).toEqual([]);
 });
@@ -75,11 +76,35 @@ test("leaving the page needs a confirmation while a message waits for a slow Ind
   const [alice] = await users(open, ["alice"]);
   const warns = () => alice.page.evaluate(() => !dispatchEvent(new Event("beforeunload", { cancelable: true })));
   await choose(alice, "Notes to self");
-  const releases = [await holdDatabase(alice, "tim.history.alice"), await holdFrames(alice)];
+  const releases = [await holdDatabase(alice, "tim.history.v2:alice"), await holdFrames(alice)];
   await say(alice, "not stored yet");
   await expect(alice.at("textarea")).toHaveValue("");
   expect(await warns()).toBe(true);
   for (const release of releases) await release();
   await hasReceipt(alice, "not stored yet", "Sent");
   await expect.poll(warns).toBe(false);
+});
+
+test("with a full localStorage, only the messages that a reload keeps are shown as queued", async ({ open }) => {
+  const [alice] = await users(open, ["alice"]);
+  await choose(alice, "Notes to self");
+  await holdFrames(alice);
+  await say(alice, "fits");
+  await hasReceipt(alice, "fits", "Sending");
+  await fillLocalStorage(alice.page);
+  await say(alice, "no room");
+  await hasReceipt(alice, "no room", "Not saved");
+  await expect(alice.at(".note:not(:empty)")).toHaveText(["Keep this page open: a reload would lose this."]);
+  await alice.saveScreenshot("not-saved");
+
+  const other = await open("chat", { sameProfileAs: alice });
+  other.expectsWebSocket = false;
+  await other.shows("#paused", "open in another tab");
+  await other.page.close();
+  await alice.page.evaluate(() => localStorage.removeItem("filler"));
+  await alice.at("textarea").fill("room again");
+  await hasReceipt(alice, "no room", "Sending");
+  alice.page.on("dialog", (dialog) => dialog.accept());
+  await reload(alice);
+  await expect(alice.at("[data-state=sent] .text")).toHaveText(["fits", "no room"]);
 });

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "../support/fixtures.ts";
+import { storedIn } from "../support/stores.ts";
 import type { Tab } from "../support/tab.ts";
 import {
   actOn,
@@ -34,7 +35,7 @@ test("a login and a draft survive closing the tab and follow the user between ta
   await hasReceipt(first, "between us", "Sent");
   await first.at("textarea").fill("half a thought");
   const before = await stored(first);
-  expect(JSON.stringify(before)).not.toMatch(/secret|between us/);
+  expect(JSON.stringify(await storedIn(first.page))).not.toMatch(/secret|between us|half a thought/);
 
   const alice = await open("chat", { sameProfileAs: first });
   await alice.shows("#conversations .preview", "Draft: half a thought");
@@ -50,6 +51,8 @@ test("a login and a draft survive closing the tab and follow the user between ta
   await logOut(alice);
   expect(await alice.text("html")).not.toContain("between us");
   expect(await stored(alice)).toEqual({ "tim.name": '"alice"', "tim.device": before["tim.device"] });
+  const databases = async () => Object.keys((await storedIn(alice.page)).databases);
+  await expect.poll(async () => (await databases()).filter((name) => name !== "tim.encryption")).toEqual([]);
   // The server has revoked the credential too.
   await alice.page.evaluate((login) => localStorage.setItem("tim.login", login), before["tim.login"]);
   await alice.page.reload();
@@ -60,6 +63,7 @@ test("a login and a draft survive closing the tab and follow the user between ta
 test("on plain HTTP, tabs hand a draft over too, and a full storage stops no message", async ({ open, cluster }) => {
   const base = cluster.url.replace("127.0.0.1", "chat.example");
   const first = await open(LOGIN, { base });
+  await first.shows("#login .hint", "stores your chats unencrypted");
   await register(first, "alice");
   await choose(first, "Notes to self");
   await first.at("textarea").fill("half a thought");
@@ -147,16 +151,19 @@ test("the draft, unsent text, status and keys of 0.4.0 are taken over once", asy
   await register(alice, "alice");
   await alice.shows("#conversations .preview", "Draft: half a thought");
   await choose(alice, "Notes to self");
+  await expect.poll(() => stored(alice).then(JSON.stringify)).not.toContain("milk");
+  const sent: string[] = [];
+  alice.page.on("websocket", (socket) => socket.on("framesent", ({ payload }) => sent.push(String(payload))));
   await reload(alice);
   await expect(alice.at("textarea")).toHaveValue("half a thought");
   await expect(alice.at("[data-state=failed] .text")).toHaveText(["milk", "bread"]);
   await alice.shows(".note", "The page was closed");
-  // With its ID, a retry cannot duplicate a message that the server has.
-  expect((await stored(alice))["tim.drafts.alice"]).toContain("1237364610984234");
 
   await say(alice, "shopping");
   await actOn(alice, "milk", "Retry");
   await hasReceipt(alice, "milk", "Sent");
+  // With its ID, a retry cannot duplicate a message that the server has.
+  expect(sent.join()).toContain("1237364610984234");
   await actOn(alice, "bread", "Discard");
   await reload(alice);
   await expect(alice.at(".text")).toHaveText(["shopping", "milk"]);

@@ -195,14 +195,16 @@ test("the settings and drafts of 0.5.0 stay and its tokens go, and a password lo
   cluster,
 }) => {
   const tab = await openPage("chat?tenant=bank");
+  // Only a login for the tab still stores its drafts in the format of 0.5.0.
+  await tab.at("#stay").uncheck();
   await signOn(tab, "frank", "single sign-on");
   await choose(tab, "Notes to self");
   await tab.at("textarea").fill("half a thought");
   await expect.poll(() => stored(tab)).toContain("half a thought");
   await tab.page.evaluate(() => {
-    const key = `tim.drafts.${JSON.parse(localStorage["tim.login"]).name}`;
-    localStorage["tim.drafts.user|17"] = localStorage[key];
-    localStorage.removeItem(key);
+    const key = `tim.drafts.${JSON.parse(sessionStorage["tim.session"]).name}`;
+    localStorage["tim.drafts.user|17"] = sessionStorage[key];
+    sessionStorage.clear();
     localStorage["tim.login"] = JSON.stringify({ name: "user|17", grant: { tenant: "bank", refreshToken: "old" } });
   });
   await tab.page.goto(`${tab.base}chat`, { waitUntil: "commit" });

@@ -61,7 +61,8 @@ async function openRoom(messenger: Messenger, count: number) {
     const all = after === undefined ? history.slice(0, before - 1).reverse() : history.slice(after);
     return { messages: all.slice(0, limit), more: all.length > limit };
   };
-  const thread = new Thread({ me: "me", messenger, changed() {}, summary: () => ({}) }, messenger.timeline(ROOM));
+  const chat = { me: "me", messenger, unsaved: [] as unknown[], changed() {}, summary: () => ({}) };
+  const thread = new Thread(chat, messenger.timeline(ROOM));
   thread.open();
   await thread.loaded();
   async function post(mid: number, id = mid): Promise<void> {
@@ -73,7 +74,7 @@ async function openRoom(messenger: Messenger, count: number) {
     await thread.loaded();
   }
   const shown = () => thread.rows.map(({ text, state }: { text?: string; state: string }) => text ?? state).join(" ");
-  return { thread, post, shown };
+  return { chat, thread, post, shown };
 }
 
 test("in the middle of the history, live messages wait until the pages have reached them", async ({ messenger }) => {
@@ -106,6 +107,27 @@ test("a reused mid drops the lost messages, their pins and a reply to them, but 
   await post(3, 30);
   expect(shown()).toBe("2 30");
   expect(thread.snapshot).toMatchObject({ rewinds: 1, pins: [], draft: "draft", draftReplyTo: undefined });
+});
+
+test("each message and change that a reload would lose marks its row, and no other", async ({ messenger }) => {
+  const { chat, thread } = await openRoom(messenger, 4);
+  thread.timeline.showNewest(4);
+  await thread.loaded();
+  const { timeline } = thread;
+  const saved = [await timeline.send("saved"), await timeline.react(4, "👍")];
+  await Promise.all([timeline.edit(1, "edited"), timeline.react(2, "👍"), timeline.revoke(3)]);
+  await timeline.send("queued");
+  await timeline.send("failed", { held: true });
+  await messenger.timeline({ room: "other" }).react(4, "👍");
+  const contacts = { list: [], send: () => new Promise(() => {}) };
+  const hidden = new Thread(chat, new PrivateTimeline(messenger, contacts, { account: "|contact" }));
+  await new Promise((resolve) => {
+    hidden.timeline.subscribe(() => hidden.items.length > 0 && resolve(undefined));
+    hidden.timeline.send("hush");
+  });
+  chat.unsaved = messenger.unsent.getSnapshot().filter(({ item }) => !saved.includes(item.id));
+  const marked = [...thread.rows, ...hidden.rows].filter(({ unsaved }) => unsaved).map(({ mid, text }) => mid || text);
+  expect(marked).toEqual([1, 2, 3, "failed", "queued", "hush"]);
 });
 
 test("a private message appears once, and neither its failure nor its retry reaches the server", async ({

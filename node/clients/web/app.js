@@ -132,7 +132,11 @@ function showMessenger(chat, name) {
     .catch(() => {});
   if (linkProblem) toast(linkProblem);
   linkProblem = "";
-  chat.watchers.add(() => messenger.setBusy(chat.inCall || Boolean(address?.chat?.inCall)));
+  /** @param {(chat: Chat) => boolean} holds */
+  const eitherSide = (holds) => [chat, address?.chat].some((each) => each && holds(each));
+  // Another tab that takes over would end a call, and lose the unsaved messages.
+  chat.watchers.add(() => messenger.setBusy(eitherSide(({ inCall, unsaved }) => inCall || unsaved.length > 0)));
+  addEventListener("beforeunload", (event) => eitherSide((it) => it.isSending) && event.preventDefault(), { signal });
   client.on("state", ({ state, error }) => {
     if (signal.aborted) return;
     showConnection(state);

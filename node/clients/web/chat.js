@@ -16,7 +16,7 @@ import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 /** @import { Conversation, ConversationSummary, DirectorySettings, Events, Message, Notice } from "@timcluster/client" */
 /** @import { Messenger, UnsentMessage } from "@timcluster/client/app" */
 /** @import { History } from "./account/history.js" */
-/** @import { LoginArea } from "./shared/storage.js" */
+/** @import { LoginArea } from "./account/login_area.js" */
 
 /** One message changes the app layer in several microtasks. A hidden tab would delay a timer. @param {() => void} work */
 function inNextTask(work) {
@@ -95,6 +95,8 @@ export class Chat {
     for (const each of [messenger.conversations, messenger.typing, this.thread({ account: SYSTEM }).timeline])
       each.subscribe(redraw);
     messenger.unsent.subscribe(() => this.#followUnsent());
+    // Each keystroke is saved, and usually changes nothing on the screen.
+    area.onSaved = () => void (this.#unsent.length > 0 && redraw());
     on("changed", ({ conversation }) => this.#refreshHidden(conversation));
     on("message", (message) => this.#received(message));
     // Later deliveries wait until the code has loaded, so it misses none of the call's signals.
@@ -116,9 +118,15 @@ export class Chat {
     return this.messenger.status.getSnapshot().ended;
   }
 
+  /** The unsent messages and changes that a reload would lose. The page never shows these as queued. */
+  get unsaved() {
+    return this.messenger.unsent.getSnapshot().filter(({ item }) => !this.area.isSaved(item.id));
+  }
+
   /** Whether any message is waiting for the storage or the server. */
   get isSending() {
-    return this.#queuing > 0 || this.messenger.unsent.getSnapshot().some(({ item }) => item.state === "sending");
+    const isQueued = this.messenger.unsent.getSnapshot().some(({ item }) => item.state === "sending");
+    return this.#queuing > 0 || isQueued || this.unsaved.length > 0;
   }
 
   /** Keeps `isSending` true until a timeline's call has ended. @param {Promise<string>} queued */

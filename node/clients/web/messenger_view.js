@@ -204,7 +204,6 @@ export function messengerView(chat, login, signal, network) {
   addEventListener("dragover", (event) => isStrayFile(event) && event.preventDefault(), { signal });
   addEventListener("drop", dropped, { signal });
   addEventListener("hashchange", navigate, { signal });
-  addEventListener("beforeunload", (event) => chat.isSending && event.preventDefault(), { signal });
   document.addEventListener("visibilitychange", () => chat.changed(), { signal });
   document.addEventListener("visibilitychange", () => document.hidden || chat.findPrivate(), { signal });
   signal.addEventListener("abort", () => {

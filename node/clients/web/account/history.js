@@ -1,23 +1,53 @@
 // The list and the messages of a user who stays logged in. They are only a copy of the server's, so they can be dropped at any time.
 
-import { indexedDbStorage, memoryStorage } from "@timcluster/client/app";
+import { encryptedStorage, indexedDbStorage, memoryStorage } from "@timcluster/client/app";
 import { lastingLogin } from "../shared/storage.js";
+import { packedStorage } from "./packed_storage.js";
+import { canEncrypt, deleteDatabase, StoreKey } from "./store_key.js";
 
 /** @import { AppStorage, StorageChange } from "@timcluster/client/app" */
 
 const PREFIX = "tim.history.";
 
+/**
+ * Returns the names of the plaintext database and the encrypted one. The page of 0.6.0 takes the second for another
+ * login's and deletes it, so a rollback leaves no outdated copy.
+ * @param {string} name
+ * @returns {[string, string]}
+ */
+const databasesOf = (name) => [PREFIX + name, `${PREFIX}v2:${name}`];
+
+/** @param {AppStorage} storage @param {CryptoKey} key */
+const encrypted = async (storage, key) => packedStorage(await encryptedStorage(storage, key));
+
+/**
+ * A plaintext history is copied in the transaction that stores the key, and deleted afterwards. The next start repeats
+ * whichever step a crash has interrupted.
+ * @param {[string, string]} databases
+ */
+async function open([plain, name]) {
+  if (!canEncrypt) return indexedDbStorage(plain);
+  const storeKey = new StoreKey(name);
+  const key = await storeKey.obtain(async (key) => {
+    const copy = memoryStorage();
+    await (await encrypted(copy, key)).write(await indexedDbStorage(plain).read(""));
+    return copy.read("");
+  });
+  deleteDatabase(plain);
+  return encrypted(storeKey.database, key);
+}
+
 /** It moves to memory if IndexedDB fails, so that a full or disabled storage stops no message. @implements {AppStorage} */
 export class History {
-  #database;
-  /** @type {AppStorage | undefined} */
+  #databases;
+  /** @type {Promise<AppStorage> | undefined} */
   #stored;
   /** @type {AppStorage | undefined} */
   #memory;
 
   /** @param {string} name The login's. */
   constructor(name) {
-    this.#database = PREFIX + name;
+    this.#databases = databasesOf(name);
   }
 
   /** @param {string} prefix */
@@ -30,13 +60,9 @@ export class History {
     return this.#use((storage) => storage.write(changes));
   }
 
-  /** Deletes the stored copy, and continues in memory. */
+  /** Deletes the stored copy with its key, and continues in memory. */
   erase() {
-    try {
-      if (!this.#memory) indexedDB.deleteDatabase(this.#database);
-    } catch {
-      // The browser blocks storage.
-    }
+    if (!this.#memory) this.#databases.forEach(deleteDatabase);
     this.#memory ??= memoryStorage();
     return this.#memory;
   }
@@ -46,9 +72,15 @@ export class History {
     // Browsers close the connection of a page in the background, which fails one call.
     for (let attempts = 0; attempts < 2 && !this.#memory; attempts++) {
       try {
-        this.#stored ??= indexedDbStorage(this.#database);
-        return await work(this.#stored);
-      } catch {}
+        this.#stored ??= open(this.#databases);
+        return await work(await this.#stored);
+      } catch {
+        // The database may be gone, and its key with it.
+        this.#stored = undefined;
+      } finally {
+        // A call that `erase` has overtaken can create a database again.
+        if (this.#memory) this.#databases.forEach(deleteDatabase);
+      }
     }
     return work(this.erase());
   }
@@ -58,8 +90,8 @@ export class History {
 export async function eraseOtherHistories() {
   try {
     for (const { name = "" } of await indexedDB.databases()) {
-      if (name.startsWith(PREFIX) && name.slice(PREFIX.length) !== lastingLogin.get()?.name)
-        indexedDB.deleteDatabase(name);
+      const login = lastingLogin.get();
+      if (name.startsWith(PREFIX) && !(login && databasesOf(login.name).includes(name))) deleteDatabase(name);
     }
   } catch {
     // The browser blocks storage.

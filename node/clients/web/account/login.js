@@ -1,6 +1,6 @@
 // The login form, and storing what resumes a login.
 
-import { button, byId, find, input, onSubmit, setText, template, toast, watchIdle } from "../shared/dom.js";
+import { button, byId, element, find, input, onSubmit, setText, template, toast, watchIdle } from "../shared/dom.js";
 import { attempt, describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
@@ -9,6 +9,7 @@ import { about, labelOf, providers, socketUrl, tenant } from "../shared/server.j
 import { lastingLogin, lastName, session } from "../shared/storage.js";
 import { askForDisplayName } from "./display_name.js";
 import { connect, savedLogin, stayLoggedIn } from "./session.js";
+import { canEncrypt } from "./store_key.js";
 import { signOn } from "../on_demand.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -90,6 +91,8 @@ export function loginView(problem, done, resume) {
   const [name, password, error] = [input("name"), input("password"), find(form, ".error", HTMLElement)];
   const [code, toRegister] = [input("code"), byId("register")];
   toRegister.hidden = !(about.registration || about.invitationCode);
+  const plaintext = t`Without HTTPS, this browser stores your chats unencrypted.`;
+  if (!canEncrypt) error.before(element("p", { className: "hint" }, plaintext));
   const invited = invitationText();
   Object.assign(byId("invited"), { hidden: !invited, textContent: invited });
   byId("code-field").hidden = !about.invitationCode;

@@ -1,15 +1,16 @@
 // Opens the app layer for a login, with the browser's storage.
 
 import { indexedDbStore } from "@timcluster/client";
-import { Messenger, webStorage } from "@timcluster/client/app";
+import { Messenger } from "@timcluster/client/app";
 import { Chat } from "../chat.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { showRewind, socketUrl, tenant } from "../shared/server.js";
-import { currentLogin, deviceId, lastingLogin, LoginArea, savedCall, savedWork } from "../shared/storage.js";
+import { currentLogin, deviceId, lastingLogin, savedCall, savedWork, staysLoggedIn } from "../shared/storage.js";
 import { PAGE_MESSAGES } from "../thread/thread.js";
 import { deviceName } from "./device_name.js";
 import { History } from "./history.js";
+import { LoginArea } from "./login_area.js";
 
 /** @import { Client } from "@timcluster/client" */
 /** @import { MessengerOptions } from "@timcluster/client/app" */
@@ -63,7 +64,7 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
     url: socketUrl,
     credentials,
     encryption: indexedDbStore(undefined, (isNew) => isNew && toast(EVICTABLE)),
-    storage: webStorage(area, area.key),
+    storage: area,
     keep: "drafts",
     history,
     gaps: true,
@@ -90,11 +91,15 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
 }
 
 /** Stores drafts and unsent text beside the login from now on, and takes over those of version 0.4.0. @param {Chat} chat */
-export async function keepWork({ messenger, client, area, people }) {
+export async function keepWork(chat) {
+  const { messenger, client, area, people } = chat;
   const saved = savedWork(client.account);
   const { status = "", threads = [], rewindEpoch = 0 } = saved.get() ?? {};
   if (status) people.setStatus(status);
-  area.persist();
+  if (area.hasLostCopy) toast(t`This browser has lost any earlier drafts and unsent messages.`);
+  // A tab that takes over meanwhile has newer ones.
+  const isOpen = () => !chat.ended;
+  area.persist(staysLoggedIn(), isOpen);
   const queued = threads.flatMap(({ conversation, draft, unsent }) => {
     const timeline = messenger.timeline(conversation);
     if (!timeline.getSnapshot().draft) timeline.setDraft(draft);
@@ -104,10 +109,10 @@ export async function keepWork({ messenger, client, area, people }) {
     });
   });
   await Promise.all(queued);
-  saved.set(status ? { status } : undefined);
+  if (threads.length > 0 && (await area.save(isOpen))) saved.set(status ? { status } : undefined);
 }
 
-/** Deletes the drafts, unsent text, history and status. @param {Chat} chat */
+/** Deletes the drafts, unsent text and history with their keys, and the status. @param {Chat} chat */
 export function eraseWork({ area, history, me }) {
   history?.erase();
   area.erase();

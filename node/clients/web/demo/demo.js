@@ -159,6 +159,7 @@ export function demoView(signal) {
       await Promise.all(chats.map(({ client }) => client.syncConversations()));
       signal.throwIfAborted();
       for (const [index, chat] of chats.entries()) {
+        chat.area.persist(false);
         const view = panes[index]?.attach(chat, chats[1 - index]?.me ?? "");
         signal.addEventListener("abort", () => view?.close());
       }

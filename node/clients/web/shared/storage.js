@@ -1,4 +1,4 @@
-// The page's data in the browser. It never includes a user's password. Encryption keys and the history are in IndexedDB.
+// The page's data in the browser. It never includes a user's password. Keys and the history are in IndexedDB.
 
 /** @import { Content, Conversation, DeviceStore } from "@timcluster/client" */
 
@@ -6,7 +6,7 @@
  * @template T
  * @param {"localStorage" | "sessionStorage"} area
  * @param {string} key
- * @returns {{get: () => T | undefined, set: (value: T | undefined) => void}}
+ * @returns {{get: () => T | undefined, set: (value: T | undefined) => boolean}} `set` returns whether it has succeeded.
  */
 function slot(area, key) {
   // Storage can be disabled or full. The page works without it.
@@ -22,7 +22,10 @@ function slot(area, key) {
       try {
         if (value === undefined) window[area].removeItem(key);
         else window[area].setItem(key, JSON.stringify(value));
-      } catch {}
+        return true;
+      } catch {
+        return false;
+      }
     },
   };
 }
@@ -66,6 +69,11 @@ export const callDevices = slot("localStorage", "tim.callDevices");
 /** The call that a reload would interrupt. @param {string} account @returns {Slot<string>} */
 export const savedCall = (account) => slot("localStorage", `tim.call.${account}`);
 
+/** Drafts and the outbox. @type {(area: "localStorage" | "sessionStorage", name: string) => Slot<string>} */
+export const plainDrafts = (area, name) => slot(area, `tim.drafts.${name}`);
+/** The page of 0.6.0 would overwrite them under the other name. @param {string} name @returns {Slot<string>} */
+export const encryptedDrafts = (name) => slot("localStorage", `tim.encrypted.${name}`);
+
 export const currentLogin = () => session.get() ?? lastingLogin.get();
 
 /** Returns the stored sign-on of this login. @param {string} name */
@@ -88,14 +96,13 @@ export function dropProviderTokens() {
   ])) {
     const { name: subject = "", grant } = login.get() ?? {};
     if (!grant) continue;
-    /** @type {(name: string) => Slot<string>} */
-    const drafts = (name) => slot(area, `tim.drafts.${name}`);
-    const saved = drafts(subject).get();
+    const saved = plainDrafts(area, subject).get();
     // The app layer's record of the device comes first, and has the account.
     const name = saved?.match(/\\"account\\":\\"([^\\]+)/)?.[1] ?? subject;
-    drafts(subject).set(undefined);
-    drafts(name).set(saved);
+    // The login shrinks first, which makes room in a full storage.
     login.set({ name, tenant: grant.tenant ?? "", signOn: { provider: "default", at: 0 } });
+    plainDrafts(area, subject).set(undefined);
+    plainDrafts(area, name).set(saved);
   }
 }
 
@@ -125,59 +132,14 @@ export const joinRequests = (account) => slot("localStorage", `tim.applicants.${
  * @property {number} [rewindEpoch] The epoch in which their reply targets hold.
  */
 
-const loginArea = () => (session.get() || !lastingLogin.get() ? "sessionStorage" : "localStorage");
+export const staysLoggedIn = () => !session.get() && Boolean(lastingLogin.get());
 
 /**
  * It lasts as long as the login.
  * @param {string} account
  * @returns {Slot<Work>}
  */
-export const savedWork = (account) => slot(loginArea(), `tim.work.${account}`);
-
-/** The app layer's one entry. It is in memory, so that a full or disabled storage stops no message, and saved beside the login. */
-export class LoginArea {
-  /** @type {string | null | undefined} */
-  #value;
-  /** @type {Slot<string> | undefined} */
-  #saved;
-  /** @type {Slot<string>[]} */
-  #slots;
-
-  /** @param {string} name */
-  constructor(name) {
-    this.key = `tim.drafts.${name}`;
-    this.#slots = [slot("sessionStorage", this.key), slot("localStorage", this.key)];
-  }
-
-  getItem() {
-    if (this.#value === undefined) this.#value = this.#slots.map((each) => each.get()).find(Boolean) ?? null;
-    return this.#value;
-  }
-
-  /** @param {string} _key @param {string | null} value */
-  setItem(_key, value) {
-    this.#value = value;
-    this.#saved?.set(value ?? undefined);
-  }
-
-  removeItem() {
-    this.setItem(this.key, null);
-  }
-
-  /** Starts saving. Call it once the login is stored. */
-  persist() {
-    const value = this.getItem();
-    this.erase();
-    this.#saved = slot(loginArea(), this.key);
-    this.setItem(this.key, value);
-  }
-
-  /** Deletes the saved copy, and stops saving. */
-  erase() {
-    for (const each of this.#slots) each.set(undefined);
-    this.#saved = undefined;
-  }
-}
+export const savedWork = (account) => slot(staysLoggedIn() ? "localStorage" : "sessionStorage", `tim.work.${account}`);
 
 /** @param {number} length */
 export function randomText(length) {

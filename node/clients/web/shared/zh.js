@@ -232,6 +232,7 @@ export default {
     "没有可用的麦克风。请连接麦克风，或关闭正在使用它的程序。",
   "Not everyone is notified, because only the owner and managers can mention everyone here.":
     "此群只有群主和管理员可以 @所有人，因此不会通知所有人。",
+  "Not saved": "未保存",
   "Nothing was recorded. Cancel and try again.": "没有录到声音。请取消后重试。",
   Objects: "物品",
   "Only managers can mention everyone": "仅管理员可以 @所有人",
@@ -253,6 +254,7 @@ export default {
   "The code is copied.": "代码已复制。",
   "The recording has stopped. Send it or cancel.": "录音已停止。请发送或取消。",
   "This browser cannot record audio.": "此浏览器无法录音。",
+  "This browser has lost any earlier drafts and unsent messages.": "此浏览器已丢失之前的草稿和未发送的消息（如有）。",
   "This page may not use the microphone. Allow it in the browser's site settings.":
     "此页面无权使用麦克风。请在浏览器的网站设置中允许。",
   Travel: "旅行",
@@ -270,6 +272,7 @@ export default {
   "Join requests": "入群申请",
   "Join the network": "加入网络",
   "Keep notes and files here": "在这里保存笔记和文件",
+  "Keep this page open: a reload would lose this.": "请保持本页面打开：刷新后此内容将丢失。",
   Language: "语言",
   "Last login: {0}": "上次登录：{0}",
   "Latest ↓": "最新消息 ↓",
@@ -673,6 +676,7 @@ export default {
   Rename: "重命名",
   "Withdraw the invitation": "撤回邀请",
   "Withdraw the invitation for {0}?": "撤回给 {0} 的邀请？",
+  "Without HTTPS, this browser stores your chats unencrypted.": "没有 HTTPS 时，此浏览器会以未加密的形式保存你的聊天。",
   "Block {0}? This deletes the contact and your messages on all your devices, and cannot be undone.":
     "屏蔽 {0}？这会在你的所有设备上删除该联系人和消息，且无法撤销。",
   Report: "举报",

@@ -121,7 +121,11 @@ export function messageView(host, first) {
     render(controls, isGrowing, () => (isGrowing && !isMine ? [stopButton(host, item)] : []));
     drawMeta(host, item, summary, meta, item.bot || chat.people.profile(item.from)?.bot);
     drawReactions(item);
-    setText(note, item.state === "failed" ? t`Not sent. ${whyFailed(item, conversation)}` : "");
+    const failure = item.state === "failed" && t`Not sent. ${whyFailed(item, conversation)}`;
+    setText(
+      note,
+      [failure, item.unsaved && t`Keep this page open: a reload would lose this.`].filter(Boolean).join(" "),
+    );
     more.hidden =
       item.state === "erased" ||
       item.state === "growing" ||
@@ -183,7 +187,7 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state, voi
 /** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement, isBot?: boolean) => void} */
 function drawMeta(
   { chat, conversation },
-  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, extend },
+  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, unsaved, extend },
   { peerReadMid },
   target,
   isBot,
@@ -195,7 +199,8 @@ function drawMeta(
       account !== from && read >= mid ? account : [],
     );
     const isRead = conversation.account !== from && (readers.length > 0 || peerReadMid >= mid);
-    if (state !== "sent") [symbol, receipt] = [state, state === "sending" ? t`Sending` : t`Failed`];
+    if (unsaved && state !== "failed") [symbol, receipt] = ["info", t`Not saved`];
+    else if (state !== "sent") [symbol, receipt] = [state, state === "sending" ? t`Sending` : t`Failed`];
     else if (queued) [symbol, receipt] = ["sending", t`Waiting to send`];
     else if (!isRead) [symbol, receipt] = ["sent", t`Sent`];
     else

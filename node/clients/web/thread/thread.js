@@ -5,7 +5,11 @@ import { isLocal, keyOf } from "../conversations/summaries.js";
 /** @import { Chat } from "../chat.js" */
 /** @import { Timeline, TimelineItem, TimelineSnapshot } from "@timcluster/client/app" */
 
-/** @typedef {TimelineItem & {queued?: boolean}} Item `queued`: its edit or deletion is not confirmed yet, or a private message is not delivered. */
+/**
+ * `queued`: its edit or deletion is not confirmed yet, or a private message is not delivered.
+ * `unsaved`: a reload would lose it, or a change to it.
+ * @typedef {TimelineItem & {queued?: boolean, unsaved?: boolean}} Item
+ */
 /** @typedef {{key: string, state: "joined" | "left", from: string, after: number}} Marker It follows the `mid` `after`. */
 /**
  * The part of a timeline that a private contact has too.
@@ -71,12 +75,13 @@ export class Thread {
     const [{ items, newest }, { hasOlder, hasNewer }] = [this, this.snapshot];
     const first = hasOlder ? (items.find(({ mid }) => mid > 0)?.mid ?? Infinity) : 0;
     const markers = this.#markers.filter(({ after }) => after >= first && (!hasNewer || after <= newest));
-    const changing = this.#changing;
+    const [changing, unsaved] = [this.#changing, this.#unsaved];
     const rows = items.flatMap((item) => {
       const mid = item.state === "failed" ? 0 : item.mid || Infinity;
+      const shown = changing.has(mid) ? { ...item, editedAt: undefined, queued: true } : item;
       return [
         ...markers.splice(0, markers.findLastIndex(({ after }) => after < mid) + 1),
-        changing.has(mid) ? { ...item, editedAt: undefined, queued: true } : item,
+        unsaved.has(item.key) || unsaved.has(mid) ? { ...shown, unsaved: true } : shown,
       ];
     });
     return [...rows, ...markers];
@@ -155,6 +160,13 @@ export class Thread {
     const unsent = this.#chat.messenger.unsent.getSnapshot().filter(({ conversation }) => keyOf(conversation) === key);
     const changes = unsent.filter(({ item }) => item.state === "sending" && item.change && item.change !== "reaction");
     return new Set(changes.map(({ item }) => item.replyTo));
+  }
+
+  /** The keys of the items that a reload would lose, and the `mid`s that show such a change as done. */
+  get #unsaved() {
+    const key = keyOf(this.timeline.conversation);
+    const own = this.#chat.unsaved.filter(({ conversation }) => keyOf(conversation) === key);
+    return new Set(own.map(({ item }) => (item.change && item.state === "sending" ? item.replyTo : item.key)));
   }
 
   async #loadExtras() {
