@@ -22,13 +22,15 @@ from benchmarks.faults import faults, overload, reconnect
 from benchmarks.friendships import friendships
 from benchmarks.growth import growth
 from benchmarks.history import history
+from benchmarks.idle import idle
 from benchmarks.interference import QUERIES
 from benchmarks.large_room import large_room
 from benchmarks.repartition import repartition
 from benchmarks.results import RUN_SECONDS, RUNS
+from benchmarks.scale_out import scale_out
 from benchmarks.small_move import small_move
 from benchmarks.soak import soak
-from benchmarks.syncs import syncs
+from benchmarks.syncs import PING_SECONDS, syncs
 from benchmarks.tenants import tenants
 
 AddParser = Callable[..., argparse.ArgumentParser]
@@ -46,12 +48,18 @@ def positive(text: str) -> int:
     return int(text)
 
 
+def several(text: str) -> int:
+    if int(text) < 2:
+        raise argparse.ArgumentTypeError("must be at least 2")
+    return int(text)
+
+
 def build_flags(has_baseline: bool = False) -> argparse.ArgumentParser:
     flags = argparse.ArgumentParser(add_help=False)
     flags.add_argument("--tim", type=program, required=True, help="the CLI")
     flags.add_argument("--node", type=program, required=True, help="the tim-node to measure")
     if has_baseline:
-        flags.add_argument("--baseline", type=program, help="another tim-node to measure in alternating runs")
+        flags.add_argument("--baseline", type=program, help="another tim-node to compare with")
     return flags
 
 
@@ -138,6 +146,24 @@ def add_cluster_parts(add: AddParser) -> None:
     part.add_argument("--replicas", type=positive, default=1, help="simulated pods per cluster")
 
 
+def add_presence_parts(add: AddParser) -> None:
+    def add_with_pings(measure: Callable[[argparse.Namespace, Path], None], text: str, nodes: int) -> argparse.ArgumentParser:
+        part = add(measure, text, build_flags(has_baseline=True))
+        part.add_argument("--nodes", type=several, default=nodes, help="that hold the sessions")
+        part.add_argument("--ping-seconds", type=positive, default=PING_SECONDS, help="between a session's pings")
+        return part
+
+    part = add_with_pings(idle, "measure what sessions that only ping cost a large cluster", 16)
+    part.add_argument("--sessions", nargs="+", type=positive, default=[10_000, 100_000], help="on all nodes together")
+    part = add_with_pings(scale_out, "add nodes to a cluster with many sessions, and log in meanwhile", 10)
+    part.set_defaults(runs=1)
+    part.add_argument("--to", type=several, default=20, metavar="NODES", help="after the scale-out")
+    part.add_argument("--sessions", type=positive, default=86_400, help="on all nodes together")
+    part.add_argument("--busy-percent", type=int, choices=range(1, 100), metavar="N", help="ping so that the machine is this busy")
+    part.add_argument("--login-rate", type=positive, default=5, help="logins/s during the scale-out")
+    part.add_argument("--timeout", type=positive, default=120, metavar="SECONDS", help="for all sessions to register")
+
+
 def add_aged_parts(add_parser: AddParser) -> None:
     old = argparse.ArgumentParser(add_help=False, parents=[build_flags()])
     old.add_argument("--messages", type=positive, default=10_000_000, help="in the history")
@@ -176,6 +202,7 @@ def parse() -> argparse.Namespace:
     add_parser = parser.add_subparsers(required=True).add_parser
     add_node_parts(partial(add_repeated, add_parser))
     add_cluster_parts(partial(add_repeated, add_parser))
+    add_presence_parts(partial(add_repeated, add_parser))
     add_aged_parts(add_parser)
     add_growth(add_parser)
     return parser.parse_args()

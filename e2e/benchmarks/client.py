@@ -44,8 +44,8 @@ def register(port: int, name: str, password: str = "") -> str:
 class Session:
     """A logged-in session that has opted in to the messenger extension. Exits on any error response."""
 
-    def __init__(self, port: int, name: str, password: str = "") -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS)
+    def __init__(self, port: int, name: str, password: str = "", connection: socket.socket | None = None) -> None:
+        self.socket = connection or socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.stream = self.socket.makefile("rb")
         self.last_id = 0

@@ -29,6 +29,7 @@ NODE_PERCENT = 20
 DATABASE_PERCENT = 14
 SLOTS = 2**20
 SETTLE_SECONDS_MAX = 300
+RESPONSE_SECONDS_MAX = 60
 THREADS_MAX = 64
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -63,15 +64,15 @@ class Node:
     pid: int
     admin_url: str
 
-    def get(self, path: str) -> str:
+    def get(self, path: str, timeout: float = RESPONSE_SECONDS_MAX) -> str:
         try:
-            with OPENER.open(f"{self.admin_url.rstrip('/')}/{path}", timeout=60) as response:
+            with OPENER.open(f"{self.admin_url.rstrip('/')}/{path}", timeout=timeout) as response:
                 return str(response.read().decode())
         except OSError as error:
             sys.exit(f"the node at {self.admin_url} did not return /{path}: {error}")
 
-    def status(self) -> Figures:
-        status: Figures = json.loads(self.get("status"))
+    def status(self, timeout: float = RESPONSE_SECONDS_MAX) -> Figures:
+        status: Figures = json.loads(self.get("status", timeout))
         return status
 
     @cached_property
@@ -83,8 +84,8 @@ class Node:
     def client_url(self) -> str:
         return f"ws://127.0.0.1:{self.ports['client']}/tim"
 
-    def series(self) -> dict[str, float]:
-        lines = (line.rpartition(" ") for line in self.get("metrics").splitlines() if line.startswith("tim_"))
+    def series(self, timeout: float = RESPONSE_SECONDS_MAX) -> dict[str, float]:
+        lines = (line.rpartition(" ") for line in self.get("metrics", timeout).splitlines() if line.startswith("tim_"))
         return {series: float(value) for series, _, value in lines}
 
     def metrics(self) -> dict[str, float]:
@@ -170,6 +171,12 @@ class Deployment:
 
     def scale(self, replicas: int) -> None:
         self.tim(f"scale {NAME} --replicas {replicas} --wait --timeout 5m")
+
+    def started_nodes(self) -> list[Node]:
+        """Returns the processes that `tim up` has started, without waiting for them to respond."""
+        records = (json.loads(path.read_text()) for path in self.directory.glob(f".tim/{NAME}/nodes/*/process.json"))
+        running = (record for record in records if record["life"])
+        return [Node(each["life"]["process"]["pid"], f"http://127.0.0.1:{each['ports']['admin']}") for each in running]
 
     def kill_last(self) -> None:
         """Kills the last node, which `tim up` then restarts."""

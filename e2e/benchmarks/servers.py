@@ -102,21 +102,33 @@ def single_node(options: argparse.Namespace) -> Shape:
     return Shape(1, 0)
 
 
+def builds(options: argparse.Namespace) -> list[tuple[str, Path]]:
+    return [(build, node) for build, node in ((CURRENT, options.node), (BASELINE, options.baseline)) if node]
+
+
+def server_of(options: argparse.Namespace, build: str, host: Deployment) -> Server:
+    name = f"{build}, {host.shape.nodes} node(s)"
+    return Server(options, build, name, host, host.directory / TOKEN_FILE, host.nodes, host.databases, host.counters)
+
+
+@contextmanager
+def one_cluster(options: argparse.Namespace, root: Path, build: str, node: Path, shape: Shape) -> Iterator[Server]:
+    """Starts one build, for a workload that needs the machine to itself. The caller checks its failures."""
+    with deployed(root, [(install(root, options.tim, node), shape)]) as (host,):
+        yield server_of(options, build, host)
+
+
 @contextmanager
 def local_clusters(
     options: argparse.Namespace, root: Path, *shapes: Shape, counts_statements: bool = True
 ) -> Iterator[list[Server]]:
     """Starts each build in each shape, all at once."""
     names, plans = [], []
-    for build, node in ((CURRENT, options.node), (BASELINE, options.baseline)):
-        if node:
-            program = install(root, options.tim, node)
-            names += [(build, f"{build}, {shape.nodes} node(s)") for shape in shapes]
-            plans += [(program, replace(shape, counts_statements=counts_statements)) for shape in shapes]
+    for build, node in builds(options):
+        program = install(root, options.tim, node)
+        names += [build] * len(shapes)
+        plans += [(program, replace(shape, counts_statements=counts_statements)) for shape in shapes]
     with deployed(root, plans) as clusters:
-        servers = [
-            Server(options, build, name, each, each.directory / TOKEN_FILE, each.nodes, each.databases, each.counters)
-            for (build, name), each in zip(names, clusters, strict=True)
-        ]
+        servers = [server_of(options, build, each) for build, each in zip(names, clusters, strict=True)]
         yield servers
     require_success(servers)

@@ -39,9 +39,25 @@ def resident_bytes(pid: int) -> int:
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
+def machine_busy_seconds() -> float:
+    """Returns a clock that advances by the share of the cores that are not idle."""
+    cores = [line.split() for line in Path("/proc/stat").read_text().splitlines() if re.match(r"cpu\d", line)]
+    # The idle times are exact, whereas the kernel only samples the others.
+    return time.monotonic() - sum(int(core[4]) + int(core[5]) for core in cores) / TICKS_PER_SECOND / len(cores)
+
+
 def packets_sent(ports: list[int]) -> dict[str, int]:
     """Returns the number of TCP segments with data that each end of each connection to these ports has sent."""
+    return tcp_counter("data_segs_out", ports)
+
+
+def bytes_sent(ports: list[int]) -> dict[str, int]:
+    """Like `packets_sent`, for their payload."""
+    return tcp_counter("bytes_acked", ports)
+
+
+def tcp_counter(name: str, ports: list[int]) -> dict[str, int]:
     condition = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
     text = run("ss", "-tinHO", "state", "established", f"( {condition} )")
-    found = re.findall(r"(\S+:\d+) +(\S+:\d+) .*\bdata_segs_out:(\d+)", text)
+    found = re.findall(rf"(\S+:\d+) +(\S+:\d+) .*\b{name}:(\d+)", text)
     return {f"{local} {remote}": int(count) for local, remote, count in found}
