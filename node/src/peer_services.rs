@@ -199,6 +199,22 @@ impl Presence for Services {
         }
     }
 
+    async fn compare(
+        &self,
+        request: Request<peer::CompareSessionsRequest>,
+    ) -> Result<Response<peer::CompareSessionsReply>, Status> {
+        let from = caller(&request)?;
+        let (view, digest) = presence::digest(request.into_inner()).ok_or_else(malformed)?;
+        match self
+            .engine
+            .call(from, PeerMessage::Compare(view, Box::new(digest)))
+            .await
+        {
+            Some(PeerMessage::Compared(comparison)) => Ok(Response::new(presence::compare_reply(comparison))),
+            _ => Err(Status::unavailable("the node is shutting down")),
+        }
+    }
+
     async fn heartbeat(
         &self,
         request: Request<peer::HeartbeatRequest>,

@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 
 /// How often the clock, the certificate and the control group are checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the feature level is checked while a higher one would change the view.
+/// How often the feature level is checked until it is the highest that this build supports.
 const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a clock jump is reported.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
@@ -47,7 +47,7 @@ pub(crate) async fn members(node: Arc<Layers>) {
                 return;
             },
             Ok(()) = cutoffs.changed() => {}
-            () = tokio::time::sleep(LEVEL_INTERVAL), if !level.enables(Feature::WeightedHomes) => {}
+            () = tokio::time::sleep(LEVEL_INTERVAL), if level < FeatureLevel::SUPPORTED => {}
         }
     }
 }

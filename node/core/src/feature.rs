@@ -96,6 +96,8 @@ pub enum Feature {
     RepartitionHolds,
     /// Repartitions between different databases can run concurrently.
     ConcurrentRepartitions,
+    /// A presence heartbeat is a digest, and lists only the sessions that differ.
+    PresenceDigests,
 }
 
 impl Feature {
@@ -140,7 +142,10 @@ impl Feature {
             | Self::ImportedViews
             | Self::SignOn
             | Self::Jobs => FeatureLevel(5),
-            Self::DividedRanges | Self::RepartitionHolds | Self::ConcurrentRepartitions => FeatureLevel(6),
+            Self::DividedRanges
+            | Self::RepartitionHolds
+            | Self::ConcurrentRepartitions
+            | Self::PresenceDigests => FeatureLevel(6),
         }
     }
 }

@@ -47,6 +47,9 @@ pub struct Mutations {
     /// A node passes a large room's entries to sessions whose account may have been removed.
     #[cfg(debug_assertions)]
     pub ignore_removals: bool,
+    /// A registration is sent again after every timeout, without a limit, and its late response is ignored.
+    #[cfg(debug_assertions)]
+    pub retry_eagerly: bool,
 }
 
 // A switch that lacks its `cfg` fails every release build.
@@ -83,5 +86,6 @@ switches!(
     forget_echoes,
     no_relaying,
     ignore_removals,
+    retry_eagerly,
     believe_any_frame
 );

@@ -7,6 +7,7 @@
 //! store instead; see [`StoreEvent`].
 
 mod devices;
+mod digest;
 mod external;
 mod owner;
 mod registrar;
@@ -14,16 +15,21 @@ mod shard;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::backoff::Backoff;
+use crate::feature::FeatureLevel;
 use crate::id::{
     AccountId, DataCenterNumber, DeviceClass, Generation, NodeName, SessionId, ShardId, ViewHash,
 };
+use crate::mutation::Mutations;
 use crate::view::View;
 
 pub use devices::{DeviceLimit, DeviceLimits, TooManyDevices};
+pub use digest::{Buckets, Comparison, Digest};
 pub use external::{StoreEvent, StoreKind, StoreRequest, Written};
 pub use owner::Owner;
 pub use registrar::Registrar;
@@ -118,6 +124,33 @@ pub struct Replication {
     pub told: Vec<Departure>,
 }
 
+impl Replication {
+    /// Adds later writes, so that both can be sent in one message.
+    pub fn append(&mut self, later: Self) {
+        // The receiver applies removals last, which would undo these.
+        if !self.removals.is_empty() {
+            let registered = BTreeSet::from_iter(later.upserts.iter().map(|upsert| upsert.entry.session));
+            self.removals
+                .retain(|removal| !registered.contains(&removal.entry.session));
+        }
+        self.upserts.extend(later.upserts);
+        self.removals.extend(later.removals);
+        self.renewals.extend(later.renewals);
+        self.departures.extend(later.departures);
+        self.told.extend(later.told);
+    }
+
+    /// Returns the number of sessions and accounts in it.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.upserts.len()
+            + self.removals.len()
+            + self.renewals.len()
+            + self.departures.len()
+            + self.told.len()
+    }
+}
+
 /// One owner's copy of a shard, for a node that has just become its other owner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
@@ -141,7 +174,14 @@ pub enum OwnerEvent {
     },
     /// Sessions have ended.
     Unregister { registrations: Vec<Registration> },
-    /// A node renews its sessions whose primary, in its view, is this node.
+    /// A node sends the digest of its sessions that, in its view, this node owns.
+    Compare {
+        from: NodeName,
+        /// The sender's view.
+        view: ViewHash,
+        digest: Box<Digest>,
+    },
+    /// A node renews sessions. Its whole list has those whose primary, in its view, is this node.
     Heartbeat {
         from: NodeName,
         request: u64,
@@ -184,6 +224,8 @@ pub enum OwnerEffect {
         /// later.
         refused: Vec<SessionId>,
     },
+    /// Respond to a digest.
+    Compared { to: NodeName, comparison: Comparison },
     /// Respond to a heartbeat.
     HeartbeatAnswer {
         to: NodeName,
@@ -237,18 +279,23 @@ pub enum RegistrarEvent {
     },
     /// An owner accepted the registrations, except the refused ones.
     Registered {
+        from: NodeName,
         request: u64,
         /// Sessions to register again.
         refused: Vec<SessionId>,
     },
+    /// An owner responded to a digest.
+    Compared { from: NodeName, comparison: Comparison },
     /// An owner responded to a heartbeat.
     HeartbeatAnswered {
-        request: u64,
+        from: NodeName,
         /// Sessions to register again.
         missing: Vec<SessionId>,
     },
-    /// A request did not reach its owner.
-    Failed { request: u64 },
+    /// A registration got no response, and never will.
+    Failed { to: NodeName, request: u64 },
+    /// The cluster's feature level has risen.
+    LevelChanged(FeatureLevel),
     /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
     /// A deadline was reached.
@@ -270,7 +317,14 @@ pub enum RegistrarEffect {
         to: NodeName,
         registrations: Vec<Registration>,
     },
-    /// Renew sessions.
+    /// Renew sessions by their digest.
+    Compare {
+        to: NodeName,
+        /// This node's view.
+        view: ViewHash,
+        digest: Box<Digest>,
+    },
+    /// Renew the listed sessions.
     Heartbeat {
         to: NodeName,
         /// The ID to use in the response.
@@ -294,11 +348,11 @@ pub struct Config {
     pub missed_heartbeats: u64,
     /// The maximum number of sessions in one message.
     pub max_batch: usize,
-    /// The number of sessions that are registered again per 100 ms after a view change.
+    /// The most sessions that are registered again per 100 ms.
     pub reregister_per_100ms: usize,
-    /// The timeout of a request to an owner, in milliseconds.
+    /// The first delay before an owner that has not responded is probed, in milliseconds.
     pub answer_timeout_ms: u64,
-    /// The delay before retrying a refused or failed registration, in milliseconds.
+    /// The first delay before retrying a refused or failed registration, in milliseconds.
     pub retry_ms: u64,
     /// The grace period before a departure is announced, in milliseconds. A faster reconnect causes no
     /// presence event.
@@ -310,6 +364,8 @@ pub struct Config {
     pub told_kept_ms: u64,
     /// The limits on an account's sessions; `None` for no limit.
     pub devices: Option<DeviceLimits>,
+    /// Planted bugs.
+    pub mutations: Mutations,
 }
 
 impl Config {
@@ -317,6 +373,10 @@ impl Config {
     #[must_use]
     pub fn expiry_ms(&self) -> u64 {
         self.heartbeat_ms * self.missed_heartbeats
+    }
+
+    fn backoff(&self) -> Backoff {
+        Backoff::from_millis(self.retry_ms, self.heartbeat_ms)
     }
 }
 
@@ -333,6 +393,7 @@ impl Default for Config {
             tell_again_ms: 10_000,
             told_kept_ms: 600_000,
             devices: None,
+            mutations: Mutations::default(),
         }
     }
 }

@@ -4,7 +4,8 @@ use crate::{class, data_center};
 use tim_core::id::{AccountId, Generation, NodeName, SessionId, ShardId, ViewHash};
 use tim_core::placement::SHARD_COUNT;
 use tim_core::presence::{
-    Departure, ForeignSession, Lookup, Registration, Replication, SessionEntry, Snapshot,
+    Buckets, Comparison, Departure, Digest, ForeignSession, Lookup, Registration, Replication, SessionEntry,
+    Snapshot,
 };
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::lookup_result::Kind;
@@ -129,6 +130,37 @@ pub fn register_request(registrations: &[Registration]) -> peer::RegisterRequest
 pub fn unregister_request(registrations: &[Registration]) -> peer::UnregisterRequest {
     peer::UnregisterRequest {
         entries: to_entries(registrations),
+    }
+}
+
+/// Encodes a digest.
+pub fn compare_request(view: ViewHash, digest: &Digest) -> peer::CompareSessionsRequest {
+    peer::CompareSessionsRequest {
+        view_hash: view.0,
+        sums: digest.0.to_vec(),
+    }
+}
+
+/// Decodes a digest and its sender's view.
+pub fn digest(request: peer::CompareSessionsRequest) -> Option<(ViewHash, Digest)> {
+    Some((ViewHash(request.view_hash), Digest(request.sums.try_into().ok()?)))
+}
+
+/// Encodes the response to a digest.
+pub fn compare_reply(comparison: Comparison) -> peer::CompareSessionsReply {
+    peer::CompareSessionsReply {
+        view_hash: comparison.view.0,
+        differing: comparison.differing.0,
+        needs_list: comparison.needs_list,
+    }
+}
+
+/// Decodes the response to a digest.
+pub fn comparison(reply: peer::CompareSessionsReply) -> Comparison {
+    Comparison {
+        view: ViewHash(reply.view_hash),
+        differing: Buckets(reply.differing),
+        needs_list: reply.needs_list,
     }
 }
 

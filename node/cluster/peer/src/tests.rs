@@ -369,6 +369,25 @@ fn presence_messages_round_trip() {
 }
 
 #[test]
+fn presence_digests_round_trip() {
+    use tim_core::id::ViewHash;
+    use tim_core::presence::{Buckets, Comparison, Digest};
+    let view = ViewHash(7);
+    let mut sent = Digest::default();
+    sent.add(SessionId(1));
+    let mut request = presence::compare_request(view, &sent);
+    assert_eq!(presence::digest(request.clone()), Some((view, sent)));
+    request.sums.pop();
+    assert_eq!(presence::digest(request), None);
+    let result = Comparison {
+        view,
+        differing: Buckets(1 << 31 | 2),
+        needs_list: true,
+    };
+    assert_eq!(presence::comparison(presence::compare_reply(result)), result);
+}
+
+#[test]
 fn password_tags_round_trip() {
     let sent = [[1; 32], [2; 32]];
     assert_eq!(tags(&remember_request(sent)), Some(sent.to_vec()));

@@ -6,7 +6,7 @@ use crate::conversation::Submission;
 use crate::delivery::Push;
 use crate::id::{AccountId, SessionId, ShardId, Tenure, ViewHash};
 use crate::placement;
-use crate::presence::{Lookup, Registration, Replication, Snapshot};
+use crate::presence::{Comparison, Digest, Lookup, Registration, Replication, Snapshot};
 use crate::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 
 /// A message between engines. A `u64` after a lane is its attempt; a leading `u64` pairs a request with its
@@ -36,6 +36,10 @@ pub enum PeerMessage {
     Registered(u64, Vec<SessionId>),
     /// Removes sessions from the registry.
     Unregister(Vec<Registration>),
+    /// Renews sessions by their digest; see [`crate::presence::OwnerEvent::Compare`].
+    Compare(ViewHash, Box<Digest>),
+    /// Where the receiver of [`Self::Compare`] has other sessions.
+    Compared(Comparison),
     /// Renews sessions; see [`crate::presence::OwnerEvent::Heartbeat`].
     Heartbeat {
         request: u64,

@@ -67,16 +67,29 @@ impl Shard {
                 whole,
                 sessions,
             },
+            PeerMessage::Compare(view, digest) => OwnerEvent::Compare { from, view, digest },
             PeerMessage::Unregister(registrations) => OwnerEvent::Unregister { registrations },
             PeerMessage::Replicate(changes) => OwnerEvent::Replicate { from, changes },
             PeerMessage::AskSnapshot(shards) => OwnerEvent::SnapshotAsked { from, shards },
             PeerMessage::Snapshots(snapshots) => OwnerEvent::SnapshotArrived { from, snapshots },
             PeerMessage::Registered(request, refused) => {
-                self.registrar_event(now, RegistrarEvent::Registered { request, refused }, sink);
+                self.registrar_event(
+                    now,
+                    RegistrarEvent::Registered {
+                        from,
+                        request,
+                        refused,
+                    },
+                    sink,
+                );
                 return None;
             }
-            PeerMessage::HeartbeatAnswer(request, missing) => {
-                self.registrar_event(now, RegistrarEvent::HeartbeatAnswered { request, missing }, sink);
+            PeerMessage::Compared(comparison) => {
+                self.registrar_event(now, RegistrarEvent::Compared { from, comparison }, sink);
+                return None;
+            }
+            PeerMessage::HeartbeatAnswer(_, missing) => {
+                self.registrar_event(now, RegistrarEvent::HeartbeatAnswered { from, missing }, sink);
                 return None;
             }
             PeerMessage::Evict(sessions) => {
@@ -96,8 +109,8 @@ impl Shard {
         sink: &mut impl Sink,
     ) -> Option<(NodeName, PeerMessage)> {
         use OwnerEffect::{
-            AskSnapshot, Back, Gone, HeartbeatAnswer, LookupAnswer, Registered, Replicate, SendSnapshot,
-            Store, Yield,
+            AskSnapshot, Back, Compared, Gone, HeartbeatAnswer, LookupAnswer, Registered, Replicate,
+            SendSnapshot, Store, Yield,
         };
         self.registrar.as_ref()?;
         let mut effects = Vec::new();
@@ -110,6 +123,7 @@ impl Shard {
                 Registered { to, request, refused } => {
                     response = Some((to, PeerMessage::Registered(request, refused)))
                 }
+                Compared { to, comparison } => response = Some((to, PeerMessage::Compared(comparison))),
                 HeartbeatAnswer { to, request, missing } => {
                     response = Some((to, PeerMessage::HeartbeatAnswer(request, missing)))
                 }
@@ -129,7 +143,7 @@ impl Shard {
     }
 
     pub(super) fn registrar_event(&mut self, now: Moment, event: RegistrarEvent, sink: &mut impl Sink) {
-        use RegistrarEffect::{Heartbeat, Register, Registered, Unregister};
+        use RegistrarEffect::{Compare, Heartbeat, Register, Registered, Unregister};
         let mut effects = Vec::new();
         if let Some(registrar) = &mut self.registrar {
             registrar.handle(now, event, &mut effects);
@@ -144,6 +158,7 @@ impl Shard {
                 Unregister { to, registrations } => {
                     self.send(to, PeerMessage::Unregister(registrations), sink)
                 }
+                Compare { to, view, digest } => self.send(to, PeerMessage::Compare(view, digest), sink),
                 Heartbeat {
                     to,
                     request,

@@ -119,7 +119,7 @@ impl Shard {
 
     /// Handles an input and everything that follows from it on this node.
     pub fn handle(&mut self, now: Moment, input: Input, sink: &mut impl Sink) {
-        use PeerMessage::{Heartbeat, Lookup, Open, Register, Submit};
+        use PeerMessage::{Lookup, Open, Register, Submit};
         match input {
             Input::Submit(session, submission) => {
                 self.lane_event(now, submit::Event::Submit { session, submission }, sink);
@@ -136,8 +136,8 @@ impl Shard {
             Input::SendFailed(node, Open(..) | Submit(..)) | Input::StreamBroken(node) => {
                 self.lane_event(now, submit::Event::StreamBroken { node }, sink)
             }
-            Input::SendFailed(_, Register(request, _) | Heartbeat { request, .. }) => {
-                self.registrar_event(now, RegistrarEvent::Failed { request }, sink);
+            Input::SendFailed(to, Register(request, _)) => {
+                self.registrar_event(now, RegistrarEvent::Failed { to, request }, sink);
             }
             Input::SendFailed(_, Lookup(request, ..)) => {
                 let request = request / self.count;
@@ -170,7 +170,10 @@ impl Shard {
                 self.owner_event(now, OwnerEvent::GiveUp, sink);
             }
             Input::Rewound => self.home_event(now, home::Event::GiveUp, sink),
-            Input::Level(level) => self.delivery_event(now, delivery::Event::LevelChanged(level), sink),
+            Input::Level(level) => {
+                self.registrar_event(now, RegistrarEvent::LevelChanged(level), sink);
+                self.delivery_event(now, delivery::Event::LevelChanged(level), sink);
+            }
             Input::Timer => self.timer(now, sink),
         }
         self.drain(now, sink);

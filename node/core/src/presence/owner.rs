@@ -19,6 +19,9 @@ use crate::view::View;
 use departures::Departures;
 use renewals::Renewals;
 
+/// A follower that stays behind requests snapshots at doubling intervals, of up to this many sweeps.
+const SNAPSHOT_SWEEPS_MAX: u32 = 8;
+
 /// All shards that a node owns.
 #[derive(Debug)]
 pub struct Owner {
@@ -47,6 +50,8 @@ pub struct Owner {
     removed: BTreeSet<SessionId>,
     /// Owners that renewed sessions which are missing here, which means that some of their writes were lost.
     behind: BTreeSet<NodeName>,
+    /// Consecutive sweeps at which `behind` was not empty.
+    sweeps_behind: u32,
     departures: Departures,
     sweep_at: Moment,
 }
@@ -61,7 +66,7 @@ impl Owner {
             view: Arc::new(View::default()),
             store: StoreKind::Embedded,
             shards: BTreeMap::new(),
-            renewals: Renewals::new(config.expiry_ms()),
+            renewals: Renewals::new(&config),
             crowded: BTreeSet::new(),
             over_limit: BTreeSet::new(),
             has_unknown_nodes: false,
@@ -70,6 +75,7 @@ impl Owner {
             missed: BTreeSet::new(),
             removed: BTreeSet::new(),
             behind: BTreeSet::new(),
+            sweeps_behind: 0,
             departures: Departures::default(),
             sweep_at: now.plus_ms(config.heartbeat_ms),
         };
@@ -90,6 +96,10 @@ impl Owner {
                 self.register(now, from, request, registrations, effects);
             }
             OwnerEvent::Unregister { registrations } => self.unregister(now, registrations, effects),
+            OwnerEvent::Compare { from, view, digest } => {
+                let comparison = self.compare(now, &from, view, &digest);
+                effects.push(OwnerEffect::Compared { to: from, comparison });
+            }
             OwnerEvent::Heartbeat {
                 from,
                 request,
@@ -97,8 +107,10 @@ impl Owner {
                 whole,
                 sessions,
             } => {
-                let same_view = view == self.view.hash();
-                let missing = self.heartbeat(now, &from, whole && same_view, sessions, effects);
+                let missing = self.heartbeat(now, &from, sessions, effects);
+                if view == self.view.hash() {
+                    self.heard_from(&from, whole, &missing);
+                }
                 effects.push(OwnerEffect::HeartbeatAnswer {
                     to: from,
                     request,
@@ -210,8 +222,17 @@ impl Owner {
         self.removed.clear();
         let over_limit = Vec::from_iter(std::mem::take(&mut self.over_limit));
         self.check(&over_limit, effects);
-        for other in std::mem::take(&mut self.behind) {
-            self.ask_snapshot(&other, effects);
+        self.repeat_evictions(now, effects);
+        let behind = std::mem::take(&mut self.behind);
+        self.sweeps_behind = if behind.is_empty() {
+            0
+        } else {
+            self.sweeps_behind.wrapping_add(1)
+        };
+        if self.sweeps_behind.is_power_of_two() || self.sweeps_behind.is_multiple_of(SNAPSHOT_SWEEPS_MAX) {
+            for other in behind {
+                self.ask_snapshot(&other, effects);
+            }
         }
     }
 
@@ -251,8 +272,9 @@ impl Owner {
         }
         self.departures.came(&registration.account, entry);
         let session = entry.session;
+        let node = entry.node.clone();
         if self.store == StoreKind::Embedded && shard.upsert(place, registration) {
-            self.renewals.insert(session, place, renewed);
+            self.renewals.insert(session, &node, place, renewed);
             if self.is_crowded(place) {
                 self.crowded.insert(place);
             }

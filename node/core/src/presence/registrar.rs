@@ -1,28 +1,45 @@
-//! Registers a node's sessions with their presence owners, and renews them with heartbeats.
+//! Registers a node's sessions with their presence owners, and moves them when the view changes.
+
+mod heartbeats;
+mod queue;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::feature::Feature;
 use crate::id::{NodeName, SessionId};
-use crate::placement;
-use crate::presence::{Config, RegistrarEffect, RegistrarEvent, Registration};
+use crate::placement::{self, AccountOwners};
+use crate::presence::{Config, Digest, RegistrarEffect, RegistrarEvent, Registration};
 use crate::time::{Moment, earliest};
 use crate::view::View;
+use heartbeats::Heartbeats;
+use queue::{Queue, Reason};
 
-/// The interval between batches of re-registrations, in milliseconds.
+/// The period of [`Config::reregister_per_100ms`], in milliseconds.
 const PORTION_MS: u64 = 100;
+/// The most batches of repairs in flight to all owners. Late ones do not count, so that a few slow owners
+/// cannot hold up the others.
+const REPAIR_BATCHES_MAX: usize = 4;
+/// During a series of joins, repairs wait until no node has joined for this many milliseconds.
+const JOIN_PAUSE_MS: u64 = 1_500;
+/// They never wait longer than this many milliseconds at a time.
+const JOIN_WAIT_MAX_MS: u64 = 5_000;
+/// Up to this many nodes, heartbeats between all of them are cheap enough to follow every join.
+const SMALL_CLUSTER: usize = 8;
 
-#[derive(Debug)]
-struct Held {
-    registration: Registration,
-    /// The owner that holds the session, or to which its registration was sent.
-    at: Option<NodeName>,
-}
-
-#[derive(Debug)]
-struct PendingRegistration {
-    sessions: Vec<SessionId>,
-    until: Moment,
+/// This node's sessions at one owner, which may be the node itself.
+#[derive(Debug, Default)]
+struct Peer {
+    /// The sessions whose primary it is, registered or not.
+    primaries: BTreeSet<SessionId>,
+    /// The sessions whose follower it is.
+    replicas: BTreeSet<SessionId>,
+    /// Of both sets.
+    digest: Digest,
+    queue: Queue,
+    heartbeats: Heartbeats,
 }
 
 /// The registration state of one node's sessions.
@@ -31,80 +48,102 @@ pub struct Registrar {
     config: Config,
     name: NodeName,
     view: Arc<View>,
-    sessions: BTreeMap<SessionId, Held>,
-    /// Registrations in flight, by request ID.
-    asked: BTreeMap<u64, PendingRegistration>,
-    /// Sessions to register again, in batches.
-    backlog: BTreeSet<SessionId>,
-    next_portion: Moment,
+    sessions: BTreeMap<SessionId, Registration>,
+    /// One for each node of the view.
+    peers: BTreeMap<NodeName, Peer>,
+    uses_digests: bool,
     heartbeat_at: Moment,
-    /// Set after a view change: send a complete heartbeat as soon as the backlog is empty.
-    say_all: bool,
+    /// When the last node joined, and when repairs began to wait for the joins to end.
+    last_join: Option<(Moment, Moment)>,
+    repairs_from: Moment,
+    /// After a view change, new followers first get time to fetch their snapshots.
+    repairs_replicas_from: Moment,
+    /// The repairs that may still be sent before `next_portion`.
+    portion: usize,
+    next_portion: Moment,
+    /// Owners take turns. Each node starts behind itself, so that they do not all pick the same.
+    last_repaired: NodeName,
     last_request: u64,
+    // The driver reads these after every input, so they are cached.
+    deadline: Moment,
+    unregistered: usize,
 }
 
 impl Registrar {
     /// Creates the registrar of node `name`.
     #[must_use]
     pub fn new(config: Config, name: NodeName, view: Arc<View>, now: Moment) -> Self {
+        let peers = view
+            .nodes()
+            .iter()
+            .map(|node| (node.name.clone(), Peer::default()));
         Self {
             config,
+            last_repaired: name.clone(),
             name,
+            peers: peers.collect(),
             view,
             sessions: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            backlog: BTreeSet::new(),
-            next_portion: now,
+            uses_digests: false,
             heartbeat_at: now,
-            say_all: true,
+            last_join: None,
+            repairs_from: now,
+            repairs_replicas_from: now,
+            portion: 0,
+            next_portion: now,
             last_request: 0,
+            deadline: now,
+            unregistered: 0,
         }
     }
 
     /// Handles an event and appends its effects.
     pub fn handle(&mut self, now: Moment, event: RegistrarEvent, effects: &mut Vec<RegistrarEffect>) {
+        let is_timer = matches!(event, RegistrarEvent::Timer | RegistrarEvent::ViewChanged(_));
         match event {
-            RegistrarEvent::SessionOpened(registration) => self.opened(now, [registration], effects),
+            RegistrarEvent::SessionOpened(registration) => self.opened(registration),
             RegistrarEvent::SessionClosed(session) => self.closed(&[session], effects),
             RegistrarEvent::Imported { opened, closed } => {
                 self.closed(&closed, effects);
-                self.opened(now, opened, effects);
+                opened
+                    .into_iter()
+                    .for_each(|registration| self.opened(registration));
             }
-            RegistrarEvent::Registered { request, refused } => {
-                let Some(asked) = self.asked.remove(&request) else {
-                    return;
-                };
-                for session in &asked.sessions {
-                    if !refused.contains(session) && self.sessions.contains_key(session) {
-                        effects.push(RegistrarEffect::Registered(*session));
-                    }
-                }
-                self.retry(now, refused);
-            }
-            RegistrarEvent::HeartbeatAnswered { missing, .. } => {
-                self.lost(now, missing, 0);
-                self.timer(now, effects);
-            }
-            RegistrarEvent::Failed { request } => {
-                if let Some(asked) = self.asked.remove(&request) {
-                    self.retry(now, asked.sessions);
+            RegistrarEvent::Registered {
+                from,
+                request,
+                refused,
+            } => {
+                if let Some(peer) = self.peers.get_mut(&from) {
+                    let accepted = peer.queue.answered(now, &self.config, request, &refused);
+                    effects.extend(accepted.into_iter().map(RegistrarEffect::Registered));
                 }
             }
-            RegistrarEvent::ViewChanged(view) => {
-                self.view = view;
-                self.move_to_new_owners(now);
-                self.timer(now, effects);
+            RegistrarEvent::Compared { from, comparison } => self.compared(now, &from, comparison, effects),
+            RegistrarEvent::HeartbeatAnswered { from, missing } => self.missing(now, &from, missing),
+            RegistrarEvent::Failed { to, request } => {
+                if let Some(peer) = self.peers.get_mut(&to) {
+                    peer.queue.failed(now, &self.config, request);
+                }
             }
-            RegistrarEvent::Timer => self.timer(now, effects),
+            RegistrarEvent::ViewChanged(view) => self.change_view(now, view),
+            RegistrarEvent::LevelChanged(level) => {
+                self.uses_digests = level.enables(Feature::PresenceDigests)
+            }
+            RegistrarEvent::Timer => {}
         }
+        self.send_logins(now, effects);
+        self.send_repairs(now, effects);
+        if is_timer {
+            self.send_heartbeats(now, effects);
+        }
+        self.summarise();
     }
 
     /// Returns when [`RegistrarEvent::Timer`] is due.
     #[must_use]
     pub fn deadline(&self) -> Option<Moment> {
-        let portion = (!self.backlog.is_empty()).then_some(self.next_portion);
-        let answer = self.asked.values().map(|asked| asked.until).min();
-        earliest(Some(self.heartbeat_at), earliest(portion, answer))
+        Some(self.deadline)
     }
 
     /// Returns the number of sessions.
@@ -119,46 +158,71 @@ impl Registrar {
         self.sessions.is_empty()
     }
 
-    /// Returns the number of sessions that no owner has accepted since their login or the last view change.
+    /// Returns the number of sessions that their current primary has not accepted.
     #[must_use]
     pub fn unregistered(&self) -> usize {
-        self.backlog.len()
-            + self
-                .asked
-                .values()
-                .map(|asked| asked.sessions.len())
-                .sum::<usize>()
+        self.unregistered
     }
 
-    fn opened(
-        &mut self,
-        now: Moment,
-        registrations: impl IntoIterator<Item = Registration>,
-        effects: &mut Vec<RegistrarEffect>,
-    ) {
-        let mut sessions = Vec::new();
-        for registration in registrations {
-            let session = registration.entry.session;
-            let at = None;
-            self.sessions.insert(session, Held { registration, at });
-            sessions.push(session);
+    /// Returns this node's name.
+    #[must_use]
+    pub fn name(&self) -> &NodeName {
+        &self.name
+    }
+
+    fn summarise(&mut self) {
+        self.deadline = self.heartbeat_at;
+        self.unregistered = self.sessions.len();
+        let repair_at = self.next_portion.max(self.repairs_from);
+        for peer in self.peers.values() {
+            let repair_at = peer
+                .queue
+                .can_send(Reason::Repair, &self.config)
+                .then_some(repair_at);
+            let due = earliest(
+                earliest(peer.queue.deadline(), peer.extra_heartbeat_at()),
+                repair_at,
+            );
+            self.deadline = due.map_or(self.deadline, |due| due.min(self.deadline));
+            self.unregistered -= peer.primaries.len() - peer.queue.len();
         }
-        self.register(now, sessions, effects);
+    }
+
+    fn opened(&mut self, registration: Registration) {
+        let session = registration.entry.session;
+        self.forget(session);
+        let owners = placement::shard_owners_of(&registration.account, &self.view);
+        assign(&mut self.peers, session, owners);
+        self.sessions.insert(session, registration);
+        self.enqueue(session, Reason::Login);
+    }
+
+    fn enqueue(&mut self, session: SessionId, reason: Reason) {
+        let registration = self.sessions.get(&session);
+        let primary =
+            registration.and_then(|held| placement::shard_owners_of(&held.account, &self.view).primary);
+        if let Some(peer) = primary.and_then(|primary| self.peers.get_mut(primary)) {
+            peer.queue.push(session, reason);
+        }
+    }
+
+    fn forget(&mut self, session: SessionId) -> Option<Registration> {
+        let registration = self.sessions.remove(&session)?;
+        let owners = placement::shard_owners_of(&registration.account, &self.view);
+        unassign(&mut self.peers, session, owners);
+        dequeue(&mut self.peers, session, owners);
+        Some(registration)
     }
 
     fn closed(&mut self, sessions: &[SessionId], effects: &mut Vec<RegistrarEffect>) {
-        let mut by_owner: Vec<(&NodeName, Vec<Registration>)> = Vec::new();
+        let mut by_owner: BTreeMap<NodeName, Vec<Registration>> = BTreeMap::new();
         for session in sessions {
-            let Some(held) = self.sessions.remove(session) else {
+            let Some(registration) = self.forget(*session) else {
                 continue;
             };
-            self.backlog.remove(session);
-            let owners = placement::shard_owners_of(&held.registration.account, &self.view);
+            let owners = placement::shard_owners_of(&registration.account, &self.view);
             for to in [owners.primary, owners.follower].into_iter().flatten() {
-                match by_owner.iter_mut().find(|(owner, _)| *owner == to) {
-                    Some((_, registrations)) => registrations.push(held.registration.clone()),
-                    None => by_owner.push((to, vec![held.registration.clone()])),
-                }
+                by_owner.entry(to.clone()).or_default().push(registration.clone());
             }
         }
         for (to, registrations) in by_owner {
@@ -170,144 +234,163 @@ impl Registrar {
         }
     }
 
-    fn retry(&mut self, now: Moment, sessions: Vec<SessionId>) {
-        self.lost(now, sessions, self.config.retry_ms);
-    }
-
-    /// Queues sessions that are not registered for another attempt after `wait_ms`.
-    fn lost(&mut self, now: Moment, sessions: Vec<SessionId>, wait_ms: u64) {
-        if sessions.is_empty() {
-            return;
+    fn change_view(&mut self, now: Moment, view: Arc<View>) {
+        let before = std::mem::replace(&mut self.view, view);
+        if before.hash() != self.view.hash() {
+            self.move_sessions(&before);
+            self.delay_repairs(now, &before);
         }
-        for session in sessions {
-            if let Some(held) = self.sessions.get_mut(&session) {
-                held.at = None;
-                self.backlog.insert(session);
-            }
-        }
-        self.next_portion = self.next_portion.max(now.plus_ms(wait_ms));
-    }
-
-    fn move_to_new_owners(&mut self, now: Moment) {
-        let view = &self.view;
-        for (session, held) in &mut self.sessions {
-            let primary = placement::shard_owners_of(&held.registration.account, view).primary;
-            if held.at.as_ref() != primary {
-                held.at = None;
-                self.backlog.insert(*session);
-            }
-        }
-        self.say_all = true;
-        self.next_portion = self.next_portion.min(now);
-        self.heartbeat_at = now;
-    }
-
-    fn timer(&mut self, now: Moment, effects: &mut Vec<RegistrarEffect>) {
-        let late: Vec<PendingRegistration> = self
-            .asked
-            .extract_if(.., |_, asked| asked.until <= now)
-            .map(|(_, asked)| asked)
-            .collect();
-        for asked in late {
-            self.retry(now, asked.sessions);
-        }
-        if !self.backlog.is_empty() && self.next_portion <= now {
-            let portion: Vec<SessionId> = self
-                .backlog
-                .iter()
-                .copied()
-                .take(self.config.reregister_per_100ms)
-                .collect();
-            for session in &portion {
-                self.backlog.remove(session);
-            }
-            self.next_portion = now.plus_ms(PORTION_MS);
-            self.register(now, portion, effects);
-        }
-        // After a view change the heartbeat waits until all registrations are sent, so that it follows them
-        // on the ordered streams.
-        let ready = !self.say_all || self.backlog.is_empty();
-        if self.heartbeat_at <= now && ready {
-            self.say_all = false;
-            self.heartbeat_at = now.plus_ms(self.config.heartbeat_ms);
-            self.heartbeat(effects);
-        } else if self.heartbeat_at <= now {
-            self.heartbeat_at = now.plus_ms(PORTION_MS);
+        for peer in self.peers.values_mut() {
+            peer.queue.view_changed();
+            peer.heartbeats.view_changed(self.repairs_from.max(now));
         }
     }
 
-    fn register(&mut self, now: Moment, sessions: Vec<SessionId>, effects: &mut Vec<RegistrarEffect>) {
-        let mut by_owner: BTreeMap<NodeName, Vec<Registration>> = BTreeMap::new();
-        let mut ownerless = Vec::new();
-        for session in sessions {
-            let Some(held) = self.sessions.get_mut(&session) else {
-                continue;
-            };
-            let primary = placement::shard_owners_of(&held.registration.account, &self.view).primary;
-            held.at = primary.cloned();
-            match primary {
-                Some(owner) => by_owner
-                    .entry(owner.clone())
-                    .or_default()
-                    .push(held.registration.clone()),
-                None => ownerless.push(session),
+    fn move_sessions(&mut self, before: &View) {
+        let peers = &mut self.peers;
+        for node in self.view.nodes() {
+            peers.entry(node.name.clone()).or_default();
+        }
+        for (session, registration) in &self.sessions {
+            let place = placement::of_account(&registration.account);
+            let old = placement::owners_at(place, before);
+            let new = placement::owners_at(place, &self.view);
+            if old != new {
+                unassign(peers, *session, old);
+                assign(peers, *session, new);
+            }
+            if old.primary != new.primary {
+                let is_login = old.primary.is_none() || dequeue(peers, *session, old) == Some(Reason::Login);
+                let reason = if is_login { Reason::Login } else { Reason::Repair };
+                if let Some(peer) = new.primary.and_then(|primary| peers.get_mut(primary)) {
+                    peer.queue.push(*session, reason);
+                }
             }
         }
-        self.retry(now, ownerless);
-        for (to, registrations) in by_owner {
-            for part in registrations.chunks(self.config.max_batch) {
-                self.last_request += 1;
-                let sessions = part
-                    .iter()
-                    .map(|registration| registration.entry.session)
-                    .collect();
-                let until = now.plus_ms(self.config.answer_timeout_ms);
-                self.asked
-                    .insert(self.last_request, PendingRegistration { sessions, until });
-                effects.push(RegistrarEffect::Register {
-                    to: to.clone(),
-                    request: self.last_request,
-                    registrations: part.to_vec(),
-                });
-            }
-        }
+        peers.retain(|name, _| self.view.contains(name));
     }
 
-    /// Sends heartbeats to every node of the view. An empty one tells an owner that it lacks none of this
-    /// node's sessions.
-    fn heartbeat(&mut self, effects: &mut Vec<RegistrarEffect>) {
-        let mut by_owner: BTreeMap<&NodeName, Vec<SessionId>> = self
-            .view
+    /// Makes repairs and their heartbeats wait during a series of joins, so that they happen once and not
+    /// with every join. A single join and a failover do not wait, nor does a small cluster with few sessions.
+    fn delay_repairs(&mut self, now: Moment, before: &View) {
+        self.repairs_replicas_from = now.plus_ms(2 * self.config.heartbeat_ms);
+        let is_join = before
             .nodes()
             .iter()
-            .map(|node| (&node.name, Vec::new()))
-            .collect();
-        for (session, held) in &self.sessions {
-            if let Some(sessions) = held.at.as_ref().and_then(|owner| by_owner.get_mut(owner)) {
-                sessions.push(*session);
-            }
+            .all(|node| self.view.get(&node.name) == Some(node));
+        let series = self
+            .last_join
+            .take()
+            .filter(|(last, _)| now.since_ms(*last) < JOIN_WAIT_MAX_MS);
+        let was_waiting = std::mem::replace(&mut self.repairs_from, now) > now;
+        let is_small = self.sessions.len() <= self.config.max_batch && self.peers.len() <= SMALL_CLUSTER;
+        if !is_join || is_small {
+            return;
         }
-        let view = self.view.hash();
-        for (to, sessions) in by_owner {
-            let mut parts = sessions.chunks(self.config.max_batch).peekable();
-            let mut rest: Option<&[SessionId]> = Some(parts.next().unwrap_or_default());
-            while let Some(part) = rest {
-                rest = parts.next();
+        let began = series.filter(|_| was_waiting).map_or(now, |(_, began)| began);
+        self.last_join = Some((now, began));
+        if series.is_some() {
+            self.repairs_from = now.plus_ms(JOIN_PAUSE_MS).min(began.plus_ms(JOIN_WAIT_MAX_MS));
+        }
+    }
+
+    /// Sends the logins and the probes.
+    fn send_logins(&mut self, now: Moment, effects: &mut Vec<RegistrarEffect>) {
+        let config = &self.config;
+        for (to, peer) in &mut self.peers {
+            if peer.queue.advance(now, config) {
                 self.last_request += 1;
-                effects.push(RegistrarEffect::Heartbeat {
-                    to: to.clone(),
-                    request: self.last_request,
-                    view,
-                    whole: rest.is_none(),
-                    sessions: part.to_vec(),
-                });
+                effects.push(register(&self.sessions, to, self.last_request, &[]));
+            }
+            while peer.queue.can_send(Reason::Login, config) {
+                self.last_request += 1;
+                let batch = peer
+                    .queue
+                    .send(now, config, self.last_request, Reason::Login, config.max_batch);
+                effects.push(register(&self.sessions, to, self.last_request, &batch));
             }
         }
     }
 
-    /// Returns this node's name.
-    #[must_use]
-    pub fn name(&self) -> &NodeName {
-        &self.name
+    fn send_repairs(&mut self, now: Moment, effects: &mut Vec<RegistrarEffect>) {
+        let config = &self.config;
+        let ready = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.queue.can_send(Reason::Repair, config));
+        let mut ready = Vec::from_iter(ready.map(|(name, _)| name.clone()));
+        if ready.is_empty() || now < self.repairs_from {
+            return;
+        }
+        if self.next_portion <= now {
+            self.next_portion = now.plus_ms(PORTION_MS);
+            self.portion = config.reregister_per_100ms;
+        }
+        let in_flight = self
+            .peers
+            .values()
+            .filter(|peer| peer.queue.expects_repair(now))
+            .count();
+        if !config.mutations.retry_eagerly() {
+            let first = ready.partition_point(|name| *name <= self.last_repaired);
+            ready.rotate_left(first);
+            ready.truncate(REPAIR_BATCHES_MAX.saturating_sub(in_flight));
+        }
+        for to in ready {
+            let limit = self.portion.min(config.max_batch);
+            let Some(peer) = self.peers.get_mut(&to).filter(|_| limit > 0) else {
+                return;
+            };
+            self.last_request += 1;
+            let batch = peer
+                .queue
+                .send(now, config, self.last_request, Reason::Repair, limit);
+            self.portion -= batch.len();
+            effects.push(register(&self.sessions, &to, self.last_request, &batch));
+            self.last_repaired = to;
+        }
+    }
+}
+
+fn assign(peers: &mut BTreeMap<NodeName, Peer>, session: SessionId, owners: AccountOwners<'_>) {
+    if let Some(peer) = owners.primary.and_then(|name| peers.get_mut(name)) {
+        peer.primaries.insert(session);
+        peer.digest.add(session);
+    }
+    if let Some(peer) = owners.follower.and_then(|name| peers.get_mut(name)) {
+        peer.replicas.insert(session);
+        peer.digest.add(session);
+    }
+}
+
+fn unassign(peers: &mut BTreeMap<NodeName, Peer>, session: SessionId, owners: AccountOwners<'_>) {
+    for name in [owners.primary, owners.follower].into_iter().flatten() {
+        if let Some(peer) = peers.get_mut(name) {
+            peer.primaries.remove(&session);
+            peer.replicas.remove(&session);
+            peer.digest.remove(session);
+        }
+    }
+}
+
+fn dequeue(
+    peers: &mut BTreeMap<NodeName, Peer>,
+    session: SessionId,
+    owners: AccountOwners<'_>,
+) -> Option<Reason> {
+    peers.get_mut(owners.primary?)?.queue.remove(session)
+}
+
+fn register(
+    sessions: &BTreeMap<SessionId, Registration>,
+    to: &NodeName,
+    request: u64,
+    batch: &[SessionId],
+) -> RegistrarEffect {
+    let registrations = batch.iter().filter_map(|session| sessions.get(session));
+    RegistrarEffect::Register {
+        to: to.clone(),
+        request,
+        registrations: registrations.cloned().collect(),
     }
 }

@@ -4,14 +4,14 @@ use crate::placement;
 use crate::time::Moment;
 
 /// Returns an account whose primary in `view` is the given node.
-fn account_of(primary: &str, view: &View) -> AccountId {
+pub(super) fn account_of(primary: &str, view: &View) -> AccountId {
     (0..)
         .map(|number| AccountId::new(format!("a{number}")).unwrap())
         .find(|account| placement::shard_owners_of(account, view).primary == Some(&node(primary)))
         .unwrap()
 }
 
-fn registration(account: &AccountId, session: u64, at: &str, generation: u64) -> Registration {
+pub(super) fn registration(account: &AccountId, session: u64, at: &str, generation: u64) -> Registration {
     let entry = SessionEntry {
         session: SessionId(session),
         node: node(at),
@@ -270,161 +270,175 @@ fn giving_up_empties_shards_and_marks_them_incomplete() {
     );
 }
 
-fn tell(registrar: &mut Registrar, now: u64, event: RegistrarEvent) -> Vec<RegistrarEffect> {
-    let mut effects = Vec::new();
-    registrar.handle(Moment(now), event, &mut effects);
-    effects
-}
-
-#[test]
-fn a_session_looks_for_messages_only_once_it_is_registered() {
-    let view = view(&["n0", "n1"]);
-    let account = account_of("n1", &view);
-    let mut registrar = Registrar::new(Config::default(), node("n0"), view, Moment(0));
-    let opened = RegistrarEvent::SessionOpened(registration(&account, 1, "n0", 1));
-    let effects = tell(&mut registrar, 0, opened);
-    let [RegistrarEffect::Register { to, request, .. }] = &effects[..] else {
-        panic!("{effects:?}")
-    };
-    assert_eq!(to, &node("n1"));
-    let done = RegistrarEvent::Registered {
-        request: *request,
-        refused: vec![],
-    };
-    assert_eq!(
-        tell(&mut registrar, 1, done),
-        [RegistrarEffect::Registered(SessionId(1))]
-    );
-    let closed = tell(&mut registrar, 2, RegistrarEvent::SessionClosed(SessionId(1)));
-    assert_eq!(closed.len(), 2);
-    assert!(registrar.is_empty());
-}
-
-#[test]
-fn refused_unanswered_and_missing_sessions_are_registered_again() {
-    let view = view(&["n0"]);
-    let account = account_of("n0", &view);
-    let mut registrar = Registrar::new(Config::default(), node("n0"), view, Moment(0));
-    tell(&mut registrar, 0, RegistrarEvent::Timer);
-    let opened = RegistrarEvent::SessionOpened(registration(&account, 1, "n0", 1));
-    tell(&mut registrar, 0, opened);
-    let again = |effects: &[RegistrarEffect]| match effects {
-        [RegistrarEffect::Register { request, .. }] => *request,
-        other => panic!("{other:?}"),
-    };
-    // The request times out after a second, and the retry delay follows.
-    tell(&mut registrar, 1_000, RegistrarEvent::Timer);
-    let request = again(&tell(&mut registrar, 1_200, RegistrarEvent::Timer));
-    tell(
-        &mut registrar,
-        1_201,
-        RegistrarEvent::Registered {
-            request,
-            refused: vec![SessionId(1)],
-        },
-    );
-    let request = again(&tell(&mut registrar, 1_500, RegistrarEvent::Timer));
-    tell(
-        &mut registrar,
-        1_501,
-        RegistrarEvent::Registered {
-            request,
-            refused: vec![],
-        },
-    );
-    let missing = RegistrarEvent::HeartbeatAnswered {
-        request: 99,
-        missing: vec![SessionId(1)],
-    };
-    again(&tell(&mut registrar, 1_700, missing));
-}
-
-#[test]
-fn view_change_registers_in_batches_and_then_sends_a_heartbeat() {
-    let config = Config {
-        reregister_per_100ms: 2,
-        ..Config::default()
-    };
-    let one = view(&["n0"]);
-    let two = view(&["n0", "n1"]);
-    let account = account_of("n1", &two);
-    let mut registrar = Registrar::new(config, node("n0"), one, Moment(0));
-    for session in 1..=3 {
-        tell(
-            &mut registrar,
-            0,
-            RegistrarEvent::SessionOpened(registration(&account, session, "n0", 1)),
-        );
-    }
-    let count = |effects: &[RegistrarEffect]| -> (usize, usize) {
-        let registered = effects.iter().map(|effect| match effect {
-            RegistrarEffect::Register { registrations, .. } => registrations.len(),
-            _ => 0,
-        });
-        let beats = effects
-            .iter()
-            .filter(|effect| matches!(effect, RegistrarEffect::Heartbeat { .. }));
-        (registered.sum(), beats.count())
-    };
-    assert_eq!(
-        count(&tell(&mut registrar, 10, RegistrarEvent::ViewChanged(two))),
-        (2, 0)
-    );
-    assert_eq!(count(&tell(&mut registrar, 110, RegistrarEvent::Timer)), (1, 2));
-}
-
-#[test]
-fn imported_sessions_are_registered_and_unregistered_in_batches() {
-    let config = Config {
-        max_batch: 3,
-        ..Config::default()
-    };
-    let view = view(&["n0"]);
-    let account = account_of("n0", &view);
-    let mut registrar = Registrar::new(config, node("n0"), view, Moment(0));
-    let mut import = |opened, closed| -> Vec<(bool, usize)> {
-        let effects = tell(&mut registrar, 0, RegistrarEvent::Imported { opened, closed });
-        let batches = effects.iter().map(|effect| match effect {
-            RegistrarEffect::Register { registrations, .. } => (true, registrations.len()),
-            RegistrarEffect::Unregister { registrations, .. } => (false, registrations.len()),
-            other => panic!("{other:?}"),
-        });
-        batches.collect()
-    };
-    let opened: Vec<_> = (1..=5).map(|id| registration(&account, id, "n0", 1)).collect();
-    assert_eq!(import(opened.clone(), Vec::new()), [(true, 3), (true, 2)]);
-    let all = (1..=5).map(SessionId).collect();
-    assert_eq!(
-        import(opened[..1].to_vec(), all),
-        [(false, 3), (false, 2), (true, 1)]
-    );
-    assert_eq!(registrar.len(), 1);
-}
-
-#[test]
-fn long_heartbeat_is_split_into_parts() {
-    let config = Config {
-        max_batch: 2,
-        ..Config::default()
-    };
-    let view = view(&["n0"]);
-    let account = account_of("n0", &view);
-    let mut registrar = Registrar::new(config, node("n0"), view, Moment(0));
-    for session in 1..=5 {
-        tell(
-            &mut registrar,
-            0,
-            RegistrarEvent::SessionOpened(registration(&account, session, "n0", 1)),
-        );
-    }
-    let wholes: Vec<bool> = tell(&mut registrar, 0, RegistrarEvent::Timer)
+fn compare(owner: &mut Owner, now: u64, from: &str, view: &View, sessions: &[u64]) -> Comparison {
+    let mut digest = Box::<Digest>::default();
+    sessions
         .iter()
-        .filter_map(|effect| match effect {
-            RegistrarEffect::Heartbeat { whole, .. } => Some(*whole),
-            _ => None,
-        })
-        .collect();
-    assert_eq!(wholes, [false, false, true]);
+        .for_each(|session| digest.add(SessionId(*session)));
+    let event = OwnerEvent::Compare {
+        from: node(from),
+        view: view.hash(),
+        digest,
+    };
+    match &run(owner, now, event)[..] {
+        [OwnerEffect::Compared { comparison, .. }] => *comparison,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Every node must compute the same digest.
+#[test]
+fn digest_sums_the_hashes_of_big_endian_ids_by_bucket() {
+    let hash = placement::hash(&[0, 0, 0, 0, 0, 0, 1, 2]);
+    let mut digest = Digest::default();
+    digest.add(SessionId(0x102));
+    assert_eq!(digest.0[(hash % 32) as usize], hash);
+    assert_eq!(digest.differing(&Digest::default()), Buckets(1 << (hash % 32)));
+}
+
+#[test]
+fn digest_renews_all_but_the_buckets_that_differ() {
+    let view = view(&["n0", "n1"]);
+    let account = account_of("n0", &view);
+    let mut owner = complete("n0", &view);
+    let all = Vec::from_iter(1..=100);
+    for session in &all {
+        register(&mut owner, 0, registration(&account, *session, "n1", 1));
+    }
+    assert!(
+        compare(&mut owner, 10_000, "n1", &view, &all)
+            .differing
+            .is_empty()
+    );
+    // The logout of session 100 is lost.
+    let comparison = compare(&mut owner, 15_000, "n1", &view, &all[..99]);
+    let bucket = digest::bucket(SessionId(100));
+    assert_eq!(
+        (comparison.differing, comparison.needs_list),
+        (Buckets(1 << bucket), false)
+    );
+    let listed = Vec::from_iter((1..100).filter(|session| digest::bucket(SessionId(*session)) == bucket));
+    assert!(!listed.is_empty());
+    let effects = run(&mut owner, 15_000, heartbeat("n1", &view, &listed));
+    assert_eq!(effects.len(), 1, "the follower gets its own digest");
+    compare(&mut owner, 20_000, "n1", &view, &all[..99]);
+    run(&mut owner, 25_000, OwnerEvent::Timer);
+    assert_eq!(owner.len(), 99);
+    assert!(
+        compare(&mut owner, 25_000, "n1", &view, &all[..99])
+            .differing
+            .is_empty()
+    );
+}
+
+#[test]
+fn sessions_of_a_slow_node_outlast_late_digests_and_lists() {
+    let view = view(&["n0", "n1"]);
+    let account = account_of("n0", &view);
+    let mut owner = complete("n0", &view);
+    register(&mut owner, 0, registration(&account, 1, "n1", 1));
+    let is_online = |owner: &mut Owner, now| {
+        run(owner, now, OwnerEvent::Timer);
+        owner.lookup(Moment(now), &account) != Lookup::Nobody
+    };
+    compare(&mut owner, 0, "n1", &view, &[1]);
+    assert!(is_online(&mut owner, 60_000));
+    // Every bucket differs, and no list arrives.
+    let many = Vec::from_iter(1..1_000);
+    for now in (60_000..=100_000).step_by(5_000) {
+        compare(&mut owner, now, "n1", &view, &many);
+        assert!(is_online(&mut owner, now));
+    }
+    assert!(!is_online(&mut owner, 225_000));
+}
+
+#[test]
+fn only_a_matching_digest_of_the_same_view_completes_shards() {
+    let other_view = view(&["n0", "n1", "n2"]);
+    let view = view(&["n0", "n1"]);
+    let account = account_of("n0", &view);
+    let mut owner = Owner::new(Config::default(), node("n0"), view.clone(), Moment(0));
+    compare(&mut owner, 0, "n0", &view, &[]);
+    assert!(compare(&mut owner, 0, "n1", &view, &[9]).needs_list);
+    assert!(!compare(&mut owner, 0, "n1", &other_view, &[]).needs_list);
+    assert_eq!(
+        owner.lookup(Moment(0), &account),
+        Lookup::Unknown { seen: vec![] }
+    );
+    assert!(!compare(&mut owner, 0, "n1", &view, &[]).needs_list);
+    assert_eq!(owner.lookup(Moment(0), &account), Lookup::Nobody);
+    run(
+        &mut owner,
+        0,
+        OwnerEvent::Store(StoreEvent::Reset(StoreKind::External)),
+    );
+    assert!(compare(&mut owner, 0, "n1", &other_view, &[]).needs_list);
+}
+
+#[test]
+fn merged_replication_has_the_effect_of_its_parts() {
+    let view = view(&["n0", "n1"]);
+    let account = account_of("n0", &view);
+    // Each bit chooses between a registration and a logout, alternately of two sessions.
+    for choices in 0..64 {
+        let mut one_by_one = complete("n1", &view);
+        let mut merged = Replication::default();
+        for step in 0..6 {
+            let mut changes = Replication::default();
+            let list = if choices >> step & 1 == 0 {
+                &mut changes.upserts
+            } else {
+                &mut changes.removals
+            };
+            list.push(registration(&account, step % 2, "n0", step));
+            merged.append(changes.clone());
+            run(
+                &mut one_by_one,
+                0,
+                OwnerEvent::Replicate {
+                    from: node("n0"),
+                    changes,
+                },
+            );
+        }
+        let mut at_once = complete("n1", &view);
+        run(
+            &mut at_once,
+            0,
+            OwnerEvent::Replicate {
+                from: node("n0"),
+                changes: merged,
+            },
+        );
+        let held = |owner: &Owner| {
+            BTreeSet::from_iter(
+                owner
+                    .entries(Moment(0))
+                    .map(|(_, entry)| (entry.session, entry.generation)),
+            )
+        };
+        assert_eq!(held(&at_once), held(&one_by_one));
+    }
+}
+
+#[test]
+fn follower_that_stays_behind_requests_snapshots_less_often() {
+    let view = view(&["n0", "n1"]);
+    let mut follower = complete("n1", &view);
+    let asks = |sweep: &u64| {
+        let changes = Replication {
+            renewals: vec![SessionId(1)],
+            ..Replication::default()
+        };
+        let from = node("n0");
+        run(
+            &mut follower,
+            sweep * 5_000,
+            OwnerEvent::Replicate { from, changes },
+        );
+        !run(&mut follower, sweep * 5_000, OwnerEvent::Timer).is_empty()
+    };
+    assert_eq!(Vec::from_iter((1..=24).filter(asks)), [1, 2, 4, 8, 16, 24]);
 }
 
 fn yielding(effects: &[OwnerEffect]) -> Vec<(NodeName, Vec<SessionId>)> {
@@ -448,25 +462,23 @@ fn one_device() -> Config {
 }
 
 #[test]
-fn lost_eviction_is_repeated_at_the_next_heartbeat() {
+fn lost_eviction_is_repeated_at_the_next_sweep() {
     let view = view(&["n0", "n1"]);
     let account = account_of("n0", &view);
     let mut primary = Owner::new(one_device(), node("n0"), view.clone(), Moment(0));
     register(&mut primary, 0, registration(&account, 7, "n1", 1));
     let told = yielding(&register(&mut primary, 0, registration(&account, 8, "n0", 1)));
     assert_eq!(told, [(node("n1"), vec![SessionId(7)])]);
-    // The eviction was lost, so the session is still renewed.
-    for (from, session) in [("n0", 8), ("n1", 7)] {
-        let told = yielding(&run(&mut primary, 1_000, heartbeat(from, &view, &[session])));
-        assert_eq!(told, [(node("n1"), vec![SessionId(7)])]);
-    }
+    // The eviction was lost, so the session is still there.
+    let told = yielding(&run(&mut primary, 5_000, OwnerEvent::Timer));
+    assert_eq!(told, [(node("n1"), vec![SessionId(7)])]);
     let ended = vec![registration(&account, 7, "n1", 1)];
     run(
         &mut primary,
-        1_000,
+        6_000,
         OwnerEvent::Unregister { registrations: ended },
     );
-    let told = yielding(&run(&mut primary, 2_000, heartbeat("n0", &view, &[8])));
+    let told = yielding(&run(&mut primary, 10_000, OwnerEvent::Timer));
     assert_eq!(told, []);
 }
 

@@ -127,6 +127,12 @@ async fn call(link: &Link, message: &PeerMessage) -> Result<Option<PeerMessage>,
             let refused = presence::sessions(reply.into_inner().refused_sessions);
             return Ok(Some(PeerMessage::Registered(*request, refused)));
         }
+        PeerMessage::Compare(view, digest) => {
+            let reply = client.compare(presence::compare_request(*view, digest)).await?;
+            return Ok(Some(PeerMessage::Compared(presence::comparison(
+                reply.into_inner(),
+            ))));
+        }
         PeerMessage::Heartbeat {
             request,
             view,

@@ -1398,7 +1398,29 @@ pub struct RegisterReply {
     pub refused_sessions: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompareSessionsRequest {
+    #[prost(uint64, tag = "1")]
+    pub view_hash: u64,
+    /// 32 wrapping sums over the caller's sessions of which the called node is the primary or the follower. A session's hash
+    /// is XXH3-64 of its ID in big-endian order, and is added to the sum whose index is the hash modulo 32.
+    #[prost(fixed64, repeated, tag = "2")]
+    pub sums: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompareSessionsReply {
+    /// The called node's view.
+    #[prost(uint64, tag = "1")]
+    pub view_hash: u64,
+    /// One bit for each sum that differs, starting with the lowest. The caller lists these sessions in a heartbeat.
+    #[prost(fixed32, tag = "2")]
+    pub differing: u32,
+    /// The caller also sends its whole list.
+    #[prost(bool, tag = "3")]
+    pub needs_list: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatRequest {
+    /// Zero in a list of the sessions whose sums differ.
     #[prost(uint64, tag = "1")]
     pub view_hash: u64,
     /// The last part of the calling node's whole list for this view.
@@ -1631,7 +1653,7 @@ pub mod presence_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Registers new sessions, or all of them after a view change.
+        /// Registers new sessions, and those that have moved or are missing. An empty request is a probe.
         pub async fn register(
             &mut self,
             request: impl tonic::IntoRequest<super::RegisterRequest>,
@@ -1653,7 +1675,32 @@ pub mod presence_client {
                 .insert(GrpcMethod::new("tim.peer.v1.Presence", "Register"));
             self.inner.unary(req, path, codec).await
         }
-        /// Renews the calling node's sessions.
+        /// Renews the calling node's sessions by their digest. Needs feature level 6.
+        pub async fn compare(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CompareSessionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareSessionsReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.peer.v1.Presence/Compare",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tim.peer.v1.Presence", "Compare"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Renews the listed sessions of the calling node.
         pub async fn heartbeat(
             &mut self,
             request: impl tonic::IntoRequest<super::HeartbeatRequest>,
@@ -1799,12 +1846,20 @@ pub mod presence_server {
     /// Generated trait containing gRPC methods that should be implemented for use with PresenceServer.
     #[async_trait]
     pub trait Presence: std::marker::Send + std::marker::Sync + 'static {
-        /// Registers new sessions, or all of them after a view change.
+        /// Registers new sessions, and those that have moved or are missing. An empty request is a probe.
         async fn register(
             &self,
             request: tonic::Request<super::RegisterRequest>,
         ) -> std::result::Result<tonic::Response<super::RegisterReply>, tonic::Status>;
-        /// Renews the calling node's sessions.
+        /// Renews the calling node's sessions by their digest. Needs feature level 6.
+        async fn compare(
+            &self,
+            request: tonic::Request<super::CompareSessionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CompareSessionsReply>,
+            tonic::Status,
+        >;
+        /// Renews the listed sessions of the calling node.
         async fn heartbeat(
             &self,
             request: tonic::Request<super::HeartbeatRequest>,
@@ -1938,6 +1993,51 @@ pub mod presence_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RegisterSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.peer.v1.Presence/Compare" => {
+                    #[allow(non_camel_case_types)]
+                    struct CompareSvc<T: Presence>(pub Arc<T>);
+                    impl<
+                        T: Presence,
+                    > tonic::server::UnaryService<super::CompareSessionsRequest>
+                    for CompareSvc<T> {
+                        type Response = super::CompareSessionsReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CompareSessionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Presence>::compare(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CompareSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -83,6 +83,7 @@ pub(crate) struct Node {
     dispatcher: Dispatcher,
     journals: Vec<Follower>,
     pub(crate) is_journaled: bool,
+    uses_digests: bool,
     pub(crate) sessions: BTreeMap<SessionId, NodeSession>,
     /// The tag and the session of each submission in flight.
     pub(crate) tags: BTreeMap<MessageKey, (u64, SessionId)>,
@@ -129,6 +130,7 @@ impl World {
             dispatcher: Dispatcher::new(self.options.core_mutations()),
             journals: vec![Follower { reader, due: Some(0) }; self.databases.len()],
             is_journaled: false,
+            uses_digests: false,
             workers: shards.into_iter().map(Worker::from).collect(),
             view,
             reachability: Reachability::default(),

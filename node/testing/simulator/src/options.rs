@@ -89,6 +89,8 @@ pub enum Mutation {
     IgnoredCutoffs,
     /// Any peer counts as a witness, also in an outage.
     WitnessWithoutProbe,
+    /// A presence registration is repeated after every timeout, and its late response is ignored.
+    EagerRetry,
 }
 
 /// The simulations that a seed can run.
@@ -102,10 +104,12 @@ pub enum Part {
     DataCenters,
     /// Votes on new accounts ([`crate::registration`]).
     Registration,
+    /// Presence on busy nodes ([`crate::overload`]).
+    Overload,
 }
 
 impl Mutation {
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::AcknowledgeBeforeCommit,
         Self::RetryInHome,
         Self::RefuseWithoutVersion,
@@ -144,6 +148,7 @@ impl Mutation {
         Self::NoJointQuorum,
         Self::IgnoredCutoffs,
         Self::WitnessWithoutProbe,
+        Self::EagerRetry,
     ];
 
     /// Returns its name on the command line.
@@ -188,6 +193,7 @@ impl Mutation {
             Self::NoJointQuorum => "no-joint-quorum",
             Self::IgnoredCutoffs => "ignored-cutoffs",
             Self::WitnessWithoutProbe => "witness-without-probe",
+            Self::EagerRetry => "eager-retry",
         }
     }
 
@@ -208,6 +214,7 @@ impl Mutation {
             | Self::VotesInMemory
             | Self::HandoverWithoutBacklog
             | Self::NoJointQuorum => Part::Registration,
+            Self::EagerRetry => Part::Overload,
             _ => Part::Chat,
         }
     }
@@ -264,6 +271,7 @@ impl Options {
             forget_echoes: self.mutation == Some(Mutation::ForgetEchoes),
             no_relaying: self.mutation == Some(Mutation::NoRelaying),
             believe_any_frame: self.mutation == Some(Mutation::BelieveAnyFrame),
+            retry_eagerly: self.mutation == Some(Mutation::EagerRetry),
         }
     }
 
@@ -336,6 +344,15 @@ impl Options {
         match self.mutation {
             None if self.seed % 3 == 1 => self.end() / 3,
             None | Some(Mutation::IgnoredGaps | Mutation::MissingHead | Mutation::IgnoredRemovals) => 0,
+            Some(_) => u64::MAX,
+        }
+    }
+
+    /// Returns when presence heartbeats become digests. In a quarter of the seeds that is in mid-run.
+    pub(crate) fn digests_from(&self) -> u64 {
+        match self.mutation {
+            None if self.seed % 4 == 1 => self.end() / 2,
+            None => self.journal_from(),
             Some(_) => u64::MAX,
         }
     }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::id::{AccountId, NodeName, SessionId};
+use crate::id::{AccountId, NodeName, SessionId, ViewHash};
 use crate::placement::{self, AccountHash};
 use crate::presence::owner::{Outgoing, Owner};
-use crate::presence::{OwnerEffect, Registration, Replication};
+use crate::presence::{Buckets, Comparison, Digest, OwnerEffect, Registration, Replication};
 use crate::time::Moment;
 
 impl Owner {
@@ -72,8 +72,15 @@ impl Owner {
         );
     }
 
+    /// Evicts again the sessions that have missed their eviction.
+    pub(super) fn repeat_evictions(&self, now: Moment, effects: &mut Vec<OwnerEffect>) {
+        let crowded = self.crowded.iter().filter(|place| self.is_primary(**place));
+        let accounts = crowded.flat_map(|place| self.accounts_at(*place));
+        self.keep_device_limits(now, &accounts.cloned().collect(), effects);
+    }
+
     /// Returns whether an account key has more entries, live or not, than the lower device limit. This is
-    /// rare, and only such accounts are checked for evictions at each heartbeat.
+    /// rare, and only such accounts are checked for evictions at each sweep.
     pub(super) fn is_crowded(&self, place: AccountHash) -> bool {
         let limits = self.config.devices;
         limits
@@ -104,37 +111,58 @@ impl Owner {
         outgoing.send(effects);
     }
 
-    /// Renews the known sessions and returns the missing ones. `whole` marks the last part of a list under
-    /// the current view.
+    /// Renews the buckets in which a node's digest matches its sessions here. That holds in any view.
+    pub(super) fn compare(
+        &mut self,
+        now: Moment,
+        from: &NodeName,
+        view: ViewHash,
+        digest: &Digest,
+    ) -> Comparison {
+        let mut comparison = Comparison {
+            view: self.view.hash(),
+            differing: Buckets::default(),
+            needs_list: true,
+        };
+        // Only a list can renew the sessions in an external store.
+        if self.is_external() {
+            return comparison;
+        }
+        comparison.differing = self.renewals.renew_matching(now, from, digest);
+        let is_current = view == comparison.view;
+        if is_current && comparison.differing.is_empty() {
+            self.missed.remove(from);
+            self.heard_from(from, true, &[]);
+        }
+        comparison.needs_list = is_current && !self.heard.contains(from);
+        comparison
+    }
+
+    /// Renews the known sessions and returns the missing ones.
     pub(super) fn heartbeat(
         &mut self,
         now: Moment,
         from: &NodeName,
-        whole: bool,
         sessions: Vec<SessionId>,
         effects: &mut Vec<OwnerEffect>,
     ) -> Vec<SessionId> {
         let mut missing = Vec::new();
         let mut outgoing = Outgoing::default();
-        let mut crowded = BTreeSet::new();
+        // A node that sends digests renews its sessions at the followers itself.
+        let replicates = !self.renewals.listed_by(from);
         for session in sessions {
             let Some(place) = self.renewals.renew(now, session) else {
                 missing.push(session);
                 continue;
             };
-            if self.crowded.contains(&place) {
-                crowded.insert(place);
-            }
-            if let Some(other) = outgoing.to(self.follower_of(place)) {
+            if replicates
+                && self.is_primary(place)
+                && let Some(other) = outgoing.to(self.follower_of(place))
+            {
                 other.renewals.push(session);
             }
         }
         outgoing.send(effects);
-        // Repeat evictions: a session that is still renewed has missed its own.
-        crowded.retain(|place| self.is_primary(*place));
-        let accounts = crowded.iter().flat_map(|place| self.accounts_at(*place));
-        self.keep_device_limits(now, &accounts.cloned().collect(), effects);
-        self.heard_from(from, whole, &missing);
         missing
     }
 

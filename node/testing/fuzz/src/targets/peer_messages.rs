@@ -8,8 +8,8 @@ use tim_peer::lanes::{append_reply, append_request, to_request};
 use tim_peer::online::{list_reply, part};
 use tim_peer::passwords::{TAGS_MAX, is_remembered_request, remember_request, tag, tags};
 use tim_peer::presence::{
-    accounts, ask_snapshot_request, lookup_reply, lookups, put_snapshot_request, register_request,
-    registrations, replicate_request, replication, shards, snapshots,
+    accounts, ask_snapshot_request, compare_request, digest, lookup_reply, lookups, put_snapshot_request,
+    register_request, registrations, replicate_request, replication, shards, snapshots,
 };
 use tim_peer::streams::{item, message};
 use tim_proto::peer::v1 as peer;
@@ -42,6 +42,9 @@ pub(super) fn check(input: &[u8]) {
             }
         }
         5 => {
+            if let Some((view, read)) = digest(read(bytes)) {
+                assert_eq!(digest(compare_request(view, &read)), Some((view, read)));
+            }
             if let Some(read) = replication(read(bytes)) {
                 assert_eq!(replication(replicate_request(&read)), Some(read));
             }

@@ -36,6 +36,10 @@ impl World {
         if !std::mem::replace(&mut self.nodes[node].is_journaled, true) {
             self.post(node, Input::Level(Feature::Journal.level()));
         }
+        if now >= self.options.digests_from() && !std::mem::replace(&mut self.nodes[node].uses_digests, true)
+        {
+            self.post(node, Input::Level(Feature::PresenceDigests.level()));
+        }
         for database in 0..self.databases.len() {
             if self.nodes[node].journals[database]
                 .due
