@@ -1,8 +1,9 @@
 //! Send queues and calls to other nodes.
 //!
-//! The engine never waits for a peer. Each peer has three bounded queues with independent ordering: lanes
-//! (one bidirectional stream), deliveries and lookups (another stream, so that entries arrive in order), and
-//! presence (concurrent calls). The state machines retry whatever a full queue or a broken connection drops.
+//! The engine never waits for a peer. Each peer has four bounded queues with independent ordering: lanes
+//! (one bidirectional stream), deliveries and lookups (another stream, so that entries arrive in order),
+//! presence replication (one call at a time) and the rest of presence (concurrent calls). The state machines
+//! retry whatever a full queue or a broken connection drops.
 
 mod batches;
 mod caller;
@@ -89,6 +90,7 @@ struct SendQueues {
     deliveries: mpsc::Sender<ToPeer>,
     /// They share the stream of the deliveries.
     hints: mpsc::Sender<ToPeer>,
+    replication: mpsc::Sender<ToPeer>,
     presence: mpsc::Sender<ToPeer>,
     /// Queued bytes of transient frames.
     relayed: Arc<Backlog>,
@@ -154,6 +156,7 @@ impl Peers {
             ToPeer::Engine(Deliver(_) | Evict(_) | PeerMessage::Lookup(..), _) | ToPeer::Relay { .. } => {
                 self.queues_for(to).deliveries.try_send(message)
             }
+            ToPeer::Engine(PeerMessage::Replicate(_), _) => self.queues_for(to).replication.try_send(message),
             ToPeer::Engine(..) | ToPeer::RememberPasswords { .. } => {
                 self.queues_for(to).presence.try_send(message)
             }
@@ -196,12 +199,14 @@ impl Peers {
         }
         let (lanes, lanes_queue) = mpsc::channel(QUEUE_MAX);
         let (deliveries, deliveries_queue) = mpsc::channel(QUEUE_MAX);
+        let (replication, replication_queue) = mpsc::channel(QUEUE_MAX);
         let (presence, presence_queue) = mpsc::channel(QUEUE_MAX);
         let (hints, hints_queue) = mpsc::channel(HINT_BACKLOG_MAX);
         let queues = Arc::new(SendQueues {
             lanes,
             deliveries,
             hints,
+            replication,
             presence,
             relayed: Arc::new(Backlog::new(self.relayed_bytes_max)),
         });
@@ -222,6 +227,7 @@ impl Peers {
             queues.presence.clone(),
             relayed,
         ));
+        tokio::spawn(send_tasks::carry_replication(link.clone(), replication_queue));
         tokio::spawn(send_tasks::carry_presence(link, presence_queue));
         queues
     }

@@ -10,6 +10,7 @@ use crate::session::{Recipients, Relayed};
 use std::sync::Arc;
 use tim_cluster::links::Link;
 use tim_core::engine::PeerMessage;
+use tim_core::presence::Replication;
 use tim_peer::relays::relay_request;
 use tim_peer::{passwords, presence};
 use tim_proto::peer::v1 as peer;
@@ -20,6 +21,8 @@ use tokio::sync::mpsc;
 const RELAYED_BYTES_AT_ONCE: usize = 2 << 20;
 /// Maximum concurrent presence calls to one peer.
 const CALLS_AT_ONCE: usize = 64;
+/// A replication request takes no further writes once it has this many sessions.
+const REPLICATED_AT_ONCE: usize = 2_000;
 
 /// Sends deliveries in order, and the lookups that precede them. Everything queued is written as one batch.
 pub(super) async fn carry_deliveries(
@@ -89,7 +92,31 @@ async fn relay(way: &PeerContext, transport: &mut Transport, mut relayed: Vec<(R
     }
 }
 
-/// Sends presence messages as concurrent calls.
+/// Sends replicated writes one call at a time. Those that queue up meanwhile share the next call, so a slow
+/// follower gets fewer calls. Heartbeats repair what a failed call has lost.
+pub(super) async fn carry_replication(way: PeerContext, mut queue: mpsc::Receiver<ToPeer>) {
+    while let Some(first) = queue.recv().await {
+        let link = way.links.link(&way.to).await;
+        let changes = PeerMessage::Replicate(merge_replication(first, &mut queue));
+        if let Ok(link) = link {
+            drop(call(&link, &changes).await);
+        }
+    }
+}
+
+fn merge_replication(first: ToPeer, queue: &mut mpsc::Receiver<ToPeer>) -> Replication {
+    let mut merged = Replication::default();
+    let mut next = Some(first);
+    while let Some(ToPeer::Engine(PeerMessage::Replicate(changes), _)) = next {
+        merged.append(changes);
+        next = (merged.size() < REPLICATED_AT_ONCE)
+            .then(|| queue.try_recv().ok())
+            .flatten();
+    }
+    merged
+}
+
+/// Sends other presence messages as concurrent calls.
 pub(super) async fn carry_presence(way: PeerContext, mut queue: mpsc::Receiver<ToPeer>) {
     let places = Arc::new(tokio::sync::Semaphore::new(CALLS_AT_ONCE));
     while let Some(message) = queue.recv().await {
@@ -156,4 +183,29 @@ async fn call(link: &Link, message: &PeerMessage) -> Result<Option<PeerMessage>,
         _ => return Ok(None),
     };
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tim_core::id::SessionId;
+
+    #[test]
+    fn queued_replication_shares_calls_of_bounded_size() {
+        let (sender, mut queue) = mpsc::channel(8);
+        for _ in 0..5 {
+            let changes = Replication {
+                renewals: vec![SessionId(1); REPLICATED_AT_ONCE / 2],
+                ..Replication::default()
+            };
+            sender
+                .try_send(ToPeer::Engine(PeerMessage::Replicate(changes), Vec::new()))
+                .unwrap();
+        }
+        let calls = std::iter::from_fn(|| Some(merge_replication(queue.try_recv().ok()?, &mut queue).size()));
+        assert_eq!(
+            Vec::from_iter(calls),
+            [2, 2, 1].map(|parts| parts * REPLICATED_AT_ONCE / 2)
+        );
+    }
 }
