@@ -55,6 +55,8 @@ pub struct Metrics {
     pub import_duration: Histogram,
     pub lookup_duration: Histogram,
     pub repair_duration: Histogram,
+    pub presence_registrations: Counter,
+    pub presence_renewals: Counter,
     /// Recently acknowledged messages, with the latency from frame to acknowledgement.
     pub recent: Recent,
     pub last_hour: Mutex<LastHour>,
@@ -118,6 +120,8 @@ impl Default for Metrics {
             import_duration: histogram(&names::IMPORT_BATCH_DURATION),
             lookup_duration: histogram(&names::PRESENCE_LOOKUP_DURATION),
             repair_duration: histogram(&names::PRESENCE_REPAIR_DURATION),
+            presence_registrations: counter(&names::PRESENCE_REGISTRATIONS),
+            presence_renewals: counter(&names::PRESENCE_RENEWALS),
             recent: Recent::new(Instant::now()),
             last_hour: Mutex::default(),
             stored: AtomicU64::new(0),

@@ -143,7 +143,7 @@ impl Peers {
     /// engine as failed. Other messages, and responses without a stream, are dropped.
     pub fn send(&self, to: &NodeName, message: ToPeer) {
         use PeerMessage::{Answer, Deliver, Evict, Open, OpenRefused, Opened, Submit};
-        self.metrics.peer_items(message.kind(), 1);
+        self.count(&message);
         let sent = match &message {
             ToPeer::Engine(Opened(..) | OpenRefused(..) | Answer(..), _) => {
                 // A lane whose response is lost reopens after its timeout.
@@ -165,6 +165,20 @@ impl Peers {
             && let ToPeer::Engine(message, _) = error.into_inner()
         {
             self.engine.post(Input::SendFailed(to.clone(), message));
+        }
+    }
+
+    fn count(&self, message: &ToPeer) {
+        let metrics = &self.metrics;
+        metrics.peer_items(message.kind(), 1);
+        match message {
+            ToPeer::Engine(PeerMessage::Register(_, sessions), _) => {
+                metrics.presence_registrations.add(sessions.len() as u64, &[]);
+            }
+            ToPeer::Engine(PeerMessage::Heartbeat { sessions, .. }, _) => {
+                metrics.presence_renewals.add(sessions.len() as u64, &[]);
+            }
+            _ => {}
         }
     }
 

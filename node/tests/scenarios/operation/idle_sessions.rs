@@ -58,6 +58,33 @@ async fn lost_push_is_repaired_and_a_dead_node_causes_no_search() {
 }
 
 #[tim_macros::scenario]
+async fn idle_sessions_stay_registered_without_being_listed_or_read() {
+    let config = "[sessions]\nper_account_max = 2\nper_device_class_max = 2";
+    let cluster = TestCluster::start_with(2, &["d0"], config).await;
+    // One of two sessions of an account is on another node than its primary.
+    let _first = cluster.person(0, "alice").await;
+    let _second = cluster.login(1, "alice").await;
+    cluster.advance(SETTLE).await;
+    let counts = async || {
+        let mut counts = Vec::new();
+        for series in [
+            "tim_presence_entry_count",
+            "tim_presence_registrations_total",
+            "tim_presence_renewals_total",
+            SEARCHES,
+        ] {
+            counts.push(total(&cluster, 2, series).await);
+        }
+        counts
+    };
+    let before = counts().await;
+    assert!(before[0] == 4 && before[1] > 0, "{before:?}");
+    // Longer than an entry lasts without a renewal, and a sweep.
+    cluster.advance(Duration::from_secs(21)).await;
+    assert_eq!(counts().await, before);
+}
+
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn large_room_reaches_its_members_without_a_read_and_no_removed_one() {
     let cluster = TestCluster::start(2, &["d0"]).await;

@@ -129,6 +129,16 @@ metrics! {
         description: "times the node lost its Redis connection or found that Redis had lost data",
     }
 
+    PRESENCE_REGISTRATIONS: Counter = "tim.presence.registrations" {
+        unit: "{session}",
+        description: "session registrations sent to other nodes: logins, moves after a membership change, and retries",
+    }
+
+    PRESENCE_RENEWALS: Counter = "tim.presence.renewals" {
+        unit: "{session}",
+        description: "sessions listed in heartbeats to other nodes; from feature level 6, only where digests differ or with Redis",
+    }
+
     PRESENCE_REPAIR_DURATION: Histogram = "tim.presence.repair.duration" {
         unit: "s",
         description: "time to re-register all sessions after a membership change",
