@@ -21,6 +21,7 @@ mod membership;
 mod network;
 mod node;
 pub mod options;
+pub mod overload;
 mod queue;
 pub mod registration;
 mod repartition;

@@ -9,10 +9,11 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 use clap::Parser;
 use tim_simulator::checker::Violation;
-use tim_simulator::{Mutation, Options, Part, Report, datacenters, registration, run, streaming};
+use tim_simulator::{Mutation, Options, Part, Report, datacenters, overload, registration, run, streaming};
 
 /// Simulates nodes, clients and databases in virtual time and checks the invariants. Each seed covers chat
-/// with repartitions, a live stream, and replication and registration in several data centres.
+/// with repartitions, a live stream, presence on busy nodes, and replication and registration in several data
+/// centres.
 #[derive(Debug, Parser)]
 #[command(name = "tim-simulator", version)]
 struct Arguments {
@@ -68,6 +69,7 @@ struct Outcome {
     streams: Option<streaming::Report>,
     replication: Option<datacenters::Report>,
     registration: Option<registration::Report>,
+    overload: Option<overload::Report>,
 }
 
 impl Outcome {
@@ -81,6 +83,7 @@ impl Outcome {
             registration: (runs(Part::Registration)
                 || (runs(Part::DataCenters) && options.mutation.is_none()))
             .then(|| registration::run(options)),
+            overload: runs(Part::Overload).then(|| overload::run(options, overload::Scenario::SMALL)),
         }
     }
 
@@ -89,7 +92,11 @@ impl Outcome {
         let streams = self.streams.iter().flat_map(|streams| &streams.violations);
         let replication = self.replication.iter().flat_map(|report| &report.violations);
         let registration = self.registration.iter().flat_map(|report| &report.violations);
-        chat.chain(streams).chain(replication).chain(registration)
+        let overload = self.overload.iter().flat_map(|report| &report.violations);
+        chat.chain(streams)
+            .chain(replication)
+            .chain(registration)
+            .chain(overload)
     }
 
     fn is_good(&self) -> bool {

@@ -275,7 +275,7 @@ impl Cluster {
     }
 }
 
-fn view(names: &[NodeName]) -> Arc<View> {
+pub(crate) fn view(names: &[NodeName]) -> Arc<View> {
     let nodes = names.iter().map(|name| NodeInfo {
         name: name.clone(),
         zone: name.to_string(),

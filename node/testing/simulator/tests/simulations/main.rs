@@ -3,6 +3,7 @@
 mod datacenters;
 mod federation;
 mod full_mutations;
+mod overload;
 mod registration;
 mod runs;
 mod scale;
