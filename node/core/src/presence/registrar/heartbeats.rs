@@ -39,13 +39,14 @@ impl Heartbeats {
 }
 
 impl Peer {
-    /// Returns when an extra heartbeat is due. It waits for the repairs, which it would only report as missing.
+    /// Returns when an extra heartbeat is due. It waits for the repairs, which it would only report as
+    /// missing.
     pub(super) fn extra_heartbeat_at(&self) -> Option<Moment> {
         self.heartbeats.extra_at.filter(|_| !self.queue.is_repairing())
     }
 
-    /// Returns the sessions whose primary it is, except for logins. Those need not hold up its shards, because
-    /// they search for their messages once they are registered.
+    /// Returns the sessions whose primary it is, except for logins. Those need not hold up its shards,
+    /// because they search for their messages once they are registered.
     fn listed(&self) -> impl Iterator<Item = SessionId> {
         let sessions = self.primaries.iter().copied();
         sessions.filter(|session| !self.queue.is_login(*session))

@@ -1,7 +1,7 @@
 //! Nodes with a finite rate of work, so that their queues and timeouts can feed each other.
 //!
-//! A node handles its inputs in order, and each takes the time that [`cost_us`] gives. It runs the real engine.
-//! Chat and gossip are not simulated: they only reduce the share of the CPU that is left.
+//! A node handles its inputs in order, and each takes the time that [`cost_us`] gives. It runs the real
+//! engine. Chat and gossip are not simulated: they only reduce the share of the CPU that is left.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
