@@ -36,6 +36,8 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_mins(5);
 /// The bounds of the delay before a retry, in milliseconds.
 const RETRY_MIN_MS: i64 = 200;
 const RETRY_MAX_MS: i64 = 300_000;
+/// The delay for a task that has outlasted [`EXPIRY_MS`], in milliseconds.
+const RETRY_OLD_MS: i64 = 3_600_000;
 /// How long a task waits for a cluster that the user does not control, in milliseconds: 30 days.
 const EXPIRY_MS: i64 = 30 * 24 * 3_600_000;
 /// The interval at which two hosts compare an account that has not changed, in milliseconds. It repairs a
@@ -44,11 +46,18 @@ const SYNC_INTERVAL_MS: i64 = 3_600_000;
 
 /// Why a task must be retried.
 #[derive(Debug)]
-struct Retry(String);
+struct Retry {
+    reason: String,
+    /// Whether it needs a cluster that may never return.
+    is_waiting: bool,
+}
 
 impl<E: std::fmt::Display> From<E> for Retry {
     fn from(reason: E) -> Self {
-        Self(reason.to_string())
+        Self {
+            reason: reason.to_string(),
+            is_waiting: false,
+        }
     }
 }
 
@@ -153,7 +162,7 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
                 Next::Done(work.into_iter().map(|work| work.of(address)).collect()),
             ),
         },
-        Err(Retry(reason)) if attempt.age_ms > EXPIRY_MS && expires(kind) => {
+        Err(Retry { reason, .. }) if attempt.age_ms > EXPIRY_MS && expires(kind) => {
             tracing::warn!(
                 ?kind,
                 reason,
@@ -161,28 +170,36 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
             );
             ("expired", Next::Done(Vec::new()))
         }
-        Err(Retry(reason)) => {
+        Err(Retry { reason, is_waiting }) => {
             tracing::debug!(?kind, reason, "a hosting task will be retried");
-            (
-                "retried",
-                Next::RetryAt(now_ms + retry_delay_ms(now_ms - since_ms)),
-            )
+            let next = if is_waiting {
+                Next::WaitUntil
+            } else {
+                Next::RetryAt
+            };
+            ("retried", next(now_ms + retry_delay_ms(now_ms - since_ms)))
         }
     };
     counter(&names::FEDERATION_HOSTING_TASKS).add(1, &[attribute(&names::HOSTING_OUTCOME, outcome)]);
     next
 }
 
-/// Returns whether a task gives up after [`EXPIRY_MS`]. The others wait for the user's other host, until the
-/// user publishes a new record.
+/// Returns whether a task gives up after [`EXPIRY_MS`]. A copy never does, because this cluster would
+/// then sign without the log, which voids the address's earlier events. The others wait for the user's other
+/// host, until the user publishes a new record.
 fn expires(kind: Kind) -> bool {
-    matches!(kind, Kind::Announce | Kind::Copy | Kind::Withdraw)
+    matches!(kind, Kind::Announce | Kind::Withdraw)
 }
 
 /// The delay grows with the task's age, so that a retry follows the end of an outage within a fraction of its
 /// length.
 fn retry_delay_ms(age_ms: i64) -> i64 {
-    (age_ms / 8).clamp(RETRY_MIN_MS, RETRY_MAX_MS)
+    let max_ms = if age_ms > EXPIRY_MS {
+        RETRY_OLD_MS
+    } else {
+        RETRY_MAX_MS
+    };
+    (age_ms / 8).clamp(RETRY_MIN_MS, max_ms)
 }
 
 impl Attempt<'_> {

@@ -18,7 +18,7 @@ forward! {
         => hosting_task::settle, write_slot(queued.slot());
     pub fn next_hosting_tasks(name: &DatabaseName, limit: usize) -> Vec<Queued>
         => hosting_task::next, read_database;
-    pub fn hosting_tasks(subject: Subject, kinds: &[Kind], limit: usize) -> Vec<Task>
+    pub fn hosting_tasks(subject: Subject, kinds: &[Kind], limit: usize) -> Vec<Queued>
         => hosting_task::list, read_slot(subject.slot());
 }
 
@@ -55,10 +55,8 @@ impl Databases {
     pub async fn copy_members(&self, room: &ConversationId) -> Result<Vec<Address>, Report> {
         let subject = Subject::Conversation(*room);
         let mut addresses = Vec::new();
-        for task in self
-            .hosting_tasks(subject, &[Kind::Accept], COPYING_PER_ROOM_MAX)
-            .await?
-        {
+        let queued = self.hosting_tasks(subject, &[Kind::Accept], COPYING_PER_ROOM_MAX);
+        for task in queued.await?.into_iter().filter_map(|queued| queued.task) {
             addresses.push(task.address);
             if let Work::Accept { members, .. } = task.work {
                 addresses.extend(members);

@@ -6,13 +6,12 @@
 mod account;
 mod erase;
 mod events;
+mod progress;
 mod requests;
 mod unnamed;
 
 use super::Addresses;
 use crate::error::Error;
-use futures::future::join;
-use std::collections::BTreeSet;
 use tim_catalogue::{Report, protocol};
 use tim_core::id::AccountId;
 use tim_federation::{Address, ClusterId, RoomName, Scope};
@@ -61,7 +60,7 @@ impl Addresses {
                     Ok(())
                 } else {
                     Err(moving(
-                        "this cluster is still copying the conversation; retry later",
+                        "this cluster has not copied the conversation from its other hosts yet; retry later",
                     ))
                 }
             }
@@ -69,45 +68,6 @@ impl Addresses {
                 Err(moving("the address is leaving this cluster; use its other host"))
             }
         }
-    }
-
-    /// Returns how many conversations the address has, and how many of them are not waiting to be copied or
-    /// handed over.
-    pub(super) async fn transfer_progress(&self, host: &Host) -> Result<Option<(u32, u32)>, Error> {
-        let address = host.record.address;
-        if host.hosting.is_none() {
-            return Ok(None);
-        }
-        let kinds = [Kind::Copy, Kind::Handover, Kind::Leave];
-        let account = address.account();
-        let (tasks, listed) = join(
-            self.tasks_of(address, &kinds, Self::TRANSFERS_MAX),
-            self.runtime.databases.listed(&account),
-        )
-        .await;
-        let tasks = tasks?;
-        let listed = listed?;
-        let pending: BTreeSet<_> = tasks
-            .iter()
-            .filter_map(Task::conversation)
-            .map(|one| one.id())
-            .collect();
-        let is_unplanned = |task: &Task| {
-            matches!(
-                task.work,
-                Work::Leave {
-                    is_planned: false,
-                    ..
-                }
-            )
-        };
-        let others = listed.iter().filter(|one| !pending.contains(&one.conversation));
-        let others = u32::try_from(others.count()).unwrap_or(u32::MAX);
-        let total = others.saturating_add(u32::try_from(pending.len()).unwrap_or(u32::MAX));
-        Ok(Some((
-            total,
-            if tasks.iter().any(is_unplanned) { 0 } else { others },
-        )))
     }
 
     /// Returns the conversations in an address's list.
@@ -163,9 +123,8 @@ impl Addresses {
         limit: usize,
     ) -> Result<Vec<Task>, Report> {
         let databases = &self.runtime.databases;
-        databases
-            .hosting_tasks(Subject::Address(address), kinds, limit)
-            .await
+        let queued = databases.hosting_tasks(Subject::Address(address), kinds, limit);
+        Ok(queued.await?.into_iter().filter_map(|one| one.task).collect())
     }
 
     /// Changes the state of a hosted address if it is `from`.

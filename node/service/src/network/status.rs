@@ -12,10 +12,12 @@ use tim_node_network::{Invitation, Network};
 use tim_store::attachment::Obstacle;
 use tim_store::hosting_task::FileTally;
 use tim_store::{Host, HostingState};
-use tim_wire::extension::{TimHost, TimNetwork, hosting};
+use tim_wire::complete::{TimHost, TimNetwork, hosting};
 
 /// How long a response waits for another cluster's client URL.
 const CLIENT_URL_TIMEOUT: Duration = Duration::from_millis(500);
+/// The most waiting conversations that a response names.
+const WAITING_MAX: usize = 256;
 
 impl Addresses {
     /// Returns the network, with the address that the caller is or owns.
@@ -24,13 +26,14 @@ impl Addresses {
         let Some(host) = self.own_host(account).await? else {
             return Ok(describe(network, None).await);
         };
+        let (progress, files) = join(self.progress(host.record.address), self.files_of(&host)).await;
+        let progress = progress?;
         let state = host.hosting.as_ref().map(|hosting| match hosting.state {
-            HostingState::Copying => hosting::COPYING,
-            HostingState::Active => hosting::ACTIVE,
+            HostingState::Copying if !progress.is_only_waiting() => hosting::COPYING,
+            HostingState::Copying | HostingState::Active => hosting::ACTIVE,
             HostingState::Leaving | HostingState::Erasing => hosting::LEAVING,
         });
-        let (progress, files) = join(self.transfer_progress(&host), self.files_of(&host)).await;
-        let (conversations, copied) = progress?.unzip();
+        let waiting: Vec<String> = progress.waiting.iter().take(WAITING_MAX).map(chat_id).collect();
         let (files, files_obstacle) = files?.unzip();
         Ok(TimNetwork {
             files: files.map(|tally| tally.files.cast_signed()),
@@ -38,8 +41,9 @@ impl Addresses {
             files_obstacle: files_obstacle.flatten(),
             invitation: Some(network.invitation(&host.record.address)),
             state: state.map(str::to_owned),
-            conversations: conversations.map(u32::cast_signed),
-            copied: copied.map(u32::cast_signed),
+            conversations: Some(progress.conversations.cast_signed()),
+            copied: Some(progress.transferred.cast_signed()),
+            waiting: Some(waiting).filter(|waiting| !waiting.is_empty()),
             ..describe(network, Some(&host.record)).await
         })
     }
@@ -95,6 +99,14 @@ impl Addresses {
             None => databases.owned_host(account).await?,
         };
         Ok(host.filter(|host| host.hosting.is_some()))
+    }
+}
+
+/// Returns the ID of the contact or the room.
+fn chat_id(scope: &Scope) -> String {
+    match scope {
+        Scope::Direct(peer) => peer.to_string(),
+        Scope::Room(room) => room.id().as_str().to_owned(),
     }
 }
 

@@ -229,7 +229,7 @@ causes! {
         what: "The address is moving to or from this cluster.",
         why: "The cluster is still copying the conversation from another cluster, or is handing the address over to its other host.",
         meaning: "Nothing was stored.",
-        remedy: "send the request to the address's other host, or retry when the network operation reports the state active",
+        remedy: "send the request to the address's other host, or retry when the network operation reports the state active and does not list the conversation as waiting",
         severity: Retried,
     }
 

@@ -11,7 +11,7 @@ mod encryption;
 pub(crate) mod fetch;
 pub mod mailbox;
 mod needle;
-mod network;
+pub(crate) mod network;
 pub(crate) mod request;
 pub(crate) mod response;
 
@@ -22,7 +22,8 @@ use crate::{Encoding, WireStruct as _};
 pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
 pub use fetch::frozen_fetch::TimFetch;
 pub use needle::Needle;
-pub use network::{TimHost, TimNetwork, hosting};
+pub use network::frozen_network::TimNetwork;
+pub use network::{TimHost, hosting};
 pub use request::frozen_request::TimRequest;
 pub use request::op;
 pub use response::frozen_conversation::TimConversation;

@@ -13,6 +13,7 @@ use tim_core::id::{Epoch, Slot};
 use tim_federation::{Conversation, Scope};
 
 use crate::sql::column::{KeyedId, RowSlot};
+use crate::sql::contents::Fields;
 use crate::sql::entity::{self, HOSTING_TASK};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -41,6 +42,8 @@ pub struct Queued {
     pub since_ms: i64,
     /// When it should run, in Unix milliseconds.
     pub due_ms: i64,
+    /// Whether an attempt has ended with [`Next::WaitUntil`] since it was queued.
+    pub is_waiting: bool,
     row: entity::HostingTask,
 }
 
@@ -65,6 +68,8 @@ pub enum Next {
     Done(Vec<Task>),
     /// It is retried at this time, in Unix milliseconds.
     RetryAt(i64),
+    /// As [`Self::RetryAt`], and marks it as waiting for a cluster that may never return.
+    WaitUntil(i64),
     /// It has succeeded and runs again at this time, as if it were queued then.
     RepeatAt(i64),
     /// As [`Self::RepeatAt`], with a new state. The task must have the same identity.
@@ -121,7 +126,7 @@ pub async fn list(
     subject: Subject,
     kinds: &[Kind],
     limit: usize,
-) -> Result<Vec<Task>, StoreError> {
+) -> Result<Vec<Queued>, StoreError> {
     let kinds: Vec<String> = kinds.iter().map(|kind| (*kind as i16).to_string()).collect();
     let condition = &format!(
         "slot = ? AND subject = ? AND kind IN ({}) LIMIT {limit}",
@@ -132,9 +137,7 @@ pub async fn list(
             let slot = subject.slot();
             transaction.admit_slot(slot, epoch, Access::Read).await?;
             let values = params![slot, task_subject_key(database, subject)];
-            let found = tasks_where(transaction, condition, values).await?;
-            let tasks = found.into_iter().filter_map(|queued| queued.task).collect();
-            Ok(tasks)
+            tasks_where(transaction, condition, values).await
         })
         .await
 }
@@ -176,15 +179,18 @@ fn task_row(
     (slot, subject, id): TaskKey,
     task: Option<&Task>,
     (since_ms, due_ms): (i64, i64),
+    is_waiting: bool,
     version: i64,
 ) -> Result<entity::HostingTask, StoreError> {
+    // An older node drops the last field when it retries the task, which only changes the status.
+    let fields = (task, since_ms, is_waiting);
     Ok(entity::HostingTask {
         slot: RowSlot(slot),
         subject: KeyedId(subject),
         task: KeyedId(id),
         kind: task.map_or(FINISHED, |task| task.work.kind() as i16),
         due_ms,
-        sealed: database.encrypt(place(&HOSTING_TASK, &[&subject, &id]), &(task, since_ms))?,
+        sealed: database.encrypt(place(&HOSTING_TASK, &[&subject, &id]), &fields)?,
         version,
     })
 }
@@ -192,14 +198,21 @@ fn task_row(
 /// A damaged row counts as finished, so that it blocks no other task.
 fn decode(database: &Database, row: entity::HostingTask) -> Queued {
     let keys = [&row.subject.0, &row.task.0];
-    let contents = database.decrypt(place(&HOSTING_TASK, &keys), row.sealed.clone());
-    let (task, since_ms) = contents.unwrap_or((None, 0));
+    let plain = database.open_sealed(place(&HOSTING_TASK, &keys), row.sealed.clone());
+    let contents = plain.ok().and_then(|plain| read_fields(&plain).ok());
+    let (task, since_ms, is_waiting) = contents.unwrap_or_default();
     Queued {
         task,
         since_ms,
         due_ms: row.due_ms,
+        is_waiting,
         row,
     }
+}
+
+fn read_fields(plain: &[u8]) -> postcard::Result<(Option<Task>, i64, bool)> {
+    let mut fields = Fields(plain);
+    Ok((fields.required()?, fields.required()?, fields.added()?))
 }
 
 pub(crate) fn now_ms() -> i64 {
@@ -224,6 +237,7 @@ pub(crate) async fn queue_in(transaction: &mut Transaction, tasks: &[Task]) -> R
             key,
             Some(task),
             (now_ms, now_ms),
+            false,
             version,
         )?);
     }
@@ -263,18 +277,38 @@ async fn settle_in(transaction: &mut Transaction, queued: &Queued, next: &Next) 
     };
     let (task, times) = match next {
         Next::Done(_) => (None, (0, now_ms() + DELETE_AFTER_MS)),
-        Next::RetryAt(due_ms) => (queued.task.as_ref(), (queued.since_ms, *due_ms)),
+        Next::RetryAt(due_ms) | Next::WaitUntil(due_ms) => (queued.task.as_ref(), (queued.since_ms, *due_ms)),
         Next::RepeatAt(due_ms) => (queued.task.as_ref(), (*due_ms, *due_ms)),
         Next::ContinueAt(task, due_ms) => (Some(&**task), (*due_ms, *due_ms)),
     };
     if task.is_none() && transaction.is_quiet(queued.slot()) {
         transaction.delete_all(vec![row]).await?;
     } else {
-        let row = task_row(&transaction.database, row.key(), task, times, row.version)?;
+        let is_waiting = queued.is_waiting || matches!(next, Next::WaitUntil(_));
+        let row = task_row(
+            &transaction.database,
+            row.key(),
+            task,
+            times,
+            is_waiting,
+            row.version,
+        )?;
         transaction.update(vec![row]).await?;
     }
     match next {
         Next::Done(followers) => queue_in(transaction, followers).await,
-        Next::RetryAt(_) | Next::RepeatAt(_) | Next::ContinueAt(..) => Ok(()),
+        Next::RetryAt(_) | Next::WaitUntil(_) | Next::RepeatAt(_) | Next::ContinueAt(..) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn row_without_the_waiting_mark_is_read_as_not_waiting() {
+        let task = Some(Work::Join.of(tim_federation::Address([1; 32])));
+        let released = postcard::to_stdvec(&(&task, 7_i64)).unwrap();
+        assert_eq!(read_fields(&released), Ok((task, 7, false)));
     }
 }

@@ -11,6 +11,7 @@ use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
 on_every_engine!(
     task_that_is_queued_again_survives_its_earlier_attempt,
     tasks_finished_during_a_copy_stay_finished,
+    waiting_mark_lasts_until_the_task_is_queued_again,
 );
 
 fn announce(address: Address, cluster: u8) -> Task {
@@ -71,6 +72,29 @@ async fn task_that_is_queued_again_survives_its_earlier_attempt(engine: Engine) 
         assert_eq!(found.unwrap().len(), count);
     }
     assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_hosting_task").await, "2");
+}
+
+async fn waiting_mark_lasts_until_the_task_is_queued_again(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let task = announce(Address([1; 32]), 1);
+    hosting_task::queue(&database, EPOCH, &task).await.unwrap();
+    let since_ms = read(&database, &task).await.since_ms;
+    for (next, expected) in [
+        (Next::RetryAt(1), (1, false)),
+        (Next::WaitUntil(2), (2, true)),
+        (Next::RetryAt(3), (3, true)),
+    ] {
+        let before = read(&database, &task).await;
+        hosting_task::settle(&database, EPOCH, &before, &next)
+            .await
+            .unwrap();
+        let after = read(&database, &task).await;
+        assert_eq!((after.due_ms, after.is_waiting), expected);
+        assert_eq!(after.since_ms, since_ms);
+    }
+    hosting_task::queue(&database, EPOCH, &task).await.unwrap();
+    assert!(!read(&database, &task).await.is_waiting);
 }
 
 async fn tasks_finished_during_a_copy_stay_finished(engine: Engine) {

@@ -227,7 +227,7 @@ async fn forced_move_recovers_history_and_deletion_withdraws_it() {
         (network.conversations, network.copied) == (Some(4), Some(3))
     })
     .await;
-    assert_eq!(owner.network().await.state.as_deref(), Some(hosting::COPYING));
+    owner.until_state(Some(hosting::ACTIVE)).await;
     let address = alice.id;
     let mut alice = owner.open("phone").await;
     let blocked = alice.encrypt(&lost, "refused").await;
@@ -290,6 +290,70 @@ async fn adding_an_unnamed_contact_after_a_forced_move_keeps_the_history() {
         exchange(&mut alice, &mut bob, room, "late").await;
         assert_eq!(alice.history(room.unwrap_or(&bob.id)).await.len(), 4);
     }
+}
+
+#[tim_macros::scenario]
+async fn conversation_waits_for_its_host_through_a_month_and_another_move() {
+    let mut net = Federation::start(&[1, 1, 1]).await;
+    let (_, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
+    let (bobs, mut bob) = join(&net, BETA, "bob", BOB).await;
+    befriend(&mut alice, &mut bob).await;
+    exchange(&mut alice, &mut bob, None, "early").await;
+    let mut owner = Owner::register(&net, GAMMA, "alice").await;
+    let find = with_peer(op::FIND_ADDRESS, &bob.invitation);
+    owner.client.call(find.clone()).await;
+    net.wipe(ALPHA);
+    net.kill(BETA);
+
+    let forced = TimRequest {
+        accounts: Some(vec![bob.id.clone()]),
+        ..owner.join_request(ALICE, 2, &[net.id(GAMMA)])
+    };
+    owner.client.call(forced).await;
+    assert_only_waits_for(&mut owner, &bob.id).await;
+
+    for site in [ALPHA, BETA, GAMMA] {
+        net[site].nodes[0].clock_offset = Duration::from_hours(31 * 24);
+    }
+    net.run(ALPHA).await;
+    net.restart(GAMMA).await;
+    let mut old = Owner::log_in(&net, GAMMA, ("alice", &owner.id)).await;
+    let mut new = Owner::register(&net, ALPHA, "alice").await;
+    let standby = new.join_request(ALICE, 3, &[net.id(GAMMA), net.id(ALPHA)]);
+    new.client.call(standby).await;
+    assert_only_waits_for(&mut new, &bob.id).await;
+    assert_only_waits_for(&mut old, &bob.id).await;
+    old.client.call(leave_request(4, &[net.id(ALPHA)])).await;
+    old.until_state(None).await;
+    assert_only_waits_for(&mut new, &bob.id).await;
+
+    net.run(BETA).await;
+    new.client.call(find).await;
+    eventually("the conversation is copied", async || {
+        new.network().await.waiting.is_none()
+    })
+    .await;
+    let mut alice = new.open("laptop").await;
+    let mut bob = Owner::log_in(&net, BETA, ("bob", &bobs.id))
+        .await
+        .open("phone")
+        .await;
+    exchange(&mut alice, &mut bob, None, "late").await;
+    let history = alice.history(&bob.id).await;
+    assert_eq!(
+        history,
+        ["late answer", "late question", "early answer", "early question"]
+    );
+    assert_eq!(history, bob.history(&alice.id).await);
+}
+
+/// Checks that the address becomes active, and that its host signs nothing for `contact`.
+async fn assert_only_waits_for(owner: &mut Owner, contact: &str) {
+    owner.until_state(Some(hosting::ACTIVE)).await;
+    assert_eq!(owner.network().await.waiting, Some(vec![contact.to_owned()]));
+    let mut user = owner.open("phone").await;
+    let message = user.encrypt(contact, "refused").await;
+    assert_error(user.submit(&message).await.err(), MOVING);
 }
 
 #[tim_macros::scenario]

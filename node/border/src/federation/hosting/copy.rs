@@ -1,7 +1,7 @@
 //! A new host copies each conversation's log before it acts for the address in it.
 //!
-//! The source is the address's other host. If there is none, the sources are the hosts of the other
-//! participants.
+//! The source is the address's other host. If there is none, or it lacks the log too, the sources are the
+//! hosts of the other participants.
 
 use super::other_host::request_states;
 use super::{Attempt, Followers, Retry};
@@ -11,6 +11,7 @@ use std::time::Duration;
 use tim_core::conversation::EventRef;
 use tim_federation::{Address, ClusterId, RoomName, Scope};
 use tim_proto::federation::v1::sync_account_response::State;
+use tim_store::Host;
 use tim_store::HostingState::{Active, Copying, Leaving};
 use tim_store::hosting_task::{Kind, Work};
 
@@ -24,6 +25,9 @@ const REFUSAL_FINAL_AFTER_MS: i64 = 10_000;
 /// How long a source that withholds its events delays a conversation that another source has supplied, in
 /// milliseconds.
 const STALL_LIMIT_MS: i64 = 60_000;
+/// How long an unreachable source keeps the whole address in the state `copying`, in milliseconds. A lookup
+/// can take that long.
+const WAITING_AFTER_MS: i64 = 5_000;
 
 /// The result of copying from one cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +53,15 @@ fn is_complete(sources: &[Source], age_ms: i64) -> bool {
         Source::Arriving => has_copy && age_ms > STALL_LIMIT_MS,
         Source::Unreachable => has_copy,
     })
+}
+
+/// Returns whether an incomplete copy depends on a cluster that may never supply it.
+fn is_waiting(sources: &[Source], age_ms: i64) -> bool {
+    if sources.contains(&Source::Arriving) {
+        age_ms > STALL_LIMIT_MS
+    } else {
+        sources.contains(&Source::Unreachable) && age_ms > WAITING_AFTER_MS
+    }
 }
 
 impl Attempt<'_> {
@@ -77,7 +90,6 @@ impl Attempt<'_> {
 
     #[crate::boxed]
     pub(super) async fn copy(&self, scope: Scope, members: &[Address]) -> Followers {
-        let federation = self.federation;
         let service = &self.federation.service;
         let Some(host) = self.host_in(&[Copying, Active, Leaving]).await? else {
             return Ok(Vec::new());
@@ -89,24 +101,36 @@ impl Attempt<'_> {
             service.addresses.list_scopes(self.address, &[scope]).await?;
         }
         let mut work = vec![Work::Activate];
-        if let Some(other) = service.addresses.other_host(&host) {
-            self.admit_sources(scope, &[]).await?;
-            match self.fetch(other, scope).await {
-                Source::Copied => {
-                    request_states(federation, other, &self.address, self.conversation(scope)).await?
-                }
-                Source::Empty | Source::Refused => self.catch_up(scope).await?,
-                source => return Err(format!("the other host's copy is {source:?}").into()),
-            }
-        } else {
+        if !self.copy_from_other_host(&host, scope).await? {
             let sources = self.restore(scope, members).await?;
             if !is_complete(&sources, self.age_ms) {
-                return Err(format!("the contacts' copies are {sources:?}").into());
+                return Err(Retry {
+                    reason: format!("the contacts' copies are {sources:?}"),
+                    is_waiting: is_waiting(&sources, self.age_ms),
+                });
             }
             work.extend(sources.contains(&Source::Copied).then_some(Work::Rekey(scope)));
         }
         service.addresses.log_record(&host, scope).await?;
         Ok(work)
+    }
+
+    /// Returns `false` unless another host has the log. That host may itself be waiting for it, so only the
+    /// other participants' hosts can tell that there is none.
+    async fn copy_from_other_host(&self, host: &Host, scope: Scope) -> Result<bool, Retry> {
+        let federation = self.federation;
+        let Some(other) = federation.service.addresses.other_host(host) else {
+            return Ok(false);
+        };
+        self.admit_sources(scope, &[]).await?;
+        match self.fetch(other, scope).await {
+            Source::Copied => {
+                request_states(federation, other, &self.address, self.conversation(scope)).await?;
+                Ok(true)
+            }
+            Source::Empty | Source::Refused => Ok(false),
+            source => Err(format!("the other host's copy is {source:?}").into()),
+        }
     }
 
     /// Lets the hosts of the founder, the address and `members` send a room's events.
@@ -242,7 +266,7 @@ impl Attempt<'_> {
 
     async fn fetch(&self, cluster: ClusterId, scope: Scope) -> Source {
         let fetched = self.try_fetch(cluster, scope).await;
-        fetched.unwrap_or_else(|Retry(reason)| {
+        fetched.unwrap_or_else(|Retry { reason, .. }| {
             tracing::debug!(%cluster, reason, "cannot copy a conversation");
             Source::Unreachable
         })
@@ -315,6 +339,22 @@ mod tests {
         ] {
             let results = (is_complete(sources, 0), is_complete(sources, late));
             assert_eq!(results, (at_first, at_last), "{sources:?}");
+        }
+    }
+
+    #[test]
+    fn copy_is_waiting_once_a_source_has_had_time_to_supply_it() {
+        for (sources, expected) in [
+            (&[Empty, Unreachable][..], [false, true, true]),
+            (&[Unreachable, Arriving], [false, false, true]),
+            (&[Refused], [false, false, false]),
+        ] {
+            let ages = [0, WAITING_AFTER_MS + 1, STALL_LIMIT_MS + 1];
+            assert_eq!(
+                ages.map(|age_ms| is_waiting(sources, age_ms)),
+                expected,
+                "{sources:?}"
+            );
         }
     }
 }

@@ -108,6 +108,9 @@ impl Handler {
             Some(HostingState::Copying) if service.addresses.has_task(address, &[Kind::Join]).await? => {
                 State::Joining
             }
+            Some(HostingState::Copying) if service.addresses.progress(address).await?.is_only_waiting() => {
+                State::Active
+            }
             Some(HostingState::Copying) => State::Copying,
             // Without that task, the owner is being deleted.
             Some(HostingState::Leaving) if service.addresses.has_task(address, &[Kind::Leave]).await? => {
@@ -129,26 +132,23 @@ impl Handler {
             response.account = ours.encode().into();
         }
         if wants_conversations {
-            response.conversations = self.copied_conversations(address).await?;
+            response.conversations = self.conversations(address).await?;
         }
         Ok(())
     }
 
-    async fn copied_conversations(&self, address: Address) -> Result<Vec<ConversationName>, Report> {
-        let service = &self.0.service;
-        let pending = service
-            .addresses
-            .tasks_of(address, &[Kind::Copy], Addresses::TRANSFERS_MAX)
-            .await?;
-        let pending: BTreeSet<_> = pending
-            .iter()
-            .filter_map(Task::conversation)
-            .map(|one| one.id())
-            .collect();
-        let scopes = service.addresses.scopes_of(&address).await?.into_iter();
-        let conversations = scopes.map(|scope| scope.conversation(address));
-        let copied = conversations.filter(|one| !pending.contains(&one.id()));
-        Ok(copied.take(Addresses::TRANSFERS_MAX).map(encode_name).collect())
+    /// Includes those that this cluster is still copying, so that the other host does not sign in them
+    /// either, and restores them if this one leaves.
+    async fn conversations(&self, address: Address) -> Result<Vec<ConversationName>, Report> {
+        let addresses = &self.0.service.addresses;
+        let pending = addresses.tasks_of(address, &[Kind::Copy], Addresses::TRANSFERS_MAX);
+        let pending = pending.await?;
+        let listed = addresses.scopes_of(&address).await?.into_iter();
+        let listed = listed.map(|scope| scope.conversation(address));
+        let mut seen = BTreeSet::new();
+        let all = listed.chain(pending.iter().filter_map(Task::conversation));
+        let distinct = all.filter(|one| seen.insert(one.id()));
+        Ok(distinct.take(Addresses::TRANSFERS_MAX).map(encode_name).collect())
     }
 }
 

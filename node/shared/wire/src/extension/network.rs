@@ -7,7 +7,7 @@ use crate::wire_struct::wire_struct;
 wire_struct! {
     /// The network, and one address in it.
     #[derive(Debug)]
-    pub struct TimNetwork {
+    pub struct TimNetwork frozen in frozen_network {
         /// The network's name, which is part of every signature.
         required 1 "name" name: String,
         /// The cluster that responds.
@@ -22,7 +22,7 @@ wire_struct! {
         optional 6 "invitation" invitation: String,
         /// How this cluster hosts the caller's address: `copying`, `active` or `leaving`.
         optional 7 "state" state: String,
-        /// `copying`, `leaving`: the number of conversations to transfer.
+        /// The number of conversations to transfer.
         optional 8 "conversations" conversations: i32,
         /// How many of them have been transferred.
         optional 9 "copied" copied: i32,
@@ -32,6 +32,10 @@ wire_struct! {
         optional 11 "filesCopied" files_copied: i32,
         /// Why the others cannot be copied: an error code, the cause and the remedy.
         optional 12 "filesObstacle" files_obstacle: String,
+    }
+    since "0.7.0" {
+        /// Up to 256 contacts and rooms that cannot be used until one of their hosts returns.
+        optional 13 "waiting" waiting: Vec<String>,
     }
 }
 
@@ -53,7 +57,7 @@ pub mod hosting {
 
     /// The cluster is copying the address's keys and conversations.
     pub const COPYING: &str = "copying";
-    /// The cluster acts for the address.
+    /// The cluster acts for the address, except in the conversations that are `waiting`.
     pub const ACTIVE: &str = "active";
     /// The cluster accepts no new messages from the address, and is waiting for the remaining host to catch
     /// up.

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use super::directory::{TimDirectory, TimOpenRoom, TimPerson};
 use super::mailbox::{TimMailbox, TimMailboxInfo, TimMailboxTokens};
-use super::{TimGrant, TimKeyRecord, TimNetwork};
+use super::network::TimNetwork;
+use super::{TimGrant, TimKeyRecord};
 use crate::wire_struct::wire_struct;
 use crate::{TimError, TimMessage};
 
