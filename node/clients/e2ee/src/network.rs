@@ -25,6 +25,8 @@ pub use tim_address::is_meant_as_address;
 
 /// The server's limit of contacts, and of rooms, per request.
 const SOURCES_MAX: usize = 256;
+/// The versions of provisional records are below this, and all others above: it is a time in 2004.
+const PROVISIONAL_VERSIONS: u64 = 1 << 40;
 
 /// A cluster's view of the network, and of one address in it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,6 +58,9 @@ pub struct Network {
     /// Why the others cannot be copied: an error code, the cause and the remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files_obstacle: Option<String>,
+    /// Up to 256 contacts and rooms whose conversations cannot be used until one of their hosts returns.
+    #[serde(default, deserialize_with = "or_empty", skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<String>,
     #[serde(skip_serializing)]
     record: Option<Bytes>,
 }
@@ -79,7 +84,7 @@ pub struct Cluster {
 pub enum Hosting {
     /// It is copying the keys and conversations.
     Copying,
-    /// It acts for the address.
+    /// It acts for the address, except in the conversations that are [waiting](Network::waiting).
     Active,
     /// It waits for the remaining host to catch up.
     Leaving,
@@ -92,7 +97,8 @@ pub enum Hosting {
 pub enum JoinMode {
     /// The recovery key was just generated, so there are none. Needs no lookup.
     New,
-    /// They stay. Fails if they cannot be looked up.
+    /// They stay. Fails if the lookup fails. If it finds none, this cluster hosts the address only until an
+    /// earlier host, which may be down, publishes its record.
     #[default]
     Add,
     /// They are dropped without being asked.
@@ -144,7 +150,9 @@ impl Network {
     }
 }
 
-fn or_empty<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Cluster>, D::Error> {
+fn or_empty<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
@@ -208,6 +216,9 @@ pub async fn join<H: Host>(
         && current.as_ref().is_some_and(|current| current.hosts == hosts);
     let record = match here.record {
         Some(record) if is_unchanged => record,
+        _ if current.is_none() && options.mode == JoinMode::Add => {
+            Bytes(provisional_record(host, hosts).sign(&here.name, key))
+        }
         _ => Bytes(next_record(host, current.as_ref(), hosts).sign(&here.name, key)),
     };
     let proof = Bytes(documents::join_proof(&here.name, here.cluster.key, account, key));
@@ -272,6 +283,15 @@ fn next_record<H: Host>(host: &H, current: Option<&HostRecord>, hosts: Vec<Key>)
     let lowest = current.map_or(0, |current| current.version.saturating_add(1));
     HostRecord {
         version: lowest.max(host.now_ms()),
+        hosts,
+    }
+}
+
+/// Returns a first record that loses to every earlier one, provisional or not. The directory forgets the
+/// records of a host that is down, so an empty lookup does not prove that there are none.
+fn provisional_record<H: Host>(host: &H, hosts: Vec<Key>) -> HostRecord {
+    HostRecord {
+        version: PROVISIONAL_VERSIONS.saturating_sub(host.now_ms() / 1000),
         hosts,
     }
 }

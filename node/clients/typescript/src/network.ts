@@ -31,6 +31,8 @@ export interface NetworkStatus {
   filesCopied?: number;
   /** Why they are not being copied, with a code and a remedy. */
   filesObstacle?: string;
+  /** Up to 256 contacts and rooms whose conversations cannot be used until one of their hosts returns. */
+  waiting?: string[];
 }
 
 /** `new`: the key was just generated. `add`: other hosts stay. `only`: they are dropped without being asked. */
@@ -63,7 +65,8 @@ export class Network {
 
   /**
    * Makes this cluster a host of the key's address. Poll `status` until its state is `active`.
-   * With the address's own `invitation`, `add` fails instead of replacing hosts that it cannot find.
+   * If `add` finds no other host, this cluster hosts the address only until an earlier host returns. With the
+   * address's own `invitation`, it fails instead.
    */
   async join(recoveryKey: string, mode: JoinMode = "add", invitation?: string): Promise<NetworkStatus> {
     const state = mode === "only" ? await this.#store.load(await addressOf(recoveryKey)) : undefined;

@@ -57,6 +57,9 @@ impl<H: Host> Device<H> {
             match Vault::decrypt(key, &stored.vault) {
                 Some(vault) if *key == vault_key => self.state.vault.merge(&vault),
                 Some(vault) => self.state.vault.merge_superseded(record, &vault),
+                // The address was set up again on another host while this one was down. Only the recovery
+                // key can merge the two vaults.
+                None if is_address(&self.account) && !self.has_reader_of(record) => return Ok(false),
                 None => {}
             }
             // The stored vault may have reported a removal.
@@ -79,6 +82,14 @@ impl<H: Host> Device<H> {
             self.log_out_removed(record, &saved).await;
         }
         Ok(true)
+    }
+
+    fn has_reader_of(&self, record: &Record) -> bool {
+        self.state
+            .vault
+            .readers
+            .pickles
+            .contains_key(&record.reader.fallback)
     }
 
     /// Returns the saved record and its vault key, unless this device knows of a later removal or reset.

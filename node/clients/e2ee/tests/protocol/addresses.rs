@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tim_e2ee::network::{is_address, parse_address};
-use tim_e2ee::{Chat, Incoming, Kind, RecoveryKey, State, Trust, Unreadable};
+use tim_e2ee::{Chat, Incoming, Kind, RecoveryKey, State, Status, Trust, Unreadable};
 use vodozemac::Ed25519SecretKey;
 
 use crate::server::{Server, decode, encode};
@@ -97,4 +97,27 @@ fn export_restores_history_on_a_host_without_keys() {
     );
     let reply = moved.send(&peer(&b), "after it");
     assert_eq!(bob.receive(&peer(&a), &reply).as_deref(), Ok("after it"));
+}
+
+#[test]
+fn device_of_a_provisional_host_keeps_the_keys_of_the_earlier_host() {
+    let server = Server::default();
+    let (alice, a) = address_user(&server);
+    let (mut bob, b) = address_user(&server);
+    run(bob.device.enable(&peer(&a))).unwrap();
+    let early = bob.send(&peer(&a), "to the first host");
+    let at_first_host = server.data().keys.remove(&a).unwrap();
+
+    server.data().now_ms += 86_400_000;
+    let mut new = User::logged_in(&server, &a, State::new("new"), alice.key);
+    run(new.device.set_up_address(&new.key, "New")).unwrap();
+    server.data().keys.insert(a.clone(), at_first_host.clone());
+
+    assert_eq!(run(new.device.sync()).unwrap(), Status::NeedsRecoveryKey);
+    assert_eq!(server.data().keys[&a], at_first_host);
+    run(new.device.set_up_address(&new.key, "New")).unwrap();
+    assert_eq!(run(new.device.sync()).unwrap(), Status::Ready);
+    assert_eq!(new.look_up(&peer(&b), &early).as_deref(), Ok("to the first host"));
+    let reply = new.send(&peer(&b), "back again");
+    assert_eq!(bob.receive(&peer(&a), &reply).as_deref(), Ok("back again"));
 }

@@ -17,6 +17,7 @@ struct Directory {
     address: String,
     request: Mutex<Value>,
     lookup_error: Mutex<Option<i32>>,
+    elapsed_ms: u64,
 }
 
 /// A cluster whose key is 32 times its number.
@@ -46,6 +47,11 @@ impl Directory {
             .skip(64 + 1 + 32 + 6 + 1)
             .step_by(32)
             .collect()
+    }
+
+    fn version(&self) -> u64 {
+        let digits = self.record().into_iter().skip(64 + 1 + 32).take(6).rev();
+        digits.fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f))
     }
 
     fn join(&self, cluster: u8, key: &RecoveryKey, mode: JoinMode) -> Result<Vec<u8>, &'static str> {
@@ -84,7 +90,7 @@ impl Host for Cluster<'_> {
     }
 
     fn now_ms(&self) -> u64 {
-        1_798_272_000_000
+        1_798_272_000_000 + self.0.elapsed_ms
     }
 }
 
@@ -94,7 +100,7 @@ fn address_keeps_one_or_two_hosts() {
     let directory = Directory::new(&key);
     let leave = |cluster| run(network::leave(&Cluster(&directory, cluster), &key));
     assert_eq!(failure(leave(1)), "notJoined");
-    assert_eq!(directory.join(1, &key, JoinMode::Add), Ok(vec![1]));
+    assert_eq!(directory.join(1, &key, JoinMode::New), Ok(vec![1]));
     let first = directory.record();
     assert_eq!(directory.join(1, &key, JoinMode::Add), Ok(vec![1]));
     assert_eq!(directory.record(), first, "a repetition signs nothing new");
@@ -125,6 +131,23 @@ fn address_keeps_one_or_two_hosts() {
     let joined = run(network::join(&Cluster(&directory, 3), "ALICE", &key, options));
     assert_eq!(failure(joined), "hostsNotFound");
     assert_eq!(directory.join(3, &key, JoinMode::Only), Ok(vec![3]));
+}
+
+#[test]
+fn only_a_forced_join_outranks_a_record_that_it_has_not_found() {
+    let key = RecoveryKey::generate();
+    let version = |mode, elapsed_ms| {
+        let directory = Directory {
+            elapsed_ms,
+            ..Directory::new(&key)
+        };
+        assert_eq!(directory.join(1, &key, mode), Ok(vec![1]));
+        directory.version()
+    };
+    for first in [JoinMode::New, JoinMode::Add, JoinMode::Only] {
+        assert!(version(JoinMode::Add, 1_000) < version(first, 0), "{first:?}");
+        assert!(version(JoinMode::Only, 1_000) > version(first, 0), "{first:?}");
+    }
 }
 
 #[test]
