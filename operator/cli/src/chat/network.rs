@@ -114,6 +114,7 @@ async fn leave(terminal: &Terminal, global: &Global, login: &LoginArguments) -> 
     remaining.hosts.retain(|host| host.id != remaining.cluster.id);
     remaining.state = None;
     remaining.invitation = None;
+    remaining.waiting.clear();
     owner.network = owner.client.leave_network(&key).await.map_err(failure)?;
     await_transfer(terminal, global, &mut owner, None).await?;
     owner.client.close().await;

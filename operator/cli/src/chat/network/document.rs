@@ -27,6 +27,9 @@ pub struct NetworkDocument {
     /// Your own address with a route to this cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invitation: Option<String>,
+    /// The contacts and rooms whose conversations cannot be used until one of their hosts returns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting: Vec<String>,
 }
 
 /// A cluster that hosts an address.
@@ -60,6 +63,7 @@ impl NetworkDocument {
             address: network.address.clone().unwrap_or_default(),
             hosts: network.hosts.iter().map(describe).collect(),
             invitation: network.invitation.clone(),
+            waiting: network.waiting.clone(),
         }
     }
 
@@ -71,6 +75,15 @@ impl NetworkDocument {
         names.collect::<Vec<_>>().join(", ")
     }
 
+    /// Returns a sentence with a leading space, or nothing if no conversation is waiting.
+    pub(super) fn waiting_note(&self) -> String {
+        if self.waiting.is_empty() {
+            return String::new();
+        }
+        let chats: Vec<String> = self.waiting.iter().map(|id| display_address(id)).collect();
+        format!(" Waiting for the hosts of: {}.", chats.join(", "))
+    }
+
     pub(super) fn summary(&self) -> String {
         let invitation = self
             .invitation
@@ -79,7 +92,8 @@ impl NetworkDocument {
         let address = display_address(&self.address);
         let hosts = self.host_names();
         format!(
-            "Address {address}, hosted by {hosts}.{}",
+            "Address {address}, hosted by {hosts}.{}{}",
+            self.waiting_note(),
             invitation.unwrap_or_default()
         )
     }

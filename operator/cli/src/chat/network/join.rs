@@ -10,7 +10,7 @@ use crate::failure::Outcome;
 use crate::terminal::Terminal;
 use tim_client::encryption::{DeviceStore, RecoveryKey};
 use tim_client::messenger::ConversationList;
-use tim_client::network::{Hosting, Join, JoinMode, display_address};
+use tim_client::network::{Hosting, Join, JoinMode, Network, display_address};
 use tim_client::wire::extension::{TimRequest, op};
 use tim_client::{Client, Confirm};
 
@@ -38,6 +38,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         check_intent(&owner, arguments, &store, &address, known.is_some()).await?;
     }
 
+    let is_first_join = owner.network.address.is_none();
     let source = (mode == JoinMode::Only).then(|| store.state());
     let joined = owner
         .client
@@ -51,6 +52,12 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     })?;
     owner.remember()?;
     let has_standby = owner.network.hosts.len() > 1;
+    if is_first_join && mode == JoinMode::Add && !has_standby {
+        terminal.message(
+            "No other host of this address was found. If it has one that is down, that host takes the address back \
+             when it returns; to replace it instead, run this command with --only.",
+        );
+    }
     let active = Some(Hosting::Active);
     if has_standby {
         await_transfer(terminal, global, &mut owner, active).await?;
@@ -64,7 +71,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
 
     let document = NetworkDocument::of(global, &owner.network);
     let text = if has_standby || mode == JoinMode::Only {
-        describe_copy(encryption.client(), &document).await?
+        describe_copy(encryption.client(), &owner.network, &document).await?
     } else {
         document.summary()
     };
@@ -73,14 +80,18 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     document.print(terminal, global.output, &text)
 }
 
-/// An active host has copied all conversations that it lists.
-async fn describe_copy(client: &Client, document: &NetworkDocument) -> Outcome<String> {
+/// An active host has copied all conversations that it lists, except those that are waiting.
+async fn describe_copy(client: &Client, network: &Network, document: &NetworkDocument) -> Outcome<String> {
     let mut list = ConversationList::including_hidden();
     client.sync_conversations(&mut list).await.map_err(failed)?;
     let hosts = document.host_names();
-    let count = list.items().len();
+    let (copied, total) = match (network.copied, network.conversations) {
+        (Some(copied), Some(total)) if !network.waiting.is_empty() => (copied as usize, total as usize),
+        _ => (list.items().len(), list.items().len()),
+    };
+    let waiting = document.waiting_note();
     Ok(format!(
-        "Hosts: {hosts}. Copied {count} of {count} conversations."
+        "Hosts: {hosts}. Copied {copied} of {total} conversations.{waiting}"
     ))
 }
 
