@@ -84,6 +84,15 @@ impl Line {
             _ => false,
         }
     }
+
+    /// Returns whether the line sends to or changes the current room or peer.
+    pub(super) fn acts_on_conversation(&self) -> bool {
+        match self {
+            Self::Room(line) => matches!(line, RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Leave),
+            Self::History(_) => false,
+            _ => self.needs_peer(false),
+        }
+    }
 }
 
 /// A command about another account.

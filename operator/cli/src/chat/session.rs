@@ -13,6 +13,7 @@ mod contacts;
 mod encrypted;
 mod history;
 mod invitations;
+mod selection;
 mod sending;
 mod typed;
 mod waiting;
@@ -34,6 +35,7 @@ use address::AddressChat;
 use encrypted::Keys;
 use futures::future::BoxFuture;
 use invitations::Invitations;
+use selection::Selection;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -72,6 +74,7 @@ struct Session<'a> {
     room: Option<String>,
     /// The room that is being joined.
     joining: Option<String>,
+    selection: Selection,
     invitations: Invitations,
     accounts: Names,
     transcript: Transcript,
@@ -209,6 +212,7 @@ impl<'a> Session<'a> {
             chat_page: chat_page.unwrap_or_default(),
             room: None,
             joining: None,
+            selection: Selection::Made,
             invitations: Invitations::default(),
             accounts,
             peer_refuses: false,
@@ -263,7 +267,7 @@ impl Session<'_> {
                 self.client.close().await;
                 return exit;
             }
-            let reading = self.input_ended.is_none();
+            let reading = self.input_ended.is_none() && !self.selection.is_pending();
             tokio::select! {
                 line = input.next_line(), if reading => match line {
                     Ok(Some(line)) if self.prompt.is_some() => self.answer(&line).await,
@@ -282,6 +286,7 @@ impl Session<'_> {
                 },
                 outcome = outcome(&mut self.on_its_way) => self.outcome(outcome).await,
                 _ = friend_timer.tick() => {
+                    self.selection.expire(Instant::now());
                     tokio::spawn(self.mark_read());
                     self.ask_again().await;
                     if self.requires_encryption() {

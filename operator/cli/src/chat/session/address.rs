@@ -1,6 +1,7 @@
 //! A chat as the account's address: finding the peer, and private names for addresses and rooms.
 
 use super::encrypted::{Keys, NO_KEYS};
+use super::selection::Selection;
 use super::{Session, Start};
 use crate::arguments::{ChatArguments, Global};
 use crate::chat::command::NameLine;
@@ -150,10 +151,11 @@ impl Session<'_> {
 
     /// Switches to a room of an address, which only its founder can add members to.
     pub(super) async fn enter_room(&mut self, room: &str) {
+        self.selection = Selection::Failed;
         match self.pin_room(room).await {
             Ok(()) => {
                 self.note(&format!("now chatting in room {}", self.accounts.of(room)));
-                self.room = Some(room.to_owned());
+                self.select(Some(room));
             }
             Err(error) => self.note(&format!(
                 "cannot enter the room; ask its founder to add you ({error})"

@@ -1,5 +1,6 @@
 //! Handles and displays client events.
 
+use super::selection::Selection;
 use super::{MARK_READ_MAX, Session};
 use crate::terminal::{Colour, Painted, sanitize};
 use std::time::{Duration, Instant};
@@ -55,6 +56,7 @@ impl Session<'_> {
                     // Requests of the lost connection get no acknowledgement.
                     self.set_asked(false);
                     self.is_changing_password = false;
+                    self.selection.give_up();
                     if let Some(keys) = &mut self.keys {
                         keys.new_rooms.clear();
                     }
@@ -224,7 +226,10 @@ impl Session<'_> {
             }
             business::REFUSE_ROOM => self.note(&format!("{name} declined your request to join room {room}")),
             business::KICK_ROOM => {
-                self.room = self.room.take().filter(|talked_in| talked_in != room);
+                // The user may be typing a line for the room.
+                if self.room.take_if(|current| current == room).is_some() && !self.selection.is_pending() {
+                    self.selection = Selection::Failed;
+                }
                 self.note(&format!("{name} has removed you from room {room}"));
             }
             _ => {}
@@ -258,6 +263,9 @@ impl Session<'_> {
         let already = ack.error.as_ref().and_then(|error| error.code) == Some(ErrorCode::HasExist.number());
         if let (Some(business::ADD_ROOM), true, Some(room)) = (operation, already, self.joining.take()) {
             return self.talk_in(&room);
+        }
+        if matches!(operation, Some(business::NEW_ROOM | business::ADD_ROOM)) {
+            self.selection.give_up();
         }
         // An error without a command means that a line was too large, which its own rejection reports.
         if ack.tim_type == 0 {

@@ -2,6 +2,7 @@
 
 use super::Session;
 use super::address::abbreviate;
+use super::selection::Selection;
 use crate::chat::command::ContactLine;
 use crate::chat::network;
 use tim_client::encryption::Error;
@@ -107,6 +108,7 @@ impl Session<'_> {
 
     /// Makes an account the peer, which sends it a friend request or accepts its own.
     async fn chat_with(&mut self, name: &str) {
+        self.selection = Selection::Failed;
         let mut shown = name.to_owned();
         let account = if self.address.is_some() {
             let target = self.accounts.node(name).to_owned();
@@ -126,7 +128,7 @@ impl Session<'_> {
             return self.note("that is your own account");
         }
         self.note(&format!("now chatting with {shown}"));
-        self.room = None;
+        self.select(None);
         if account != self.peer_node {
             self.set_peer(shown, account);
             self.queue_kept();

@@ -193,12 +193,13 @@ impl Session<'_> {
         };
         if let Err(error) = keys.encryption.enable(&Chat::Room(room.to_owned())).await {
             self.client.cancel_room(room).await.ok();
+            self.selection.give_up();
             return self.note(&format!("cannot create an encrypted room: {error}"));
         }
         self.note(&format!(
             "now chatting in room {room} (encrypted); add members with /room add ACCOUNT"
         ));
-        self.room = Some(room.to_owned());
+        self.select(Some(room));
     }
 
     /// Uploads the identities that this session has pinned. The next session does it if this fails.

@@ -3,6 +3,7 @@
 use super::Session;
 use super::contacts::NO_PEER;
 use super::encrypted::NO_KEYS;
+use super::selection::Selection;
 use crate::chat::command::{self, Line, RoomLine};
 use std::time::Instant;
 use tim_app::transcript;
@@ -13,6 +14,12 @@ impl Session<'_> {
     pub(super) async fn typed(&mut self, line: &str) {
         let peer = self.peer_node.clone();
         let outcome = match command::read(line) {
+            read if self.selection == Selection::Failed && read.acts_on_conversation() => {
+                return self.note(&format!(
+                    "ignored, because you are not in the conversation that you chose; select one with /chat, /room \
+                     join or /room, and repeat: {line}"
+                ));
+            }
             line if !self.has_peer() && line.needs_peer(self.room.is_some()) => return self.note(NO_PEER),
             Line::Text(text) => return self.queue(text),
             Line::Back(number) => match (number.or(self.transcript.last_sent(&self.chat())), &self.room) {
@@ -75,13 +82,16 @@ impl Session<'_> {
                 if let Some(keys) = &mut self.keys {
                     keys.new_rooms.push_back(false);
                 }
+                self.selection = Selection::creating();
                 self.client.create_room(&topic, false).await
             }
             (RoomLine::New(topic) | RoomLine::NewEncrypted(topic), _) => {
                 let Some(keys) = &mut self.keys else {
+                    self.selection = Selection::Failed;
                     return self.note(NO_KEYS);
                 };
                 keys.new_rooms.push_back(true);
+                self.selection = Selection::creating();
                 self.client.create_room(&topic, true).await
             }
             (RoomLine::Join(room), _) => {
@@ -90,6 +100,7 @@ impl Session<'_> {
                     return self.enter_room(&room).await;
                 }
                 self.joining = Some(room.clone());
+                self.selection = Selection::joining();
                 self.client.join_room(&room, "").await
             }
             (RoomLine::Decline(room), _) => return self.decline_invitation(&room).await,
@@ -103,11 +114,12 @@ impl Session<'_> {
             }
             (RoomLine::Leave, Some(room)) => self.client.leave_room(&room).await,
             (RoomLine::Back, _) => {
-                self.room = None;
+                self.select(None);
                 return self.note(&format!("now chatting with {}", self.peer));
             }
         };
         if let Err(error) = asked {
+            self.selection.give_up();
             self.note(&error.to_string());
         }
     }
@@ -117,7 +129,13 @@ impl Session<'_> {
         self.note(&format!(
             "now chatting in room {room}; others can join with /room join {room}"
         ));
-        self.room = Some(room.to_owned());
+        self.select(Some(room));
+    }
+
+    /// Completes a switch to a room, or with `None` to the peer.
+    pub(super) fn select(&mut self, room: Option<&str>) {
+        self.room = room.map(str::to_owned);
+        self.selection = Selection::Made;
     }
 
     async fn change_member(&mut self, room: &str, name: &str, is_added: bool) {

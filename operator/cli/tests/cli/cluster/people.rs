@@ -275,9 +275,8 @@ fn revoke_targets_last_message_of_current_conversation() {
     let stored = "you: for bob   sent → stored #";
     let output = alice.await_output(stored);
     let number = output.split(stored).nth(1).unwrap().split(' ').next().unwrap();
-    alice.type_line("/room new the garden");
-    await_that("in a room", || alice.errors().contains("now chatting in room"));
-    alice.type_line("for all");
+    // Pasted lines wait for the switch, and go nowhere if it fails.
+    alice.type_line("/room join nowhere\nfor nobody\n/room new the garden\nfor all");
     alice.await_output("you: for all   sent → stored");
     alice.type_line(&format!("/burn {number}"));
     alice.type_line("/room");
@@ -286,6 +285,8 @@ fn revoke_targets_last_message_of_current_conversation() {
     let told = bob.errors();
     assert!(told.contains(&format!("revoked message #{number}\n")), "{told}");
     assert!(alice.errors().contains("/burn is not available in rooms"));
+    assert!(alice.errors().contains("and repeat: for nobody"));
+    assert_eq!(bob.output().matches("alice: ").count(), 1, "{}", bob.output());
     a_non_friend_answers_invitations(&place, &mut alice);
     for chat in [&mut alice, &mut bob] {
         assert_eq!(chat.finish().code(), Some(0));
