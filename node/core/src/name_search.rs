@@ -144,7 +144,7 @@ impl NameQuery {
     }
 
     /// Returns whether each word starts a word of the name. A query without words, such as an emoji, matches
-    /// anywhere.
+    /// anywhere. The TypeScript SDK has the same rule, and both must pass `node/clients/vectors/names.json`.
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         let name = folded(name);
@@ -189,24 +189,13 @@ mod tests {
 
     #[test]
     fn start_of_any_word_matches() {
-        for (name, found, missed) in [
-            (
-                "Zoë Müller-Weiß",
-                "|ZOE|mül|weiss zo|z zo|Ｚｏ|zoe\u{308}",
-                "oe|zoey|zoe x|%",
-            ),
-            ("Anna Maria Schmidt", "anna schmidt|s, a", "annamaria"),
-            ("王小明", "王|小明|明|王小明|小明 王", "王明|李"),
-            ("王Tom", "tom|王t", "om"),
-            ("김민수Kim", "김|민수|미|kim", "박"),
-            ("やまだタロウ", "やまだ|ﾀﾛｳ", "すずき"),
-            ("Ирина Şahin", "ИР|sah", "рина"),
-            ("🦊", "🦊| ", "🐻"),
-        ] {
-            for text in found.split('|') {
+        let vectors = include_str!("../../clients/vectors/names.json");
+        let vectors: Vec<(String, Vec<String>, Vec<String>)> = serde_json::from_str(vectors).unwrap();
+        for (name, found, missed) in &vectors {
+            for text in found {
                 assert!(finds(text, name), "{text:?} misses {name}");
             }
-            for text in missed.split('|') {
+            for text in missed {
                 assert!(!finds(text, name), "{text:?} finds {name}");
             }
         }

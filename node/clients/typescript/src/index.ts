@@ -50,6 +50,7 @@ export {
   type ReactionChange,
   type Room,
 } from "./model.ts";
+export { nameMatcher } from "./names.ts";
 export {
   isNetworkId,
   type JoinMode,
