@@ -143,6 +143,11 @@ async function joinAll({ provider, openChat }: Company): Promise<Tab[]> {
   }
   await expect(tabs[0].at(".author")).toHaveText(["Bob Müller", "Carol 王小明"]);
   await look(tabs[0], "general");
+  for (const typed of ["@mul", "@Bob M"]) {
+    await tabs[0].enter("textarea", typed);
+    await expect(tabs[0].at("textarea")).toHaveValue("@Bob Müller ");
+    await tabs[0].at("textarea").clear();
+  }
   return tabs;
 }
 
@@ -162,6 +167,9 @@ async function findEachOther(alice: Tab, bob: Tab, carol: Tab): Promise<void> {
   await receives(alice, "Gladly.");
   await expect(alice.at("#peer-state")).toBeEmpty();
   await look(alice, "direct");
+  await alice.at("#filter").fill("muller");
+  await expect(alice.at("#conversations a")).toHaveText([/Bob Müller/]);
+  await alice.at("#filter").clear();
 
   await press(carol, named("New chat"));
   await pick(carol, named("Create a room"));

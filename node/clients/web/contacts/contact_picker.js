@@ -4,7 +4,7 @@ import "../shared/styles.js";
 import { botMark, drawAvatar, element, isComposing, keyedList, render, setText, toast } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { TimError } from "@timcluster/client";
+import { nameMatcher, TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 
@@ -56,12 +56,12 @@ export function contactPicker(chat, room, search) {
 
   const drawRows = keyedList(list, (/** @type {string} */ account) => account, row);
   function draw() {
-    const wanted = filter.value.trim().toLowerCase();
+    const matches = nameMatcher(filter.value);
     const listed = new Set(search?.found.map(({ account }) => account));
     const found = [...new Set([...friends, ...chosen, ...listed])]
       .filter((account) => !present.has(account))
       .map((account) => ({ account, name: people.name(account) }))
-      .filter(({ account, name }) => listed.has(account) || name.toLowerCase().includes(wanted))
+      .filter(({ account, name }) => listed.has(account) || matches(name))
       .sort((one, other) => one.name.localeCompare(other.name));
     drawRows(found.slice(0, ROWS_MAX).map(({ account }) => account));
     const none = search?.note(t`No person found.`) ?? t`No friend found.`;

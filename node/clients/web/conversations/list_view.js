@@ -18,7 +18,7 @@ import { excerpt, listTime } from "../shared/format.js";
 import { openPerson, report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
 import { hashOf, selected } from "../shared/navigation.js";
-import { displayAddress } from "@timcluster/client";
+import { displayAddress, nameMatcher } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Conversation, ConversationSummary } from "@timcluster/client" */
@@ -44,9 +44,10 @@ export function listView(chat) {
   });
 
   return () => {
-    const filter = input("filter").value.trim().toLowerCase();
+    const filter = input("filter").value.trim();
+    const matches = nameMatcher(filter);
     const all = chat.conversations.filter(({ contact, preview }) => contact !== "none" || preview);
-    const found = filter ? all.filter((each) => chat.subject(each).name.toLowerCase().includes(filter)) : all;
+    const found = filter ? all.filter((each) => matches(chat.subject(each).name)) : all;
     const requests = found.filter(isRequest);
     const others = found.filter((each) => !isRequest(each));
     byId("find").hidden = !chat.directory?.enabled;

@@ -7,7 +7,7 @@ import { attempt, describe } from "../shared/errors.js";
 import { around, excerpt, listTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";
-import { conversationId, TimError } from "@timcluster/client";
+import { conversationId, nameMatcher, TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Conversation, ConversationSummary, HistoryMessage, SearchCursor } from "@timcluster/client" */
@@ -155,7 +155,7 @@ function chooseConversation(chat, title, summaries, choose) {
   const choices = () =>
     summaries()
       .map((each) => ({ key: conversationId(each.conversation), subject: chat.subject(each), run: () => choose(each) }))
-      .filter(({ subject }) => subject.name.toLowerCase().includes(filter.value.trim().toLowerCase()))
+      .filter(({ subject }) => nameMatcher(filter.value)(subject.name))
       .slice(0, ROWS_MAX);
   showChoices(chat, title, choices, { above: [filter] });
 }

@@ -3,14 +3,28 @@
 import { drawAvatar, element, render } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { candidates, mayMentionEveryone } from "./mentions.js";
+import { nameMatcher } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Conversation } from "@timcluster/client" */
 
 const SUGGESTIONS_MAX = 6;
-const TYPED = /(?<!\w)[@＠]([^\s@＠]{0,64})$/;
+/** Up to three words. A space at the end closes the list, as after a completion. */
+const TYPED = /(?<!\w)[@＠]((?:[^\s@＠]{1,64}(?: [^\s@＠]{1,64}){0,2})?)$/;
 /** In a name, these would be read as formatting. */
 const MARKERS = /[*~`[|]|(?<![a-z\d_])_(?!_)/gi;
+
+/**
+ * Words after a complete mention belong to the message, so Enter must send them.
+ * @param {string} typed @param {string} name
+ */
+function completes(typed, name) {
+  const words = typed.split(" ");
+  if (words.length === 1) return nameMatcher(typed)(name);
+  const parts = name.split(" ");
+  const startsPart = (/** @type {string} */ word, /** @type {number} */ index) => nameMatcher(word)(parts[index] ?? "");
+  return typed !== name && words.every(startsPart) && /[\p{L}\p{N}]$/u.test(typed);
+}
 
 /** @param {HTMLTextAreaElement} field @param {Chat} chat @param {Conversation} conversation */
 export function suggestions(field, chat, conversation) {
@@ -45,10 +59,10 @@ export function suggestions(field, chat, conversation) {
 
   function draw() {
     const isOpen = document.activeElement === field && beforeCaret() !== dismissed;
-    const typed = isOpen ? TYPED.exec(beforeCaret())?.[1]?.toLowerCase() : undefined;
+    const typed = isOpen ? TYPED.exec(beforeCaret())?.[1] : undefined;
     const all = /[@＠]/.test(field.value) ? [...candidates(chat, conversation)] : [];
     if (typed !== undefined && mayMentionEveryone(chat, conversation)) all.push([t`everyone`, ""]);
-    shown = typed === undefined ? [] : all.filter(([name]) => name.toLowerCase().includes(typed));
+    shown = typed === undefined ? [] : all.filter(([name]) => completes(typed, name));
     shown = shown.slice(0, SUGGESTIONS_MAX);
     if (active >= shown.length) active = 0;
     list.hidden = shown.length === 0;
