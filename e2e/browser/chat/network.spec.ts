@@ -4,12 +4,14 @@ import { LOGIN, openDetails, pick, press, receives, register, reload, requestFri
 
 test.use({ clusterOptions: { federation: true } });
 
-/** Joins with a new recovery key in the open dialog, and returns the key. */
-async function join(tab: Tab): Promise<string> {
+/** Joins with a new recovery key in the open dialog, chooses a name, and returns the key. */
+async function join(tab: Tab, name: string): Promise<string> {
   await pick(tab, "I have no recovery key yet");
   const key = await tab.text(".recovery");
   await tab.page.getByLabel("I have saved it").check();
   await pick(tab, "Set up");
+  await tab.page.getByLabel("Display name").fill(name);
+  await pick(tab, "Save");
   await tab.shows("#chats-title", "Network chats");
   return key;
 }
@@ -20,7 +22,7 @@ test("users with one name on two clusters chat by address, and one moves", async
 
   await press(other, "Network chats");
   expect(await other.accessibilityViolations()).toEqual([]);
-  await join(other);
+  await join(other, "Alice of beta");
   await press(other, "Account and settings");
   await other.shows("#hosts", "(this server)");
   const invitation = (await other.at("#my-invitation").getAttribute("href")) ?? "";
@@ -35,11 +37,12 @@ test("users with one name on two clusters chat by address, and one moves", async
   );
   await alice.shows("dialog .error", "This address has a typo.");
   await submit(alice, invitation);
-  const key = await join(alice);
+  const key = await join(alice, "Alice of alpha");
   await pick(alice, "Send request");
   await press(other, "Network chats (1)");
+  await other.shows("#requests", "Alice of alpha");
   await other.click("#requests button", "Accept");
-  await other.click("#conversations a", "timc1");
+  await other.click("#conversations a", "Alice of alpha");
   await say(other, "hello from the other cluster");
   await receives(alice, "hello from the other cluster");
   await alice.shows("#lock-text", "Verified");

@@ -2,6 +2,7 @@
 
 import { alertWhileAway } from "./alerts.js";
 import { deviceName } from "./device_name.js";
+import { askForDisplayName } from "./display_name.js";
 import { confirmed, showForm } from "../shared/dialogs.js";
 import { button, element, setText, toast } from "../shared/dom.js";
 import { createIdentity, RECOVERY_FIELD } from "../encryption/encryption_forms.js";
@@ -52,7 +53,11 @@ export class AddressSession {
   async open() {
     await this.#resumed;
     if (!this.chat) await this.#resume();
-    if (!this.chat) await this.#askToJoin();
+    if (!this.chat) {
+      await this.#askToJoin();
+      // An address has its own profile. Without a name, its requests show only its key.
+      if (this.chat) await attempt(askForDisplayName(this.chat));
+    }
     return this.chat;
   }
 
@@ -68,8 +73,9 @@ export class AddressSession {
   }
 
   async #resume() {
-    const { state } = await this.#local.client.network.status();
-    if (state === "active") await this.#connect();
+    const { state, hosts } = await this.#local.client.network.status();
+    // A new standby may lack the keys. An only host has no other source for them than this device.
+    if (state === "active" || (state === "copying" && hosts.length === 1)) await this.#connect();
   }
 
   async #connect() {
@@ -120,7 +126,11 @@ export class AddressSession {
 
   /** @param {string} key @param {JoinMode} mode @param {string} [invitation] */
   async #join(key, mode, invitation) {
-    await this.#local.client.network.join(key, mode, invitation);
+    const { hosts } = await this.#local.client.network.join(key, mode, invitation);
+    // The key of an account with encryption is normally new to the network.
+    if (mode === "add" && hosts.length === 1 && (await this.#local.keys.refresh()) === "notSetUp") {
+      toast(t`No other host of your address was found. If one is down, it takes the address back when it returns.`);
+    }
     if (mode !== "only") await this.#until(({ state }) => state === "active");
     const chat = await this.#connect();
     if ((await chat.keys.refresh()) === "ready") return;

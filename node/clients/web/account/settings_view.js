@@ -104,9 +104,12 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   }
 
   async function showHosts() {
-    const { hosts, cluster, invitation = me } = await client.network.status();
+    const { hosts, cluster, invitation = me, waiting = [] } = await client.network.status();
     link.href = `tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
     setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? t`${id} (this server)` : id)).join("\n"));
+    // A room's ID is longer than an address, and its topic is in the missing log.
+    const chats = waiting.map((id) => (id.length > me.length ? t`Room` : chat.people.name(id))).join(", ");
+    setText(byId("waiting-chats"), chats && t`These chats resume when their hosts return: ${chats}`);
     byId("leave-host").hidden = hosts.length < 2;
   }
 

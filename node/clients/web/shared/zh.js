@@ -582,6 +582,9 @@ export default {
   "Your chats and files are still being copied. This continues in the background.":
     "你的聊天和文件仍在复制，复制会在后台继续。",
   "Copied {0} of {1} chats and {2} of {3} files.": "已复制 {0}/{1} 个聊天和 {2}/{3} 个文件。",
+  "No other host of your address was found. If one is down, it takes the address back when it returns.":
+    "未找到你的地址的其他托管服务器。如果有服务器暂时离线，它恢复后会重新接管该地址。",
+  "These chats resume when their hosts return: {0}": "以下聊天将在其托管服务器恢复后继续：{0}",
   "Copying the files has stalled.": "文件复制已停滞。",
   "Your earlier messages become unreadable, unless this site has your address's keys.":
     "除非此网站保存有你地址的密钥，否则以前的消息将无法读取。",
