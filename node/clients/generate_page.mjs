@@ -44,6 +44,7 @@ const STAND_INS = {
   "client.ts ./forward.ts": "conversations/lazy_forward.ts",
   "client.ts ./search.ts": "conversations/lazy_search.ts",
   "client.ts ./message_writer.ts": "shared/unused.ts",
+  "index.ts ./names.ts": "shared/unused.ts",
   "app/messenger.ts ./local_search.ts": "shared/unused.ts",
   "app/chats.ts ./media_cache.ts": "shared/unused.ts",
 };

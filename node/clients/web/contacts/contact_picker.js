@@ -4,7 +4,8 @@ import "../shared/styles.js";
 import { botMark, drawAvatar, element, isComposing, keyedList, render, setText, toast } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { nameMatcher, TimError } from "@timcluster/client";
+import { nameMatcher } from "../shared/names.js";
+import { TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 

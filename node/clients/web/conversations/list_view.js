@@ -1,5 +1,6 @@
 // The sidebar: friend requests, invitations and conversations.
 
+import { nameFilter } from "./name_filter.js";
 import { isPrivate, keyOf } from "./summaries.js";
 import {
   arrowKeys,
@@ -18,7 +19,7 @@ import { excerpt, listTime } from "../shared/format.js";
 import { openPerson, report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
 import { hashOf, selected } from "../shared/navigation.js";
-import { displayAddress, nameMatcher } from "@timcluster/client";
+import { displayAddress } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Conversation, ConversationSummary } from "@timcluster/client" */
@@ -37,7 +38,7 @@ export function listView(chat) {
   const drawConversations = keyedList(byId("conversations"), key, (summary) => conversationRow(chat, summary));
   let rows = ROWS_PER_PAGE;
   arrowKeys(byId("sidebar"), "#filter, #conversations a, #find, #search-all");
-  input("filter").addEventListener("input", () => chat.changed());
+  const matcher = nameFilter(input("filter"), () => chat.changed());
   byId("more-conversations").addEventListener("click", () => {
     rows += ROWS_PER_PAGE;
     chat.changed();
@@ -45,7 +46,7 @@ export function listView(chat) {
 
   return () => {
     const filter = input("filter").value.trim();
-    const matches = nameMatcher(filter);
+    const matches = matcher();
     const all = chat.conversations.filter(({ contact, preview }) => contact !== "none" || preview);
     const found = filter ? all.filter((each) => matches(chat.subject(each).name)) : all;
     const requests = found.filter(isRequest);

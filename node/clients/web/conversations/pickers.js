@@ -1,5 +1,6 @@
 // Dialogs that list messages or conversations: search results, pins, forwarding and hidden chats.
 
+import { nameFilter } from "./name_filter.js";
 import { isLocal } from "./summaries.js";
 import { confirmed, showSheet } from "../shared/dialogs.js";
 import { arrowKeys, button, drawAvatar, element, keyedList, onSubmit, render, setText, toast } from "../shared/dom.js";
@@ -7,7 +8,7 @@ import { attempt, describe } from "../shared/errors.js";
 import { around, excerpt, listTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";
-import { conversationId, nameMatcher, TimError } from "@timcluster/client";
+import { conversationId, TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Conversation, ConversationSummary, HistoryMessage, SearchCursor } from "@timcluster/client" */
@@ -151,11 +152,11 @@ export function showPins(chat, conversation) {
 function chooseConversation(chat, title, summaries, choose) {
   const label = t`Search chats`;
   const filter = element("input", { type: "search", placeholder: label, ariaLabel: label });
-  filter.addEventListener("input", () => chat.changed());
+  const matcher = nameFilter(filter, () => chat.changed());
   const choices = () =>
     summaries()
       .map((each) => ({ key: conversationId(each.conversation), subject: chat.subject(each), run: () => choose(each) }))
-      .filter(({ subject }) => nameMatcher(filter.value)(subject.name))
+      .filter(({ subject }) => matcher()(subject.name))
       .slice(0, ROWS_MAX);
   showChoices(chat, title, choices, { above: [filter] });
 }

@@ -1,5 +1,5 @@
 // Replaces the SDK's modules that the page never calls: `Messenger.search`, `Timeline.download` and
-// `Client.startMessage`.
+// `Client.startMessage`. The page gets `nameMatcher` from names.js.
 
 function omitted(): never {
   throw new Error("the page's bundle omits this part of the SDK");
@@ -14,4 +14,4 @@ export class MediaCache {
   download = omitted;
 }
 
-export { omitted as collect, omitted as MessageWriter };
+export { omitted as collect, omitted as MessageWriter, omitted as nameMatcher };

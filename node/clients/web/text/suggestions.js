@@ -2,8 +2,8 @@
 
 import { drawAvatar, element, render } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
+import { nameMatcher } from "../shared/names.js";
 import { candidates, mayMentionEveryone } from "./mentions.js";
-import { nameMatcher } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Conversation } from "@timcluster/client" */
