@@ -173,10 +173,11 @@ impl Accounts {
     /// Removes a named device and logs it out. Returns false if the account has no record of it.
     #[crate::boxed]
     pub async fn remove_device(&self, account: &AccountId, id: &str) -> Result<bool, Error> {
+        let has_jwts = self.has_revocable_jwts(account).await?;
         let now_ms = clock::wall_ms();
         let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
-            // A lost device also has the provider's cookie, with which it could sign on under another ID.
-            if list.has_signed_on(id) {
+            // A lost device also has its JWT or the provider's cookie, and could return under another ID.
+            if list.has_signed_on(id) || (has_jwts && list.class_of(id).is_some()) {
                 list.sign_ons.require_authentication(now_ms);
             }
             let classes = list.remove(id, now_ms);

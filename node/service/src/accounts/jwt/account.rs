@@ -2,7 +2,7 @@
 
 use super::{Identity, Tokens, claim_text, claim_time, refused, verify};
 use crate::accounts::passwords::flags;
-use crate::accounts::sign_on::is_reassignable;
+use crate::accounts::sign_on::{is_enabled, is_reassignable};
 use crate::accounts::{Accounts, LoginName, bots, online};
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
@@ -120,6 +120,27 @@ impl Accounts {
         })
     }
 
+    fn is_revocable(&self, tokens: &Tokens) -> bool {
+        let providers = self.sign_on_providers(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
+        // A provider's tokens would otherwise be a way around its revoked sign-ons.
+        let is_provider = providers
+            .iter()
+            .any(|provider| provider.issuer == tokens.config.issuer);
+        tokens.config.revocable || is_provider
+    }
+
+    /// Returns whether an account can log in with JWTs that the cluster can revoke.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn has_revocable_jwts(&self, account: &AccountId) -> Result<bool, Error> {
+        let runtime = &self.runtime;
+        if !runtime.config.revokes_authentications() || !is_enabled(runtime) {
+            return Ok(false);
+        }
+        let tenant = tenant_of(runtime, account).await?.unwrap_or_default();
+        let tokens = self.issuers.of(tenant.as_str());
+        Ok(tokens.is_some_and(|tokens| self.is_revocable(tokens)))
+    }
+
     /// Returns whether a verified token stems from an authentication that the account has revoked since.
     #[crate::boxed]
     pub(in crate::accounts) async fn is_jwt_revoked(
@@ -128,13 +149,7 @@ impl Accounts {
         token: &str,
         account: &AccountId,
     ) -> Result<bool, Error> {
-        let providers = self.sign_on_providers(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
-        // A provider's tokens would otherwise be a way around its revoked sign-ons.
-        if !tokens.config.revocable
-            && providers
-                .iter()
-                .all(|provider| provider.issuer != tokens.config.issuer)
-        {
+        if !self.is_revocable(tokens) {
             return Ok(false);
         }
         let claims = verify::unverified_claims(token);
