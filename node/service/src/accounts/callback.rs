@@ -4,6 +4,7 @@
 //! called for the cluster's own login tokens, which were checked when they were issued.
 
 use super::jwt::Identity;
+use super::requester::Secret;
 use super::{Accounts, Requester};
 use crate::error::Error;
 use crate::outgoing::Outgoing;
@@ -105,7 +106,7 @@ impl Accounts {
             token: None,
             ..auth.clone()
         };
-        self.ask_callback(shown, requester).await
+        self.ask_callback(shown, requester, Secret::Password).await
     }
 
     /// Like [`Self::callback_agrees`], for a verified JWT. Its claims replace the name and domain that the
@@ -120,22 +121,23 @@ impl Accounts {
             domain: identity.domain.clone().or_else(|| auth.domain.clone()),
             ..auth.clone()
         };
-        self.ask_callback(shown, requester).await
+        self.ask_callback(shown, requester, Secret::Token).await
     }
 
-    /// A refusal counts as a wrong password.
+    /// A refusal counts as a failed login.
     async fn ask_callback(
         &self,
         shown: impl FnOnce() -> TimAuth + Send,
         requester: Requester,
+        secret: Secret,
     ) -> Result<bool, Error> {
         let Some(callback) = &self.callback else {
             return Ok(true);
         };
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, secret)?;
         let agrees = Box::pin(async move { callback.ask(&shown()).await }).await?;
         if !agrees {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, secret);
         }
         Ok(agrees)
     }

@@ -6,6 +6,7 @@
 use super::grants::Proof;
 use super::login::Authenticated;
 use super::named_devices::LoginDevice;
+use super::requester::Secret;
 use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, devices, revocation};
 use crate::error::Error;
 use crate::principal::Principal;
@@ -180,7 +181,7 @@ impl Accounts {
     /// Checks a bot's token against the database, so that a revocation applies to the next request.
     #[crate::boxed]
     pub async fn verify_bot_credential(&self, token: &str, requester: Requester) -> Result<Holder, Error> {
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, Secret::Token)?;
         let databases = &self.runtime.databases;
         // With data centres, the verification can fetch the account and its block, which is therefore read
         // afterwards.
@@ -220,7 +221,7 @@ impl Accounts {
         };
         let (holder, stamp, read) = self.verify_credential(purpose, token, requester).await?;
         if named_device(auth) != Some(holder.device.as_str()) {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, Secret::Token);
             return Err(Error::WrongToken);
         }
         let signed_on = if is_sign_on {
@@ -326,7 +327,7 @@ impl Accounts {
         token: &str,
         requester: Requester,
     ) -> Result<(Holder, SecurityStamp, Instant), Error> {
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, Secret::Token)?;
         let mut checked = Checked::Refused;
         let mut refreshed = Ok(());
         if let Some(claims) = claims(purpose, token) {
@@ -341,7 +342,7 @@ impl Accounts {
         }
         // A sign-on that has ended is no guess, and a provider may end those of a whole office overnight.
         if purpose != Purpose::SignOn || matches!(checked, Checked::Unknown) {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, Secret::Token);
         }
         // A client discards a credential that is refused, so an outage must not look like that.
         if matches!(checked, Checked::Unknown) && refreshed.is_err() {

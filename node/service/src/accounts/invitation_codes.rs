@@ -2,6 +2,7 @@
 //!
 //! A code with a tenant admits to that domain only, and one without to all.
 
+use super::requester::Secret;
 use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, parameters};
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
@@ -154,7 +155,7 @@ impl Accounts {
         domain: &str,
         requester: Requester,
     ) -> Result<CheckedCode, Error> {
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, Secret::Token)?;
         let mut tenant = None;
         let mut codes = self.runtime.databases.invitation_codes(None).await?;
         if !codes.contains(hash) {
@@ -162,7 +163,7 @@ impl Accounts {
             codes = self.runtime.databases.invitation_codes(tenant.as_ref()).await?;
         }
         if codes.check(hash, clock::wall_ms()) == Err(Refusal::Invalid) {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, Secret::Token);
             return Err(refused(Refusal::Invalid));
         }
         let mut overdue = codes.overdue(hash, clock::wall_ms());

@@ -2,6 +2,7 @@
 
 use super::grants::Proof;
 use super::login::Authenticated;
+use super::requester::Secret;
 use super::token_sessions::Presented;
 use super::{Accounts, LoginName, Requester, Verified, jwt, revocation};
 use crate::error::Error;
@@ -71,7 +72,7 @@ impl Accounts {
         (auth, token): (&TimAuth, &str),
         requester: Requester,
     ) -> Result<Option<Authenticated>, Error> {
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, Secret::Token)?;
         let identity = match tokens.identity(token).await {
             Ok(identity) => identity,
             Err(jwt::Denied::NoKeys) => {
@@ -83,12 +84,12 @@ impl Accounts {
             // No guess: many clients behind one address resend expired tokens when a node restarts.
             Err(jwt::Denied::Expired | jwt::Denied::LacksClaim) => return Ok(None),
             Err(jwt::Denied::Wrong) => {
-                self.count_failed_login(requester);
+                self.count_failed_login(requester, Secret::Token);
                 return Ok(None);
             }
         };
         let wrong = || {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, Secret::Token);
             Error::WrongToken
         };
         let name = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;

@@ -2,6 +2,7 @@
 //! sessions and login tokens.
 
 use super::passwords::{Stored, flags};
+use super::requester::Secret;
 use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, imported, online, parameters};
 use crate::error::Error;
 use crate::withdrawal;
@@ -119,7 +120,7 @@ impl Accounts {
         if old.len() > CREDENTIAL_BYTES_MAX {
             return Ok(PasswordChange::WrongPassword);
         }
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, Secret::Password)?;
         let refreshed = self.refresh(account).await;
         // Knowing one of the two passwords does not decide whose account it is.
         if self.is_duplicate(account).await? {
@@ -135,7 +136,7 @@ impl Accounts {
         });
         let stays_temporary = old == new && flags::is_temporary(&stored);
         if !self.workers.verify(requester, old, Some(present)).await? {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, Secret::Password);
             return refreshed.map(|()| PasswordChange::WrongPassword);
         }
         let mut fresh = flags::replacing(&stored, self.workers.hash(requester, new).await?);

@@ -2,7 +2,7 @@
 
 use super::Accounts;
 use crate::error::Error;
-use crate::limits::address_rate::network;
+use crate::limits::address_rate::{AddressRate, network};
 use std::net::IpAddr;
 
 /// The party that presents a password or token.
@@ -20,26 +20,37 @@ impl Requester {
     }
 }
 
+/// What a requester presents. Each kind has its own limit, so that the mistyped passwords of one office do
+/// not lock out its devices.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Secret {
+    /// A person has chosen it, so the limit slows down guessing.
+    Password,
+    /// A credential, JWT, sign-on or invitation code. The limit only bounds the work that they cause.
+    Token,
+}
+
 impl Accounts {
     /// Fails if the requester has reached its limit of failed logins.
-    pub(super) fn check_login_limit(&self, requester: Requester) -> Result<(), Error> {
+    pub(super) fn check_login_limit(&self, requester: Requester, secret: Secret) -> Result<(), Error> {
         match requester {
-            Requester::Client(network) => self
-                .address_rates
-                .failed_logins
-                .look(network, &self.runtime.metrics),
+            Requester::Client(network) => self.failures(secret).look(network, &self.runtime.metrics),
             Requester::Administrator => Ok(()),
         }
     }
 
     /// Counts a failed login.
-    pub(super) fn count_failed_login(&self, requester: Requester) {
+    pub(super) fn count_failed_login(&self, requester: Requester, secret: Secret) {
         if let Requester::Client(network) = requester {
             // Concurrent attempts may have reached the limit already.
-            let _ = self
-                .address_rates
-                .failed_logins
-                .take(network, &self.runtime.metrics);
+            let _ = self.failures(secret).take(network, &self.runtime.metrics);
+        }
+    }
+
+    fn failures(&self, secret: Secret) -> &AddressRate {
+        match secret {
+            Secret::Password => &self.address_rates.wrong_passwords,
+            Secret::Token => &self.address_rates.wrong_tokens,
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use super::credentials::SIGN_ON_PREFIX;
 use super::passwords::Stored;
+use super::requester::Secret;
 use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Requester, deletion, imported, jwt};
 use crate::error::Error;
 use crate::principal::Principal;
@@ -28,7 +29,7 @@ impl Accounts {
         if !self.runtime.config.accounts.self_deletion {
             return Err(Error::SelfDeletionDisabled);
         }
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, Secret::Password)?;
         let account = &principal.account;
         let auth = TimAuth {
             name: Some(name.unwrap_or(account.as_str()).to_owned()),
@@ -101,7 +102,7 @@ impl Accounts {
         let matches = (1..=CREDENTIAL_BYTES_MAX).contains(&password.len())
             && self.workers.verify(requester, password, stored).await?;
         if !matches {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, Secret::Password);
             refreshed?;
         }
         Ok(matches)

@@ -1,6 +1,7 @@
 //! Verifies a login name and password.
 
 use super::passwords::Stored;
+use super::requester::Secret;
 use super::users::Found;
 use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Requester, imported, parameters, password_cache};
 use crate::error::Error;
@@ -62,14 +63,14 @@ impl Accounts {
         let (name, _) = credentials(&self.runtime, auth)?;
         let mut found = self.runtime.databases.find_account(&name.id).await?;
         if found.is_none() && self.replicates() {
-            self.check_login_limit(requester)?;
+            self.check_login_limit(requester, Secret::Password)?;
             found = self.fetch(&name.id).await?;
         }
         let verified = self.check_password(&name, auth, found.clone(), requester).await?;
         if verified.is_some() {
             return Ok(verified);
         }
-        self.count_failed_login(requester);
+        self.count_failed_login(requester, Secret::Password);
         match found {
             Some(found) if self.replicates() => self.check_newer(&name, auth, &found, requester).await,
             _ => Ok(None),
@@ -149,7 +150,7 @@ impl Accounts {
         // A locally cached password is accepted even from a rate-limited address, which many clients may
         // share. Other nodes are not queried for such an address, because that would make guessing cheaper
         // than a hash.
-        let within_limit = self.check_login_limit(requester);
+        let within_limit = self.check_login_limit(requester, Secret::Password);
         let is_tried = within_limit.is_ok() || self.password_cache.take_attempt(id);
         if is_tried && self.password_cache.contains(id, &tag) {
             self.runtime.metrics.password_checked("node");
@@ -183,7 +184,7 @@ impl Accounts {
         auth: &TimAuth,
         requester: Requester,
     ) -> Result<Option<AccountId>, Error> {
-        self.check_login_limit(requester)?;
+        self.check_login_limit(requester, Secret::Password)?;
         let password = auth.pwd.as_deref().unwrap_or_default();
         let id = match self.users.find(self, auth).await.transpose()? {
             Some(Found::Account(id)) => Some(id),
@@ -194,7 +195,7 @@ impl Accounts {
             Some(Found::Unknown) | None => None,
         };
         let Some(id) = id else {
-            self.count_failed_login(requester);
+            self.count_failed_login(requester, Secret::Password);
             return Ok(None);
         };
         Ok(self.ensure(&id).await?.then_some(id))

@@ -25,7 +25,8 @@ pub struct AddressRate {
 
 #[derive(Debug)]
 pub struct AddressRates {
-    pub failed_logins: AddressRate,
+    pub wrong_passwords: AddressRate,
+    pub wrong_tokens: AddressRate,
     pub registrations: AddressRate,
 }
 
@@ -65,11 +66,15 @@ impl AddressRate {
 
 impl AddressRates {
     pub fn new(limits: &Limits) -> Self {
-        Self {
-            failed_logins: AddressRate::per_minute(
+        let failed_logins = || {
+            AddressRate::per_minute(
                 "limits.failed_logins_per_address_per_minute",
                 limits.failed_logins_per_address_per_minute,
-            ),
+            )
+        };
+        Self {
+            wrong_passwords: failed_logins(),
+            wrong_tokens: failed_logins(),
             registrations: AddressRate::per_minute(
                 "limits.registrations_per_address_per_minute",
                 limits.registrations_per_address_per_minute,

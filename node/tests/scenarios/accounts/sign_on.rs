@@ -7,7 +7,7 @@ mod owners;
 
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};
-use crate::support::messenger::request;
+use crate::support::messenger::{messenger_auth, request};
 use crate::support::provider::{PAGE, Provider, back_channel, query, step, text, with_credential};
 use crate::support::raw::{self, Raw};
 use crate::support::{TestCluster, http};
@@ -369,6 +369,56 @@ async fn released_settings_open_the_accounts_of_jwt_logins() {
         );
     }
     assert_eq!(log_in(&it.cluster, 0, &early).await.err(), Some(4115));
+}
+
+#[tim_macros::scenario]
+async fn wrong_passwords_hold_up_only_passwords() {
+    let provider = Provider::start().await;
+    let jwt = provider.jwt_section("allow_registration = true");
+    let limit = "[limits]\nfailed_logins_per_address_per_minute = 1\n";
+    let it = start(1, &format!("{jwt}{}{limit}", provider.entry("staff", ""))).await;
+    let (_, mut mistyped) = dave(&it.cluster).await;
+    mistyped.pwd = Some("wrong".to_owned());
+    for expected in [4105, 5104] {
+        assert_eq!(it.cluster.try_login(0, &mistyped).await.err(), Some(expected));
+    }
+    let finished = sign_on(&it.cluster, &provider, "alice", json!({})).await;
+    assert_eq!(log_in(&it.cluster, 0, &finished).await.err(), None);
+    let token = provider.token(&provider.authenticate("bob"), json!({}));
+    assert_eq!(it.cluster.try_login(0, &by_jwt(token)).await.err(), None);
+    assert_eq!(it.cluster.try_login(0, &mistyped).await.err(), Some(5104));
+}
+
+#[tim_macros::scenario]
+async fn removed_device_cannot_return_with_a_revocable_jwt() {
+    let provider = Provider::start().await;
+    let login = |token: &str, device| TimAuth {
+        extend: messenger_auth("", Some(device)).extend,
+        ..by_jwt(token.to_owned())
+    };
+    for (revocable, refusal) in [(true, Some(4115)), (false, None)] {
+        let it = start(1, &provider.jwt_section(&format!("revocable = {revocable}"))).await;
+        let cluster = &it.cluster;
+        let old = provider.token(&provider.authenticate("alice"), json!({}));
+        let mut laptop = cluster.try_login(0, &login(&old, "laptop")).await.unwrap();
+        let _phone = cluster.try_login(0, &login(&old, "phone")).await.unwrap();
+        // The claims have whole seconds.
+        cluster.advance(Duration::from_secs(2)).await;
+        let remove = |device: &str| TimRequest {
+            device: Some(device.to_owned()),
+            ..request(op::REMOVE_DEVICE)
+        };
+        assert!(laptop.try_call(remove("unknown")).await.error.is_some());
+        assert_eq!(cluster.try_login(0, &login(&old, "tablet")).await.err(), None);
+
+        laptop.call(remove("phone")).await;
+        for device in ["phone", "renamed"] {
+            assert_eq!(cluster.try_login(0, &login(&old, device)).await.err(), refusal);
+        }
+        laptop.ping().await;
+        let new = provider.token(&provider.authenticate("alice"), json!({}));
+        assert_eq!(cluster.try_login(0, &login(&new, "phone")).await.err(), None);
+    }
 }
 
 #[tim_macros::scenario]

@@ -8,6 +8,7 @@ use super::{Failure, Kind, is_enabled, observed};
 use crate::accounts::grants::Proof;
 use crate::accounts::jwt::{claim_text, claim_time};
 use crate::accounts::named_devices::LoginDevice;
+use crate::accounts::requester::Secret;
 use crate::accounts::{Accounts, Requester, credentials, login};
 use crate::error::Error;
 use oauth2::url::Url;
@@ -231,7 +232,7 @@ fn display_name(completed: &Completed) -> Option<String> {
 
 #[crate::boxed]
 async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -> Result<Completed, Failure> {
-    accounts.check_login_limit(requester)?;
+    accounts.check_login_limit(requester, Secret::Token)?;
     let flow = accounts
         .sign_on
         .secrets
@@ -255,7 +256,7 @@ async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -
     provider.observe(granted.as_ref().err());
     let mut granted = match granted {
         Err(failure) if failure.kind == Kind::Denied => {
-            accounts.count_failed_login(requester);
+            accounts.count_failed_login(requester, Secret::Token);
             return Err(invalid(&failure.detail));
         }
         granted => granted?,
