@@ -15,15 +15,16 @@ const TYPED = /(?<!\w)[@＠]((?:[^\s@＠]{1,64}(?: [^\s@＠]{1,64}){0,2})?)$/;
 const MARKERS = /[*~`[|]|(?<![a-z\d_])_(?!_)/gi;
 
 /**
- * Words after a complete mention belong to the message, so Enter must send them.
+ * Punctuation and words after a complete mention belong to the message, so Enter must send them.
  * @param {string} typed @param {string} name
  */
 function completes(typed, name) {
+  if (/[\p{P}\p{S}]$/u.test(typed) && !name.includes(typed)) return false;
   const words = typed.split(" ");
   if (words.length === 1) return nameMatcher(typed)(name);
   const parts = name.split(" ");
   const startsPart = (/** @type {string} */ word, /** @type {number} */ index) => nameMatcher(word)(parts[index] ?? "");
-  return typed !== name && words.every(startsPart) && /[\p{L}\p{N}]$/u.test(typed);
+  return typed !== name && words.every(startsPart);
 }
 
 /** @param {HTMLTextAreaElement} field @param {Chat} chat @param {Conversation} conversation */
