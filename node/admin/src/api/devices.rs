@@ -97,7 +97,7 @@ pub(super) async fn remove(
     let owner = account.clone();
     let work = async move {
         service.access.require_messenger()?;
-        if service.accounts.remove_device(&owner, &device).await? {
+        if service.accounts.remove_device(&owner, &device, None).await? {
             return Ok(StatusCode::NO_CONTENT);
         }
         let observed = "the account has no device with this ID";

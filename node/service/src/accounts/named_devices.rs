@@ -170,14 +170,22 @@ fn no_free_class() -> Error {
 }
 
 impl Accounts {
-    /// Removes a named device and logs it out. Returns false if the account has no record of it.
+    /// Removes a named device and logs it out. Returns false if the account has no record of it. `caller` is
+    /// the class of the session that requests it.
     #[crate::boxed]
-    pub async fn remove_device(&self, account: &AccountId, id: &str) -> Result<bool, Error> {
+    pub async fn remove_device(
+        &self,
+        account: &AccountId,
+        id: &str,
+        caller: Option<DeviceClass>,
+    ) -> Result<bool, Error> {
         let has_jwts = self.has_revocable_jwts(account).await?;
         let now_ms = clock::wall_ms();
         let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+            // The SDKs log out by removing their own device, which must not affect the others.
+            let is_other = list.class_of(id).is_some_and(|class| Some(class) != caller);
             // A lost device also has its JWT or the provider's cookie, and could return under another ID.
-            if list.has_signed_on(id) || (has_jwts && list.class_of(id).is_some()) {
+            if list.has_signed_on(id) || (has_jwts && is_other) {
                 list.sign_ons.require_authentication(now_ms);
             }
             let classes = list.remove(id, now_ms);

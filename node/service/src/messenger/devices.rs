@@ -29,7 +29,15 @@ impl Handler for Request {
         match self {
             Self::List => response.devices = Some(list(&service.runtime.databases, principal).await?),
             Self::Remove(id) => {
-                if !service.accounts.remove_device(&principal.account, &id).await? {
+                if !service
+                    .accounts
+                    .remove_device(
+                        &principal.account,
+                        &id,
+                        principal.session.map(|_| principal.class),
+                    )
+                    .await?
+                {
                     let detail = "device: the account has no such device; the op \"devices\" lists their IDs";
                     return Err(Error::Invalid(detail.to_owned()));
                 }

@@ -409,7 +409,11 @@ async fn removed_device_cannot_return_with_a_revocable_jwt() {
             ..request(op::REMOVE_DEVICE)
         };
         assert!(laptop.try_call(remove("unknown")).await.error.is_some());
-        assert_eq!(cluster.try_login(0, &login(&old, "tablet")).await.err(), None);
+        let mut tablet = cluster.try_login(0, &login(&old, "tablet")).await.unwrap();
+        // A device that logs itself out revokes nothing.
+        tablet.send_request(remove("tablet")).await;
+        tablet.closed().await;
+        assert_eq!(cluster.try_login(0, &login(&old, "watch")).await.err(), None);
 
         laptop.call(remove("phone")).await;
         for device in ["phone", "renamed"] {

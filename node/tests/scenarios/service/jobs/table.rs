@@ -328,7 +328,7 @@ async fn stale_cursors(kind: Kind) -> Case {
             world
                 .service
                 .accounts
-                .remove_device(account, &identity.id)
+                .remove_device(account, &identity.id, None)
                 .await
                 .unwrap()
         );
