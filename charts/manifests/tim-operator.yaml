@@ -1070,6 +1070,56 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                  partners:
+                    description: |-
+                      Clusters that are the standby hosts of this one's users, and whose users this one hosts in return.
+                      Both sides must list each other. The first is the default.
+                    items:
+                      description: A partner cluster. Set either `id` or `cluster`.
+                      properties:
+                        addressesMax:
+                          description: The most addresses that this cluster hosts
+                            for it. The default is 1000. With 0 it is no standby.
+                          maximum: 20000
+                          minimum: 0
+                          type: integer
+                        border:
+                          description: HOST:PORT of its border listener. By default
+                            the directory supplies it.
+                          maxLength: 261
+                          pattern: ^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$
+                          type: string
+                        cluster:
+                          description: Name of a TimCluster in the same namespace
+                            or `.tim` directory.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        id:
+                          description: Its `status.federation.id`.
+                          maxLength: 64
+                          pattern: ^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$
+                          type: string
+                        relayPort:
+                          description: |-
+                            Accepts other clusters' connections for it on this port of the directory's Service, if it has no
+                            public port.
+                          maximum: 65535
+                          minimum: 1024
+                          type: integer
+                        useRelay:
+                          description: Receives other clusters' connections through
+                            its relay.
+                          type: boolean
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
+                    x-kubernetes-validations:
+                    - message: 'TIM-C102 federation.partners: each entry needs either
+                        id or cluster'
+                      rule: self.all(partner, has(partner.id) != has(partner.cluster))
                   privateNetworks:
                     description: |-
                       Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that

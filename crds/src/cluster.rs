@@ -27,7 +27,7 @@ pub use data_center::{DataCenter, DataCenterMember, DataCenterSecret, DataCenter
 pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
 };
-pub use federation::{Advertise, BootstrapPeer, Federation, FederationStatus};
+pub use federation::{Advertise, BootstrapPeer, Federation, FederationStatus, Partner};
 pub use metadata::{CommonMetadata, PullSecret, StorageKeySecret};
 pub use network::{
     ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, DIRECTORY_PORT, IpBlock, IpFamilyPolicy,

@@ -6,7 +6,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_config::AccountIds;
 use tim_node_network::Network;
 use tim_node_runtime::health::{Component, Effect};
-use tim_proto::control::v1::FederationStatus;
+use tim_proto::control::v1::{FederationStatus, PartnerStatus};
 
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -42,7 +42,15 @@ async fn has_address_like_account(node: &Layers) -> bool {
 
 pub(crate) fn reply(network: &Network) -> FederationStatus {
     let status = network.status();
+    let partners = status.partners.into_iter().map(|partner| PartnerStatus {
+        id: partner.id,
+        state: partner.state.to_owned(),
+        problem: partner.problem.unwrap_or_default(),
+        addresses: partner.addresses,
+        guests: partner.guests,
+    });
     FederationStatus {
+        partners: partners.collect(),
         id: status.id,
         bootstrap_address: status.bootstrap_address,
         serves_directory: status.serves_directory,

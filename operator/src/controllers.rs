@@ -243,7 +243,7 @@ fn watch_neighbours(
         let name = neighbour.name_any();
         let dependents = known.state().into_iter().filter(|cluster| {
             let mut federation = cluster.spec.federation.iter();
-            federation.any(|spec| spec.bootstrap_clusters().any(|named| named == name))
+            federation.any(|spec| spec.named_clusters().any(|named| named == name))
                 && cluster.namespace() == neighbour.namespace()
         });
         dependents

@@ -31,6 +31,17 @@ pub struct Federation {
         )
     )]
     pub bootstrap: Vec<BootstrapPeer>,
+    /// Clusters that are the standby hosts of this one's users, and whose users this one hosts in return.
+    /// Both sides must list each other. The first is the default.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    #[x_kube(
+        merge_strategy = ListMerge::Atomic,
+        validation = Rule::new("self.all(partner, has(partner.id) != has(partner.cluster))").message(
+            "TIM-C102 federation.partners: each entry needs either id or cluster"
+        )
+    )]
+    pub partners: Vec<Partner>,
     /// The addresses at which other clusters and clients reach this cluster.
     #[serde(default, skip_serializing_if = "Advertise::is_empty")]
     pub advertise: Advertise,
@@ -60,6 +71,53 @@ impl Federation {
     pub fn bootstrap_clusters(&self) -> impl Iterator<Item = &str> {
         self.bootstrap.iter().filter_map(|peer| peer.cluster.as_deref())
     }
+
+    /// Returns the names of the TimClusters in `bootstrap` and `partners`.
+    pub fn named_clusters(&self) -> impl Iterator<Item = &str> {
+        let partners = self
+            .partners
+            .iter()
+            .filter_map(|partner| partner.cluster.as_deref());
+        self.bootstrap_clusters().chain(partners)
+    }
+
+    /// Returns the ports of the relays that this cluster runs for its partners.
+    pub fn relay_ports(&self) -> impl Iterator<Item = u16> {
+        self.partners.iter().filter_map(|partner| partner.relay_port)
+    }
+}
+
+/// A partner cluster. Set either `id` or `cluster`.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct Partner {
+    /// Its `status.federation.id`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64), regex(pattern = r"^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$"))]
+    pub id: Option<String>,
+    /// Name of a TimCluster in the same namespace or `.tim` directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
+    pub cluster: Option<String>,
+    /// HOST:PORT of its border listener. By default the directory supplies it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 261),
+        regex(pattern = r"^([-A-Za-z0-9._]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$")
+    )]
+    pub border: Option<String>,
+    /// The most addresses that this cluster hosts for it. The default is 1000. With 0 it is no standby.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 20_000))]
+    pub addresses_max: Option<u32>,
+    /// Accepts other clusters' connections for it on this port of the directory's Service, if it has no
+    /// public port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1024, max = 65_535))]
+    pub relay_port: Option<u16>,
+    /// Receives other clusters' connections through its relay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub use_relay: bool,
 }
 
 /// A cluster that is already in the network. Set one of the two fields.

@@ -98,6 +98,8 @@ pub enum Feature {
     ConcurrentRepartitions,
     /// A presence heartbeat is a digest, and lists only the sessions that differ.
     PresenceDigests,
+    /// Addresses that are hosted for a partner cluster, without a local account.
+    Partners,
 }
 
 impl Feature {
@@ -145,7 +147,8 @@ impl Feature {
             Self::DividedRanges
             | Self::RepartitionHolds
             | Self::ConcurrentRepartitions
-            | Self::PresenceDigests => FeatureLevel(6),
+            | Self::PresenceDigests
+            | Self::Partners => FeatureLevel(6),
         }
     }
 }

@@ -150,7 +150,12 @@ fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> Meth
             let mut response = (HEADERS, response).into_response();
             let data_centers = edge.runtime.data_centers.iter();
             let members = data_centers.flat_map(|all| all.peers().into_iter().chain([all.own()]));
-            let urls = members.map(|member| member.client_url);
+            let partners = edge
+                .service
+                .network
+                .iter()
+                .flat_map(|network| network.partner_urls());
+            let urls = members.map(|member| member.client_url).chain(partners);
             let has_mailboxes = edge.runtime.config.mailboxes.enabled;
             let sources = older_page::sources(&edge.runtime.config, &uri)
                 + mailbox_sources(content_type, &asked, has_mailboxes);

@@ -138,7 +138,10 @@ impl Identity {
                     record,
                     restate,
                 }) => commit
-                    .originate(judge, submission, (scope, &record), restate)
+                    .originate(judge, submission, (scope, &record), restate, None)
+                    .unwrap_or_else(|refusal| judge.refuse(submission, refusal)),
+                Some(Federated::Charged { scope, record, payer }) => commit
+                    .originate(judge, submission, (scope, &record), None, Some(payer))
                     .unwrap_or_else(|refusal| judge.refuse(submission, refusal)),
             },
         );
@@ -163,6 +166,7 @@ impl Commit<'_> {
         local: &Submission,
         (scope, record): (Scope, &[u8]),
         restate: Option<Restate>,
+        payer: Option<ClusterId>,
     ) -> Result<Verdict, Refusal> {
         if let Some(entry) = judge.earlier_attempt(local) {
             return Ok(Verdict::Known(entry));
@@ -198,6 +202,8 @@ impl Commit<'_> {
         if is_deliberate(&header) {
             judge.set_unsolicited(Unsolicited::default());
         }
+        let charge = payer.map(|payer| (event.id.id, (payer, 1)));
+        self.additions.deliveries.extend(charge);
         self.keep(event, *admitted, &verdict);
         Ok(verdict)
     }

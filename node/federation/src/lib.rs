@@ -46,5 +46,7 @@ pub use rings::Rings;
 pub use rules::{Check, Event, Rules};
 pub use signature::{Ed25519, Ed25519Key, Network, Signer, Verifier};
 pub use storage::{Full, Ledger, Payer, Source, StorageLimits, StorageQuota, StorageUsage};
-pub use submission::{Arrival, mark_hosted, mark_local, presented_accounts, restatement, twin_group};
+pub use submission::{
+    Arrival, mark_charged, mark_hosted, mark_local, presented_accounts, restatement, twin_group,
+};
 pub use unsolicited::{MAX_UNSOLICITED_BYTES, MAX_UNSOLICITED_EVENTS};

@@ -119,6 +119,14 @@ pub struct StorageLimits {
 }
 
 impl StorageLimits {
+    /// Returns whether a quota is about to refuse content, or does so already.
+    #[must_use]
+    pub fn is_nearly_full(used: u64, limit: u64) -> bool {
+        limit > 0 && used >= limit - 2 * (limit / HEADROOM_DIVISOR)
+    }
+}
+
+impl StorageLimits {
     fn of(self, quota: StorageQuota) -> Option<u64> {
         let limit = match quota {
             StorageQuota::Account(_) => self.account,

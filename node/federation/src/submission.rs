@@ -38,6 +38,12 @@ pub(crate) enum Federated {
     Received(Received),
     /// See [`mark_hosted`].
     Hosted(Received),
+    /// See [`mark_charged`].
+    Charged {
+        scope: Scope,
+        record: Bytes,
+        payer: ClusterId,
+    },
 }
 
 /// A verified event without its body, which is the submission's. A tombstone without a proof is a
@@ -132,6 +138,13 @@ pub fn mark_local(
 pub fn mark_hosted(submission: &mut Submission) {
     if let Some(Federated::Received(received)) = Federated::of(submission) {
         submission.federated = Some(encode(&Federated::Hosted(received)).into());
+    }
+}
+
+/// Charges the result of [`mark_local`] to the disk quota of another cluster. It needs `Feature::Partners`.
+pub fn mark_charged(submission: &mut Submission, payer: ClusterId) {
+    if let Some(Federated::Local { scope, record, .. }) = Federated::of(submission) {
+        submission.federated = Some(encode(&Federated::Charged { scope, record, payer }).into());
     }
 }
 

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_config::FederationAdvertise;
 use tim_federation::{ClusterId, ClusterRecord, KeyCertificate, Record as _, Signed, next_version};
 use tim_node_runtime::clock;
 use tim_node_runtime::periodic::Periodic;
@@ -155,7 +156,7 @@ impl Network {
 
     /// Signs and stores a new version of this cluster's record. Only the directory node calls this.
     pub(crate) async fn sign_own_record(&self, directory: SocketAddr) -> Result<Record, Report> {
-        let advertise = self.settings().advertise.clone();
+        let advertise = self.advertise();
         let cluster = self.id();
         let border = self.advertised("border", &advertise.border, self.listening.border)?;
         let directory = self.advertised("directory", &advertise.directory, directory)?;
@@ -176,6 +177,18 @@ impl Network {
         databases.put_cluster_record(&record).boxed().await?;
         *self.identity.record.lock() = Some(record.clone());
         Ok(record)
+    }
+
+    /// Returns the addresses for this cluster's record. Behind a relay, the directory accepts no connections,
+    /// and its address only fills the field.
+    pub(crate) fn advertise(&self) -> FederationAdvertise {
+        let settings = self.settings();
+        let mut advertise = settings.advertise.clone();
+        if let Some(relay) = self.relay.address().filter(|_| settings.uses_relay()) {
+            advertise.border.clone_from(&relay);
+            advertise.directory = relay;
+        }
+        advertise
     }
 
     /// Returns the configured `HOST:PORT`, or else this node's own.

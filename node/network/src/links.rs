@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 /// The timeout for DNS, TCP, TLS and `Hello` together.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between dials of a name's addresses.
 const DIAL_STAGGER: Duration = Duration::from_millis(250);
 /// The longest wait for the response headers of any call.
@@ -194,6 +194,13 @@ impl Network {
     }
 
     async fn open_link(&self, cluster: ClusterId) -> Result<Link, Error> {
+        let settings = self.settings();
+        if let Some(partner) = settings
+            .partner(cluster)
+            .filter(|partner| !partner.border.is_empty())
+        {
+            return self.dial(cluster, &partner.border).await;
+        }
         let record = self.cluster(cluster).await?;
         let link = self.dial(cluster, &record.border).await;
         if link.is_err() {
@@ -264,7 +271,7 @@ pub(crate) fn records(channel: Channel) -> RecordsClient<Channel> {
 }
 
 /// Dials the addresses with staggered starts and returns the first connection. `addresses` must not be empty.
-async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+pub(crate) async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let dial = |(index, address): (u32, SocketAddr)| {
         async move {
             sleep(DIAL_STAGGER * index).await;

@@ -6,7 +6,7 @@ use crate::quota::Usage;
 use crate::refresh::Refreshes;
 use crate::settings::Settings;
 use crate::status::Stats;
-use crate::{Identity, Invitation, Via, clusters, directory, keys};
+use crate::{Identity, Invitation, Via, clusters, directory, keys, partners, relay};
 use lru::LruCache;
 use parking_lot::Mutex;
 use std::hash::Hash;
@@ -46,6 +46,8 @@ pub struct Network {
     pub(crate) clusters: clusters::State,
     pub(crate) keys: keys::State,
     pub(crate) directory: directory::State,
+    pub(crate) partners: partners::State,
+    pub(crate) relay: relay::State,
     pub(crate) refreshes: Refreshes,
     pub(crate) changes: broadcast::Sender<HostChange>,
     pub(crate) figures: Mutex<Stats>,
@@ -79,6 +81,8 @@ impl Network {
             clusters: clusters::State::default(),
             keys: keys::State::default(),
             directory: directory::State::default(),
+            partners: partners::State::default(),
+            relay: relay::State::default(),
             refreshes: Refreshes::default(),
             changes: broadcast::Sender::new(CHANGES_MAX),
             figures: Mutex::default(),
@@ -140,6 +144,7 @@ impl Network {
             let settings = Settings::parse(config, self.id())?;
             if *self.settings() != settings {
                 self.settings.send_replace(Arc::new(settings));
+                self.partners.wake.notify_one();
             }
             self.reload_key()?;
         }

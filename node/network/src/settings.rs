@@ -6,7 +6,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 use tim_catalogue::{Report, configuration};
-use tim_config::{BootstrapPeer, Federation, FederationAdvertise};
+use tim_config::{BootstrapPeer, Federation, FederationAdvertise, FederationPartner};
 use tim_directory::Scope;
 use tim_federation::ClusterId;
 use tokio::sync::Semaphore;
@@ -27,6 +27,8 @@ pub(crate) struct Settings {
     pub(crate) root_keys: BTreeMap<ClusterId, ClusterId>,
     private_networks: Vec<IpNet>,
     pub(crate) advertise: FederationAdvertise,
+    /// In order of preference.
+    pub(crate) partners: Vec<(ClusterId, FederationPartner)>,
 }
 
 impl Settings {
@@ -37,8 +39,12 @@ impl Settings {
         };
         let mut bootstrap: Vec<(ClusterId, String)> = parse_each("bootstrap", &config.bootstrap, peer)?;
         bootstrap.retain(|(cluster, _)| *cluster != own);
+        let ids = Vec::from_iter(config.partners.iter().map(|partner| partner.id.clone()));
+        let ids: Vec<ClusterId> = parse_each("partners", &ids, |text| text.parse().ok())?;
+        let partners = ids.into_iter().zip(config.partners.iter().cloned());
         Ok(Self {
             bootstrap,
+            partners: partners.filter(|(cluster, _)| *cluster != own).collect(),
             allow: parse_each("allow", &config.allow, |text| text.parse::<ClusterId>().ok())?,
             deny: parse_each("deny", &config.deny, |text| text.parse::<ClusterId>().ok())?,
             root_keys: parse_each("root_keys", &config.root_keys, |text| {
@@ -57,6 +63,15 @@ impl Settings {
 
     pub(crate) fn permits(&self, cluster: ClusterId) -> bool {
         !self.deny.contains(&cluster) && (self.allow.is_empty() || self.allow.contains(&cluster))
+    }
+
+    pub(crate) fn partner(&self, cluster: ClusterId) -> Option<&FederationPartner> {
+        let found = self.partners.iter().find(|(id, _)| *id == cluster);
+        found.map(|(_, partner)| partner)
+    }
+
+    pub(crate) fn uses_relay(&self) -> bool {
+        self.partners.iter().any(|(_, partner)| partner.use_relay)
     }
 
     /// Classifies an IP address. Every dial passes this guard.

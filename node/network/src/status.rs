@@ -1,6 +1,6 @@
 //! The federation's status and metrics.
 
-use crate::Network;
+use crate::{Network, PartnerStatus};
 use serde::Serialize;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -27,6 +27,15 @@ pub struct Status {
     /// This node's share of the backlog.
     pub owed: u64,
     pub oldest_owed_seconds: u64,
+    /// Whether a peer has connected to the advertised border. Only the directory node knows it, once a peer
+    /// has tried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reachable: Option<bool>,
+    /// The address of the relay that the cluster advertises.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub relay: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub partners: Vec<PartnerStatus>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -36,6 +45,7 @@ pub(crate) struct Stats {
     pub(crate) scanned: Option<u64>,
     pub(crate) failed_dials: u64,
     pub(crate) refused_keys: u64,
+    pub(crate) is_reachable: Option<bool>,
     lookups: u64,
     failed_lookups: u64,
     owed: u64,
@@ -77,6 +87,9 @@ impl Network {
             unpublished: (directory.unconfirmed + self.directory.count_pending()) as u64 + unscanned,
             owed: figures.owed,
             oldest_owed_seconds: figures.oldest_owed.as_secs(),
+            reachable: figures.is_reachable,
+            relay: self.relay.address().filter(|_| self.settings().uses_relay()),
+            partners: self.partner_statuses(),
         }
     }
 
@@ -115,6 +128,18 @@ impl Network {
         observe_u64(
             &names::FEDERATION_HOSTED,
             reading(|network| network.status().hosted),
+        );
+        let guests = reading(|network| {
+            network
+                .partner_statuses()
+                .iter()
+                .map(|partner| partner.guests)
+                .sum()
+        });
+        observe_u64(&names::FEDERATION_GUESTS, guests);
+        observe_u64(
+            &names::FEDERATION_RELAYED,
+            reading(|network| network.relay.connections()),
         );
         observe_u64(&names::DIRECTORY_PEERS, reading(|network| network.status().peers));
         observe_u64(

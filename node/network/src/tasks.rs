@@ -27,7 +27,15 @@ pub fn list() -> Vec<Task> {
         Task::periodic("federation links", "Closes idle links")
             .after(|network| network.until_active())
             .runs(|network| network.close_idle_links()),
+        Task::periodic("federation partners", "Checks what each partner offers")
+            .after(|network| network.until_active())
+            .runs(|network| network.follow_partners()),
         // The directory's task starts these.
+        Task::driver(
+            "federation relays",
+            "Forwards connections for or through partners",
+        ),
+        Task::periodic("federation reachability", "Lets peers dial this cluster"),
         Task::periodic("hosted addresses", "Counts the hosted addresses"),
         Task::periodic("federation record", "Reads this cluster's published record"),
     ]

@@ -77,6 +77,12 @@ pub enum Component {
     LinkKey,
     /// The federation's start and its directory.
     Federation,
+    /// A partner cluster, by its ID.
+    Partner(String),
+    /// The relay for or through a partner, by its ID.
+    Relay(String),
+    /// The border listener, as other clusters see it.
+    Border,
     /// The storage key file.
     StorageKey,
     /// The node is being drained.
@@ -175,6 +181,9 @@ impl fmt::Display for Component {
             Self::DataCenterMembers => formatter.write_str("data centre members"),
             Self::LinkKey => formatter.write_str("link key"),
             Self::Federation => formatter.write_str("federation"),
+            Self::Partner(id) => write!(formatter, "partner {id}"),
+            Self::Relay(id) => write!(formatter, "relay of {id}"),
+            Self::Border => formatter.write_str("border"),
             Self::StorageKey => formatter.write_str("storage key"),
             Self::Reachability => formatter.write_str("reachability"),
             Self::Links => formatter.write_str("peer links"),

@@ -81,7 +81,9 @@ async fn tcp(purpose: &str, address: SocketAddr) -> anyhow::Result<TcpListener> 
 
 /// Binds the border listener, and checks that the directory's port is free.
 async fn federation(config: &NodeConfig) -> anyhow::Result<(TcpListener, Listening)> {
-    let border = tcp("other clusters", config.listeners.border).await?;
+    let address = config.listeners.border;
+    let border = listener::bind_both_families(address)
+        .map_err(|error| listener::bind_error("other clusters", address, &error))?;
     let mut listening = Listening {
         border: border.local_addr()?,
         directory: None,

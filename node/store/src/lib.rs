@@ -86,7 +86,10 @@ pub use tables::budget::{CountPosition, Pool};
 pub use tables::cursor::{Advanced, CursorAdvance};
 pub use tables::deletion::Deletion;
 pub use tables::grant::Grant;
-pub use tables::host::{Claim, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, QueuingChange};
+pub use tables::host::{
+    Claim, Guest, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, Owner, QueuingChange, Standby,
+    StandbyState,
+};
 pub use tables::ids::MemberStateId;
 pub use tables::member_state::{MAX_RECEIPTS, MemberStateOutcome, ReceiptPage};
 pub use tables::outbox::{Event, EventBody, MAX_EVENTS_READ, MessageChange, Recipient, RoomEvent};

@@ -176,6 +176,8 @@ mod federation {
     mod lying_peer;
     mod moving;
     mod outages;
+    mod partners;
+    mod relay;
     mod rooms;
     mod storage;
     mod transient;

@@ -42,6 +42,10 @@ pub struct Settings {
     pub root_keys: Vec<(ClusterId, ClusterId)>,
     /// Lines of `[federation.limits]`. They take effect at the next start.
     pub limits: String,
+    /// The partners, each with further lines of its entry.
+    pub partners: Vec<(ClusterId, String)>,
+    /// Whether it advertises a closed port, as a host behind NAT does.
+    pub is_behind_nat: bool,
 }
 
 struct Site {
@@ -127,6 +131,8 @@ impl Federation {
                 uses_proxy: true,
                 root_keys: Vec::new(),
                 limits: String::new(),
+                partners: Vec::new(),
+                is_behind_nat: false,
             },
             cluster,
         });
@@ -178,7 +184,12 @@ impl Federation {
                 Vec::from_iter(settings.root_keys.iter().map(pair))
             )
         };
-        let border_port = if settings.uses_proxy {
+        let entry =
+            |(id, lines): &(ClusterId, String)| format!("[[federation.partners]]\nid = \"{id}\"\n{lines}\n");
+        let partners = String::from_iter(settings.partners.iter().map(entry));
+        let border_port = if settings.is_behind_nat {
+            tim_test_support::free_port().unwrap()
+        } else if settings.uses_proxy {
             proxy.port()
         } else {
             cluster.nodes[0].border_port
@@ -186,7 +197,7 @@ impl Federation {
         let text = format!(
             "[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {:?}\nbootstrap = {:?}\nallow = {:?}\ndeny = {:?}\n\
              {root_keys}private_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
-             [federation.limits]\n{}\n",
+             [federation.limits]\n{}\n{partners}",
             cluster.directory.path().join("federation.key"),
             Vec::from_iter(settings.bootstrap.iter().map(peer)),
             ids(&settings.allow),
@@ -198,6 +209,40 @@ impl Federation {
         );
         self[site].federation = text;
         self[site].write_configs();
+    }
+
+    /// Makes `site` list `partner`, with further lines of the entry, in place of an earlier entry.
+    pub fn list_partner(&mut self, site: usize, partner: usize, lines: &str) {
+        let id = self.id(partner);
+        self.configure(site, |settings| {
+            settings.partners.retain(|(other, _)| *other != id);
+            settings.partners.push((id, lines.to_owned()));
+        });
+    }
+
+    /// Makes two clusters list each other.
+    pub fn pair(&mut self, one: usize, other: usize) {
+        self.list_partner(one, other, "");
+        self.list_partner(other, one, "");
+    }
+
+    /// Waits until `site` reports this state for `partner`.
+    pub async fn until_partner(&self, site: usize, partner: usize, state: &str) {
+        let id = self.id(partner).to_string();
+        self.until(site, &format!("partner {partner} is {state}"), |status| {
+            let mut partners = status["partners"].as_array().into_iter().flatten();
+            partners.any(|one| one["id"] == id && one["state"] == state)
+        })
+        .await;
+    }
+
+    /// Waits until a cluster's first node reports a cause whose text includes `text`.
+    pub async fn until_cause(&self, site: usize, code: &str, text: &str) {
+        let fits = |cause: &Value| cause["code"] == code && cause.to_string().contains(text);
+        let has_cause = |status: &Value| status["causes"].as_array().into_iter().flatten().any(fits);
+        self[site]
+            .until_status(0, &format!("{code} {text}"), has_cause)
+            .await;
     }
 
     /// Starts all nodes that are not running, and waits until every cluster has joined the directory through
@@ -257,6 +302,15 @@ impl Federation {
     pub async fn restart(&mut self, site: usize) {
         self.kill(site);
         self.run(site).await;
+    }
+
+    /// Waits until a cluster has passed the accounts of its addresses on to their other hosts.
+    pub async fn until_synced(&self, site: usize) {
+        let data = self[site].directory.path().join("data");
+        super::eventually("no hosting task is left", async || {
+            super::sqlite::sum(&data, "SELECT COUNT(*) FROM tim_hosting_task") == 0
+        })
+        .await;
     }
 
     /// Kills a cluster and deletes all its data. It keeps its key.

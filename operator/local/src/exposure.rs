@@ -1,6 +1,6 @@
 //! Which listeners `tim up` opens to other machines. The peer port always stays on loopback.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use tim_catalogue::{Report, configuration};
 use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
@@ -30,6 +30,10 @@ impl Exposure {
         } else {
             Ipv4Addr::LOCALHOST
         };
+        // An IPv6 socket accepts both families.
+        if explicit.is_none() && default.is_unspecified() && has_ipv6() {
+            return (Ipv6Addr::UNSPECIFIED, port).into();
+        }
         (explicit.unwrap_or(default), port).into()
     }
 
@@ -54,6 +58,10 @@ impl Exposure {
         ];
         parts.into_iter().flatten().collect()
     }
+}
+
+fn has_ipv6() -> bool {
+    UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok()
 }
 
 /// Parses the value of `--listen` or `--admin-listen`.

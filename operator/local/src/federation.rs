@@ -31,7 +31,7 @@ pub(crate) fn write_settings(
     }
     let store = ObjectStore::new(directory.objects());
     let mut neighbours: Vec<TimCluster> = Vec::new();
-    for name in spec.bootstrap_clusters() {
+    for name in spec.named_clusters() {
         neighbours.extend(store.get::<TimCluster>(name)?);
     }
     let address = |port| port::loopback(port).to_string();

@@ -80,6 +80,13 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             .flat_map(|own| &own.peers)
             .filter_map(|peer| Some((peer.name.clone(), data_center_state(peer)?)))
             .collect(),
+        active_partners: reply.federation.as_ref().map(|federation| {
+            federation
+                .partners
+                .iter()
+                .filter(|partner| partner.state == "active")
+                .count() as u64
+        }),
         directory_peers: reply
             .federation
             .filter(|federation| federation.serves_directory)

@@ -1,18 +1,19 @@
 //! Federation: the cluster's key, and the settings that nodes reload while they run.
 
-use tim_catalogue::Report;
-use tim_config::{BootstrapPeer, FederationAdvertise};
+use tim_catalogue::{Report, configuration};
+use tim_config::{BootstrapPeer, FederationAdvertise, FederationPartner};
 use tim_crds::{
     TimCluster,
-    cluster::{Advertise, Federation, ListenerName},
+    cluster::{Advertise, Federation, FederationStatus, ListenerName, Partner},
 };
-use tim_federation::KeyFile;
+use tim_federation::{ClusterId, KeyFile};
 use zeroize::Zeroizing;
 
 use crate::observed::Node;
 
 /// Name of the configuration file with the settings that nodes reload.
 pub const SETTINGS_FILE: &str = "federation.toml";
+const NO_ADDRESS: &str = "has no address yet";
 
 /// `spec.federation` with defaults and the addresses of other TimClusters filled in.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,6 +24,10 @@ pub struct Resolved {
     pub directory: Option<String>,
     /// Why entries of `bootstrap` have no address.
     pub unresolved: Vec<String>,
+    /// Why entries of `partners` have no ID.
+    pub unresolved_partners: Vec<String>,
+    /// The number of the others.
+    pub partners: u64,
 }
 
 /// Returns the ID for the text of a key file, or `None` if it is malformed.
@@ -60,8 +65,8 @@ pub fn client_url(cluster: &TimCluster, address: &str) -> String {
     format!("{}://{address}/tim", if tls { "wss" } else { "ws" })
 }
 
-/// Resolves `spec.federation`, if the cluster has it. `neighbours` are the TimClusters that `bootstrap` names
-/// and that exist.
+/// Resolves `spec.federation`, if the cluster has it. `neighbours` are the TimClusters that it names and
+/// that exist.
 pub fn resolve(cluster: &TimCluster, defaults: Advertise, neighbours: &[TimCluster]) -> Option<Resolved> {
     let spec = cluster.spec.federation.as_ref()?;
     let mut section = section(spec, defaults);
@@ -76,17 +81,38 @@ pub fn resolve(cluster: &TimCluster, defaults: Advertise, neighbours: &[TimClust
             Err(reason) => unresolved.push(format!("bootstrap cluster {name} {reason}")),
         }
     }
-    let file = serde_json::json!({"federation": {
+    let mut unresolved_partners = Vec::new();
+    section.partners.clear();
+    for partner in &spec.partners {
+        let id = match (&partner.id, partner.cluster.as_deref()) {
+            (Some(id), _) => Ok(id.clone()),
+            (None, name) if name == cluster.metadata.name.as_deref() => continue,
+            (None, name) => neighbour_status(spec, name.unwrap_or_default(), neighbours)
+                .map(|status| status.id.clone())
+                .map_err(|reason| format!("partner {} {reason}", name.unwrap_or_default())),
+        };
+        match id {
+            Ok(id) => section.partners.push(partner_entry(partner, id)),
+            Err(reason) => unresolved_partners.push(reason),
+        }
+    }
+    let mut file = serde_json::json!({"federation": {
         "bootstrap": section.bootstrap,
         "allow": section.allow,
         "deny": section.deny,
         "private_networks": section.private_networks,
         "advertise": section.advertise,
     }});
+    // Older nodes reject the key.
+    if !section.partners.is_empty() {
+        file["federation"]["partners"] = serde_json::json!(section.partners);
+    }
     Some(Resolved {
         settings: toml::to_string(&file).ok().filter(|_| section.validate().is_ok()),
         directory: Some(section.advertise.directory).filter(|address| !address.is_empty()),
         unresolved,
+        unresolved_partners,
+        partners: section.partners.len() as u64,
     })
 }
 
@@ -98,11 +124,21 @@ pub fn check(cluster: &TimCluster) -> Result<(), Report> {
     let Some(spec) = &cluster.spec.federation else {
         return Ok(());
     };
+    let listeners = ListenerName::ALL.map(|name| cluster.spec.listener(name).port);
+    if let Some(port) = spec
+        .relay_ports()
+        .find(|port| listeners.contains(port) || *port == tim_crds::cluster::PEER_PORT)
+    {
+        let observed = format!("spec.federation.partners: relayPort {port} is the port of a listener");
+        return Err(Report::new(&configuration::INVALID_VALUE, observed)
+            .with_remedy("choose a free port, such as 5086"));
+    }
     section(spec, Advertise::default()).validate().map_err(|error| {
         let report = error.report();
         let observed = report
             .observed()
             .replacen("federation.private_networks", "federation.privateNetworks", 1)
+            .replacen(".relay_port", ".relayPort", 1)
             .replacen("advertise.client_url", "advertise.clientUrl", 1);
         Report::new(report.cause(), format!("spec.{observed}")).with_remedy(report.remedy().to_owned())
     })
@@ -112,12 +148,18 @@ fn section(spec: &Federation, defaults: Advertise) -> tim_config::Federation {
     let or =
         |explicit: &Option<String>, default: Option<String>| explicit.clone().or(default).unwrap_or_default();
     let addresses = spec.bootstrap.iter().filter_map(|peer| peer.address.clone());
+    // A placeholder lets an entry be validated before its TimCluster has an ID.
+    let partner = |(index, partner): (u8, &Partner)| {
+        let placeholder = || ClusterId([index; 32]).to_string();
+        partner_entry(partner, partner.id.clone().unwrap_or_else(placeholder))
+    };
     tim_config::Federation {
         network: spec.network.clone(),
         bootstrap: addresses.collect(),
         allow: spec.allow.clone(),
         deny: spec.deny.clone(),
         private_networks: spec.private_networks.clone(),
+        partners: (0..).zip(&spec.partners).map(partner).collect(),
         advertise: FederationAdvertise {
             border: or(&spec.advertise.border, defaults.border),
             directory: or(&spec.advertise.directory, defaults.directory),
@@ -127,11 +169,33 @@ fn section(spec: &Federation, defaults: Advertise) -> tim_config::Federation {
     }
 }
 
+fn partner_entry(partner: &Partner, id: String) -> FederationPartner {
+    let default = FederationPartner::default();
+    FederationPartner {
+        id,
+        border: partner.border.clone().unwrap_or_default(),
+        addresses_max: partner.addresses_max.unwrap_or(default.addresses_max),
+        relay_port: partner.relay_port.unwrap_or_default(),
+        use_relay: partner.use_relay,
+    }
+}
+
 fn neighbour_address(
     own: &Federation,
     name: &str,
     neighbours: &[TimCluster],
 ) -> Result<String, &'static str> {
+    let address = neighbour_status(own, name, neighbours)?.bootstrap_address.clone();
+    address
+        .filter(|address| BootstrapPeer::parse(address).is_some())
+        .ok_or(NO_ADDRESS)
+}
+
+fn neighbour_status<'a>(
+    own: &Federation,
+    name: &str,
+    neighbours: &'a [TimCluster],
+) -> Result<&'a FederationStatus, &'static str> {
     let mut neighbours = neighbours.iter();
     let neighbour = neighbours
         .find(|neighbour| neighbour.metadata.name.as_deref() == Some(name))
@@ -142,7 +206,6 @@ fn neighbour_address(
     }
     let status = neighbour.status.as_ref();
     status
-        .and_then(|status| status.federation.as_ref()?.bootstrap_address.clone())
-        .filter(|address| BootstrapPeer::parse(address).is_some())
-        .ok_or("has no address yet")
+        .and_then(|status| status.federation.as_ref())
+        .ok_or(NO_ADDRESS)
 }

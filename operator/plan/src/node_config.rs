@@ -69,7 +69,7 @@ pub struct NodeIdentity {
 }
 
 /// Keys that the driver or other spec fields set. `config.inline` cannot override them.
-const RESERVED: [&str; 32] = [
+const RESERVED: [&str; 33] = [
     "node.name",
     "node.cluster_id",
     "node.data_directory",
@@ -102,6 +102,7 @@ const RESERVED: [&str; 32] = [
     "federation.deny",
     "federation.private_networks",
     "federation.advertise",
+    "federation.partners",
 ];
 
 /// Returns the names of a cluster's databases, in spec order.

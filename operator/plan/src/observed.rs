@@ -418,6 +418,8 @@ pub struct NodeReport {
     pub data_centers: Vec<(String, DataCenterState)>,
     /// The number of peers in its routing table, if it serves the federation directory.
     pub directory_peers: Option<u64>,
+    /// The partners that can be the standby of its users, if it is federated.
+    pub active_partners: Option<u64>,
     /// The cluster's latest rewind.
     pub rewind: Option<tim_proto::control::v1::RewindStatus>,
     /// Its measurements, which drivers request only in Balanced mode. `None` if the call has failed, as

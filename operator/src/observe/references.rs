@@ -150,13 +150,13 @@ pub(crate) async fn backups(context: &Context, cluster: &TimCluster) -> Result<V
     Ok(own)
 }
 
-/// Reads the TimClusters that `federation.bootstrap` names and that exist.
+/// Reads the TimClusters that `spec.federation` names and that exist.
 pub(crate) async fn neighbours(context: &Context, cluster: &TimCluster) -> Result<Vec<TimCluster>, Failure> {
     let Some(federation) = &cluster.spec.federation else {
         return Ok(Vec::new());
     };
     let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
-    let names: Vec<&str> = federation.bootstrap_clusters().collect();
+    let names: std::collections::BTreeSet<&str> = federation.named_clusters().collect();
     let mut found = Vec::new();
     for name in names {
         let read = api.get_opt(name).await;

@@ -7,7 +7,8 @@ use tim_federation::{Address, MAX_RECORD_BYTES};
 use tim_node_network::{ANNOUNCED_MAX, Error, Hosts};
 use tim_proto::federation::v1::records_server::{Records, RecordsServer};
 use tim_proto::federation::v1::{
-    AnnounceReply, AnnounceRequest, HelloReply, HelloRequest, LookupReply, LookupRequest,
+    AnnounceReply, AnnounceRequest, DialBackReply, DialBackRequest, HelloReply, HelloRequest, LookupReply,
+    LookupRequest, PartnershipReply, PartnershipRequest,
 };
 use tonic::{Request, Response, Status};
 
@@ -99,5 +100,29 @@ impl Records for Server {
             }
         }
         Ok(Response::new(AnnounceReply {}))
+    }
+
+    async fn dial_back(&self, request: Request<DialBackRequest>) -> Result<Response<DialBackReply>, Status> {
+        let outcome = self
+            .0
+            .network
+            .dial_back(caller(&request)?, &request.get_ref().border)
+            .await;
+        let outcome = outcome.ok_or_else(|| Status::unavailable("too many clusters are being dialled"))?;
+        Ok(Response::new(DialBackReply {
+            outcome: outcome.into(),
+        }))
+    }
+
+    async fn partnership(
+        &self,
+        request: Request<PartnershipRequest>,
+    ) -> Result<Response<PartnershipReply>, Status> {
+        let network = &self.0.network;
+        if !network.supports_partners() {
+            return Err(Status::unimplemented("the cluster's feature level is too low"));
+        }
+        let offer = network.offer_to(caller(&request)?, request.get_ref().has_changed);
+        Ok(Response::new(offer.await?))
     }
 }

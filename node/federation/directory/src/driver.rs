@@ -17,10 +17,13 @@ use crate::transport::{self, Authenticated};
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use libp2p_core::Multiaddr;
+use libp2p_core::multiaddr::Protocol;
 use libp2p_identify as identify;
 use libp2p_kad as kad;
 use libp2p_swarm::{StreamProtocol, Swarm, SwarmEvent};
 use std::collections::HashMap;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 use tim_core::backoff::Backoff;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -68,6 +71,15 @@ impl Driver {
             swarm
                 .listen_on(listen.clone())
                 .map_err(|error| StartError::Listen(listen.clone(), error))?;
+            // libp2p's IPv6 sockets accept no IPv4.
+            if let [Protocol::Ip6(ip), port] = &Vec::from_iter(listen)[..]
+                && ip.is_unspecified()
+            {
+                let ipv4 = Multiaddr::from(Ipv4Addr::UNSPECIFIED).with(port.clone());
+                swarm
+                    .listen_on(ipv4.clone())
+                    .map_err(|error| StartError::Listen(ipv4, error))?;
+            }
             for address in advertise {
                 swarm.add_external_address(address.clone());
             }

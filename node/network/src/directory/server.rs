@@ -55,6 +55,8 @@ impl Network {
         tokio::select! {
             () = run => {}
             () = self.count_hosted() => {}
+            () = self.run_relays() => {}
+            () = self.check_reachability() => {}
         }
         self.directory.is_serving.store(false, Ordering::Relaxed);
         self.runtime.health.clear(&Component::Federation);
@@ -113,10 +115,15 @@ impl Network {
         let filter = move |address| settings.borrow().scope(address);
         let keypair = self.identity.directory_key.clone();
         let budget = self.runtime.descriptors.border;
+        let server = Mode::Server {
+            listen: multiaddr(listen),
+            advertise: applied.addresses.iter().copied().map(multiaddr).collect(),
+        };
         Config {
-            mode: Mode::Server {
-                listen: multiaddr(listen),
-                advertise: applied.addresses.iter().copied().map(multiaddr).collect(),
+            mode: if applied.settings.uses_relay() {
+                Mode::Client
+            } else {
+                server
             },
             known_peers: applied
                 .stored_peers
@@ -136,6 +143,9 @@ impl Network {
 
     /// Resolves the advertised address, because the directory exchanges only IP addresses.
     async fn directory_addresses(&self, listen: SocketAddr) -> Result<Vec<SocketAddr>, Report> {
+        if self.settings().uses_relay() {
+            return Ok(vec![listen]);
+        }
         let address = self.advertised("directory", &self.settings().advertise.directory, listen)?;
         resolve(&address).await.map_err(|error| {
             Report::new(
@@ -152,6 +162,7 @@ impl Network {
         mut applied: Applied,
     ) -> Result<(), Report> {
         let mut settings = self.settings.subscribe();
+        let mut relay = self.relay.address.subscribe();
         let mut status = directory.status();
         let mut rounds = 0;
         loop {
@@ -160,6 +171,10 @@ impl Network {
             if seen.is_listener_closed {
                 return Err(unavailable(&format_args!("the listener on {listen} has closed")));
             }
+            if current.uses_relay() != applied.settings.uses_relay() {
+                return Ok(());
+            }
+            relay.mark_unchanged();
             if current != applied.settings {
                 directory
                     .set_access(access(&current))
@@ -204,6 +219,7 @@ impl Network {
             let has_changed = |now: &tim_directory::Status| now.peers != seen.peers || now.is_listener_closed;
             tokio::select! {
                 _ = settings.changed() => {}
+                _ = relay.changed() => {}
                 _ = async { status.wait_for(has_changed).await.is_ok() } => {}
                 () = sleep(wait.saturating_sub(BACKOFF.min)) => {}
             }
@@ -221,12 +237,13 @@ impl Network {
     ) -> Result<(), Report> {
         let stored = self.runtime.databases.peer(&self.id()).boxed().await;
         let is_replaced = stored.is_ok_and(|row| row.record != self.own_record());
-        if is_replaced || applied.signed.as_ref() != Some(&applied.settings.advertise) {
+        let advertise = self.advertise();
+        if is_replaced || applied.signed.as_ref() != Some(&advertise) {
             let record = self.sign_own_record(listen).await?;
             let key = Key::Cluster(self.id()).encode();
             let queued = directory.republish(&key, record.bytes().to_vec()).await;
             queued.map_err(|error| unavailable(&error))?;
-            applied.signed = Some(applied.settings.advertise.clone());
+            applied.signed = Some(advertise);
         }
         self.publish_signing_key(directory, applied).await;
         Ok(())

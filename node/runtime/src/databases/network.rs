@@ -25,6 +25,11 @@ forward! {
     pub fn directory_peers() -> Vec<String> => peer::directory_peers, read(DIRECTORY_PEERS_ID);
     pub fn put_directory_peers(peers: &[String]) -> ()
         => peer::put_directory_peers, write(DIRECTORY_PEERS_ID);
+    pub fn count_guests(partner: &ClusterId) -> usize => peer::count_guests, read(&peer::guests_id(partner));
+    pub fn add_guest(partner: &ClusterId, address: Address, limit: usize) -> bool
+        => peer::add_guest, write(&peer::guests_id(partner));
+    pub fn remove_guest(partner: &ClusterId, address: Address) -> ()
+        => peer::remove_guest, write(&peer::guests_id(partner));
     fn claim(owner: &AccountId) -> Option<Claim> => host::claim, read(owner.as_bytes());
     fn replace_claim(owner: &AccountId, expected: Option<Claim>, claim: Option<Claim>) -> Option<Claim>
         => host::replace_claim, write(owner.as_bytes());
@@ -205,11 +210,7 @@ impl Databases {
     }
 
     async fn host_owned_by(&self, address: &Address, owner: &AccountId) -> Result<Option<Host>, Report> {
-        let is_owned = |host: &Host| {
-            host.hosting
-                .as_ref()
-                .is_some_and(|hosting| hosting.owner == *owner)
-        };
+        let is_owned = |host: &Host| host.account() == Some(owner);
         Ok(self.host(address).await?.filter(is_owned))
     }
 }

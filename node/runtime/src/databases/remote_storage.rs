@@ -100,6 +100,16 @@ impl RemoteStorage {
         self.ledger.lock().is_full()
     }
 
+    /// Returns whether, at the last measurement, a cluster's messages had filled its quota or the total.
+    pub fn is_full_for(&self, cluster: ClusterId) -> bool {
+        let cluster = cluster.to_string();
+        self.usage.borrow().as_ref().is_some_and(|usage| {
+            let own = usage.peers.iter().find(|peer| peer.cluster == cluster);
+            StorageLimits::is_nearly_full(own.map_or(0, |own| own.bytes), usage.limits.peer)
+                || StorageLimits::is_nearly_full(usage.total, usage.limits.total)
+        })
+    }
+
     /// Counts and logs a refusal. The report names the quota but not the usage, so it may be sent to the
     /// cluster.
     pub fn refusal(&self, cluster: ClusterId, Full(quota): Full) -> Report {

@@ -102,6 +102,21 @@ pub async fn bind(purpose: &str, address: SocketAddr) -> anyhow::Result<BoundLis
     Ok(BoundListener { listener, address })
 }
 
+/// Binds a listener that also accepts IPv4 if its address is `[::]`, whatever the system's default is.
+pub fn bind_both_families(address: SocketAddr) -> std::io::Result<TcpListener> {
+    const BACKLOG: u32 = 1_024;
+    let socket = if address.is_ipv6() {
+        let socket = tokio::net::TcpSocket::new_v6()?;
+        socket2::SockRef::from(&socket).set_only_v6(false)?;
+        socket
+    } else {
+        tokio::net::TcpSocket::new_v4()?
+    };
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
 /// Converts a bind error into a report for the user.
 pub fn bind_error(purpose: &str, address: SocketAddr, error: &std::io::Error) -> Report {
     if error.kind() == std::io::ErrorKind::AddrInUse {

@@ -21,17 +21,22 @@ impl Accounts {
         }
     }
 
-    /// Returns whether an address may have sessions here: its owner exists and is not blocked.
+    /// Returns whether an address may have sessions here: its owner exists and is not blocked. For a guest, the
+    /// host that has issued the credentials must still be in its record.
     #[crate::boxed]
     pub(super) async fn has_valid_owner(&self, account: &AccountId) -> Result<bool, Report> {
         let databases = &self.runtime.databases;
         let Some(address) = Address::of(account) else {
             return Ok(false);
         };
-        let Some(hosting) = databases.host(&address).await?.and_then(|host| host.hosting) else {
+        let Some(host) = databases.host(&address).await? else {
             return Ok(false);
         };
-        let owner = &hosting.owner;
+        let Some(owner) = host.account() else {
+            return Ok(host
+                .guest()
+                .is_some_and(|guest| host.record.hosts.contains(&guest.issuer)));
+        };
         Ok(databases.find_account(owner).await?.is_some() && databases.blocked_until(owner).await?.is_none())
     }
 

@@ -213,6 +213,9 @@ impl Accounts {
         (auth, token): (&TimAuth, &str),
         requester: Requester,
     ) -> Result<Authenticated, Error> {
+        if token.starts_with(super::standby_credentials::PREFIX) {
+            return self.by_standby_credential((auth, token), requester).await;
+        }
         let is_sign_on = token.starts_with(SIGN_ON_PREFIX);
         let purpose = if is_sign_on {
             Purpose::SignOn

@@ -53,6 +53,8 @@ pub(super) enum Proof {
     Token,
     /// A device credential.
     Credential,
+    /// The credential of a guest's device.
+    Standby,
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -39,6 +39,7 @@ pub mod rewind;
 mod self_deletion;
 pub mod sign_on;
 pub mod stale_cursors;
+pub(crate) mod standby_credentials;
 pub mod token_sessions;
 mod users;
 mod verification;

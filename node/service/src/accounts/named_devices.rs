@@ -110,6 +110,8 @@ impl LoginDevice {
         proof: Proof,
     ) -> Result<DeviceClass, Error> {
         let (identity, now_ms) = match self {
+            // A recorded login could win the merge with a removal on the address's other host.
+            _ if proof == Proof::Standby => return self.known_class().ok_or(Error::WrongToken),
             Self::Unnamed(class) => return Ok(*class),
             Self::Named { identity, list, .. } => match list.up_to_date(identity, clock::wall_ms()) {
                 Some(class) => return Ok(class),
@@ -172,8 +174,28 @@ fn no_free_class() -> Error {
 impl Accounts {
     /// Removes a named device and logs it out. Returns false if the account has no record of it. `caller` is
     /// the class of the session that requests it.
+    ///
+    /// If the account's address has a standby, it loses the device with that ID too, because the standby does
+    /// not check the account.
     #[crate::boxed]
     pub async fn remove_device(
+        &self,
+        account: &AccountId,
+        id: &str,
+        caller: Option<DeviceClass>,
+    ) -> Result<bool, Error> {
+        if self.runtime.ids.has_addresses() && !self.is_address(account) {
+            let host = self.runtime.databases.owned_host(account).await?;
+            if let Some(host) = host.filter(|host| host.standby().is_some()) {
+                self.remove_own_device(&host.record.address.account(), id, None)
+                    .await?;
+            }
+        }
+        self.remove_own_device(account, id, caller).await
+    }
+
+    #[crate::boxed]
+    async fn remove_own_device(
         &self,
         account: &AccountId,
         id: &str,

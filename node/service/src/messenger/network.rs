@@ -23,11 +23,13 @@ pub(super) enum Request {
         record: Bytes,
         proof: Bytes,
         sources: (Vec<Address>, Vec<RoomName>),
+        with_standby: bool,
     },
     Leave {
         record: Bytes,
     },
     Token,
+    StandbyCredential,
 }
 
 impl Handler for Request {
@@ -47,6 +49,7 @@ impl Handler for Request {
                     sources(fields.accounts.as_deref(), "accounts", |text| text.parse().ok())?,
                     sources(fields.rooms.as_deref(), "rooms", room)?,
                 ),
+                with_standby: fields.with_standby == Some(true),
             })
         }),
         declare(op::LEAVE_NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_owner, |fields| {
@@ -54,6 +57,8 @@ impl Handler for Request {
         }),
         declare(op::ADDRESS_TOKEN, Exclusive, NoBots, NoFetch, NoSuchRoom)
             .guarded(require_owner, |_| Ok(Self::Token)),
+        declare(op::STANDBY_CREDENTIAL, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .guarded(require_network, |_| Ok(Self::StandbyCredential)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
@@ -62,16 +67,17 @@ impl Handler for Request {
         match self {
             Self::Status => response.network = Some(service.addresses.network_status(account).await?),
             Self::Find { address } => {
-                response.network = Some(service.addresses.find_address(&address).await?)
+                response.network = Some(service.addresses.find_address(account, &address).await?)
             }
             Self::Join {
                 record,
                 proof,
                 sources,
+                with_standby,
             } => {
                 service
                     .addresses
-                    .join_network(account, (&record, &proof), sources)
+                    .join_network(account, (&record, &proof), sources, with_standby)
                     .await?;
                 response.network = Some(service.addresses.network_status(account).await?);
             }
@@ -80,6 +86,10 @@ impl Handler for Request {
                 response.network = Some(service.addresses.network_status(account).await?);
             }
             Self::Token => response.token = Some(service.addresses.address_token(account).await?),
+            Self::StandbyCredential => {
+                response.token = service.addresses.standby_credential(principal).await?;
+                response.network = Some(service.addresses.network_status(account).await?);
+            }
         }
         Ok(response)
     }

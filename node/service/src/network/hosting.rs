@@ -6,8 +6,10 @@
 mod account;
 mod erase;
 mod events;
+mod guests;
 mod progress;
 mod requests;
+mod standby;
 mod unnamed;
 
 use super::Addresses;
@@ -30,7 +32,7 @@ impl Addresses {
     }
 
     /// Returns `None` unless this cluster hosts the address and its newest record agrees. Anyone can sign a
-    /// record that names this cluster, so the address must also have a local owner.
+    /// record that names this cluster, so the address must also have an owner.
     pub fn hosting_state(&self, host: &Host) -> Option<HostingState> {
         let hosting = host.hosting.as_ref();
         hosting

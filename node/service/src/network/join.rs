@@ -3,23 +3,27 @@
 use super::Addresses;
 use crate::accounts::Verified;
 use crate::error::{Error, NetworkError};
+use tim_core::feature::Feature;
 use tim_core::id::AccountId;
-use tim_federation::{Address, HostRecord, JoinProof, RoomName, Signed};
+use tim_federation::{Address, ClusterId, HostRecord, JoinProof, RoomName, Signed};
 use tim_node_network::HostChange;
 use tim_store::{Host, Hosting, HostingState};
 use tim_wire::Tid;
 
 impl Addresses {
     /// Makes this cluster a host of the record's address, owned by a local account. `contacts` and `rooms`
-    /// name the conversations to restore if no other host remains. Repeating it is safe.
+    /// name the conversations to restore if no other host remains. `with_standby` makes the
+    /// record's other host, a partner, the standby. Repeating it is safe.
     #[crate::boxed]
     pub(crate) async fn join_network(
         &self,
         owner: &AccountId,
         (record, proof): (&[u8], &[u8]),
         (contacts, rooms): (Vec<Address>, Vec<RoomName>),
+        with_standby: bool,
     ) -> Result<(), Error> {
         let record = self.verify_join(owner, record, proof)?;
+        let partner = with_standby.then(|| self.partner_in(&record)).transpose()?;
         let databases = &self.runtime.databases;
         let address = record.address;
         let stored = databases.host(&address).await?;
@@ -34,7 +38,8 @@ impl Addresses {
         if is_first && self.join_first(owner, &record).await? {
             return Ok(());
         }
-        self.join_as_new_host(owner, record, contacts, rooms).await
+        self.join_as_new_host(owner, record, (contacts, rooms), partner)
+            .await
     }
 
     /// Returns a single-use login token for the address that a local account owns.
@@ -54,6 +59,20 @@ impl Addresses {
     pub(super) fn host_record(&self, bytes: &[u8]) -> Result<Signed<HostRecord>, Error> {
         let record = self.require_network()?.verify(bytes);
         record.map_err(|error| invalid("record", error))
+    }
+
+    fn partner_in(&self, record: &HostRecord) -> Result<ClusterId, Error> {
+        let network = self.require_network()?;
+        if !network.supports_partners() {
+            return Err(Error::FeatureLevelTooLow(Feature::Partners.level()));
+        }
+        let partner = record
+            .hosts
+            .iter()
+            .copied()
+            .find(|host| network.guest_limit(*host).is_some());
+        let error = tim_federation::Error::Record("expected one of this cluster's partners among the hosts");
+        partner.ok_or_else(|| invalid("record", error))
     }
 
     fn verify_join(
@@ -85,10 +104,7 @@ impl Addresses {
         let network = self.require_network()?;
         let hosted = Host {
             record: record.clone(),
-            hosting: Some(Hosting {
-                owner: owner.clone(),
-                state: HostingState::Active,
-            }),
+            hosting: Some(Hosting::owned(owner.clone(), HostingState::Active)),
         };
         let insert = |host: &mut Option<Host>| {
             host.get_or_insert_with(|| hosted.clone());
@@ -116,11 +132,7 @@ fn invalid(field: &'static str, error: tim_federation::Error) -> Error {
 }
 
 fn check_stored(stored: &Host, owner: &AccountId, record: &Signed<HostRecord>) -> Result<(), Error> {
-    if stored
-        .hosting
-        .as_ref()
-        .is_some_and(|hosting| hosting.owner != *owner)
-    {
+    if stored.account().is_some_and(|account| account != owner) {
         return Err(NetworkError::OtherOwner.into());
     }
     if stored.record.supersedes(Some(record)) {

@@ -98,6 +98,7 @@ impl Addresses {
             self.copy_earlier_log(&host, peer).await?;
         }
         tim_peer::federation::originate(&mut draft.submission, &host.record, room)?;
+        self.charge_guest(&host, &mut draft.submission).await?;
         Ok(draft)
     }
 }

@@ -3,7 +3,7 @@
 use super::Addresses;
 use crate::error::{Error, NetworkError};
 use bytes::Bytes;
-use futures::future::join;
+use futures::future::{join, join_all};
 use std::time::Duration;
 use tim_catalogue::protocol::ADDRESS_FILES_STALLED;
 use tim_core::id::{AccountId, Mid};
@@ -16,6 +16,8 @@ use tim_wire::complete::{TimHost, TimNetwork, hosting};
 
 /// How long a response waits for another cluster's client URL.
 const CLIENT_URL_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a lookup waits for a link to each host.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most waiting conversations that a response names.
 const WAITING_MAX: usize = 256;
 
@@ -23,9 +25,17 @@ impl Addresses {
     /// Returns the network, with the address that the caller is or owns.
     pub(crate) async fn network_status(&self, account: &AccountId) -> Result<TimNetwork, Error> {
         let network = self.require_network()?;
+        let mut partners = network.offered_partners();
+        partners.retain(|_| self.address_of(account).is_none());
+        let partners = join_all(partners.into_iter().map(|id| describe_cluster(network, id))).await;
+        let partners = Some(partners).filter(|partners| !partners.is_empty());
         let Some(host) = self.own_host(account).await? else {
-            return Ok(describe(network, None).await);
+            return Ok(TimNetwork {
+                partners,
+                ..describe(network, None).await
+            });
         };
+        let (standby, standby_state) = self.standby_of(&host).unzip();
         let (progress, files) = join(self.progress(host.record.address), self.files_of(&host)).await;
         let progress = progress?;
         let state = host.hosting.as_ref().map(|hosting| match hosting.state {
@@ -35,7 +45,12 @@ impl Addresses {
         });
         let waiting: Vec<String> = progress.waiting.iter().take(WAITING_MAX).map(chat_id).collect();
         let (files, files_obstacle) = files?.unzip();
+        let described = describe(network, Some(&host.record)).await;
+        let is_standby = |one: &&TimHost| standby.is_some_and(|id| one.key == id.0[..]);
         Ok(TimNetwork {
+            partners,
+            standby: described.hosts.iter().flatten().find(is_standby).cloned(),
+            standby_state: standby_state.map(str::to_owned),
             files: files.map(|tally| tally.files.cast_signed()),
             files_copied: files.map(|tally| tally.copied.cast_signed()),
             files_obstacle: files_obstacle.flatten(),
@@ -44,7 +59,7 @@ impl Addresses {
             conversations: Some(progress.conversations.cast_signed()),
             copied: Some(progress.transferred.cast_signed()),
             waiting: Some(waiting).filter(|waiting| !waiting.is_empty()),
-            ..describe(network, Some(&host.record)).await
+            ..described
         })
     }
 
@@ -82,13 +97,21 @@ impl Addresses {
     }
 
     /// Looks up an address or invitation. If the lookup fails, a stored record is returned instead.
-    pub(crate) async fn find_address(&self, text: &str) -> Result<TimNetwork, Error> {
+    pub(crate) async fn find_address(&self, caller: &AccountId, text: &str) -> Result<TimNetwork, Error> {
         let network = self.require_network()?;
         let Invitation { address, via } = text.parse().map_err(tim_node_network::Error::Invitation)?;
         let record = network.look_up(&address, via.as_ref()).await?;
         let record = record.ok_or(NetworkError::NoSuchAddress)?;
         self.runtime.databases.create_address_accounts(&[address]).await?;
-        Ok(describe(network, Some(&record)).await)
+        // The user may be about to replace one of them.
+        let is_full = record.hosts.len() > 1 && self.address_of(caller).is_none();
+        let probed = record.hosts.iter().filter(|id| is_full && **id != network.id());
+        let probes = Vec::from_iter(probed.map(|id| unless_reachable(network, *id)));
+        let unreachable = Vec::from_iter(join_all(probes).await.into_iter().flatten());
+        Ok(TimNetwork {
+            unreachable: Some(unreachable).filter(|ids| !ids.is_empty()),
+            ..describe(network, Some(&record)).await
+        })
     }
 
     /// Returns the hosted address that an account is or owns.
@@ -143,10 +166,17 @@ fn explain(obstacle: Obstacle, scope: Option<Scope>, Mid(mid): Mid) -> String {
     )
 }
 
+/// Returns a cluster's ID unless it has a link or accepts one.
+#[crate::boxed]
+async fn unless_reachable(network: &Network, id: ClusterId) -> Option<String> {
+    let link = tokio::time::timeout(PROBE_TIMEOUT, network.channel(id)).await;
+    (!matches!(link, Ok(Ok(_)))).then(|| id.to_string())
+}
+
 async fn describe(network: &Network, record: Option<&Signed<HostRecord>>) -> TimNetwork {
     let hosts = record.iter().flat_map(|record| &record.hosts);
     let hosts: Vec<_> = hosts.map(|id| describe_cluster(network, *id)).collect();
-    let hosts = futures::future::join_all(hosts).await;
+    let hosts = join_all(hosts).await;
     TimNetwork {
         name: network.name().to_owned(),
         cluster: describe_cluster(network, network.id()).await,

@@ -105,8 +105,8 @@ pub(super) async fn locked_out(
     if runtime.ids.has_addresses() {
         let addresses: Vec<Address> = accounts.iter().filter_map(Address::of).collect();
         for (address, host) in addresses.iter().zip(databases.hosts(&addresses).await?) {
-            let hosting = host.and_then(|host| host.hosting);
-            pairs.extend(hosting.map(|hosting| (address.account(), hosting.owner)));
+            let owner = host.and_then(|host| host.account().cloned());
+            pairs.extend(owner.map(|owner| (address.account(), owner)));
         }
     }
     let (accounts, owners): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();

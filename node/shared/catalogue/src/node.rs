@@ -822,4 +822,34 @@ causes! {
         remedy: "run tim explain with the code of the cause; for a database, check its locks and the privileges of its user",
         severity: Retried,
     }
+
+    PARTNER_NOT_READY = "TIM-N263" {
+        name: "partner_not_ready",
+        reason: "PartnerNotReady",
+        what: "A partner cannot be the standby host of this cluster's users.",
+        why: "It is unreachable, has another cluster ID or no client URL, does not list this cluster, or its quota is full.",
+        meaning: "Nothing is deleted. New addresses may have only one host, and failover may not work.",
+        remedy: "compare federation.partners on both clusters, and follow the message",
+        severity: Retried,
+    }
+
+    BORDER_UNREACHABLE = "TIM-N264" {
+        name: "border_unreachable",
+        reason: "BorderUnreachable",
+        what: "Other clusters cannot connect to the address that this one advertises.",
+        why: "A NAT or firewall blocks the port, the address is wrong or not public, or it has only one IP family.",
+        meaning: "Users can send to other clusters, but receive nothing from them. Those messages wait for 30 days.",
+        remedy: "forward the port and check federation.advertise.border, or use a partner's relay",
+        severity: Retried,
+    }
+
+    RELAY_UNAVAILABLE = "TIM-N265" {
+        name: "relay_unavailable",
+        reason: "RelayUnavailable",
+        what: "A relay between partners does not work.",
+        why: "The partner offers none, its relay port is blocked, or the port cannot be opened.",
+        meaning: "The cluster behind the relay receives nothing from other clusters. Those messages wait for 30 days.",
+        remedy: "set relay_port on the public cluster and open that port, and set use_relay on the other",
+        severity: Retried,
+    }
 }

@@ -1,5 +1,9 @@
 //! Membership in an open network of clusters.
 
+mod partner;
+
+pub use partner::FederationPartner;
+
 use crate::LoadError;
 use crate::data_center::{is_client_url, is_host_and_port};
 use crate::secrets::Outbound;
@@ -43,6 +47,10 @@ pub struct Federation {
     /// Name of the node that runs the directory while it serves. If empty, it is the node whose name ends in
     /// `-0`. Otherwise the serving node with the highest ordinal takes over.
     pub directory_node: String,
+    /// The clusters that are the standby hosts of this one's users, and whose users this one hosts in return.
+    /// Both sides must list each other. At most 8. Reloaded when it changes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub partners: Vec<FederationPartner>,
     /// The addresses in the cluster's record.
     pub advertise: FederationAdvertise,
     /// The quota of each peer.
@@ -106,6 +114,7 @@ impl Default for Federation {
             root_keys: Vec::new(),
             private_networks: Vec::new(),
             directory_node: String::new(),
+            partners: Vec::new(),
             advertise: FederationAdvertise::default(),
             limits: FederationLimits::default(),
         }
@@ -221,6 +230,7 @@ impl Federation {
         check_each("private_networks", ranges, range, |text| {
             text.parse::<IpNet>().is_ok()
         })?;
+        partner::validate(&self.partners)?;
         self.advertise.validate()?;
         self.limits.validate()
     }
@@ -311,6 +321,7 @@ mod tests {
     #[test]
     fn invalid_values_are_refused_by_key() {
         let valid = "bootstrap = ['/ip4/192.0.2.7/tcp/1/p2p/ID', '/ip6/::1/tcp/1/p2p/ID', '/dns/a.test/tcp/1/p2p/ID']\n\
+                     partners = [{id = 'ID', border = 'a.test:1', relay_port = 5086}]\n\
                      allow = ['ID']\nprivate_networks = ['fd00::/8']\nadvertise.border = '[::1]:5084'";
         section(valid).validate().unwrap();
         for (line, key) in [
@@ -324,6 +335,20 @@ mod tests {
             ("advertise.directory = 'a.test'", "advertise.directory"),
             ("advertise.client_url = 'https://a.test'", "advertise.client_url"),
             ("limits.connections = 0", "limits.connections"),
+            ("partners = [{id = 'beta'}]", "partners[0].id"),
+            ("partners = [{id = 'ID'}, {id = 'ID'}]", "partners[1].id"),
+            (
+                "partners = [{id = 'ID', border = 'a.test'}]",
+                "partners[0].border",
+            ),
+            (
+                "partners = [{id = 'ID', addresses_max = 20001}]",
+                "partners[0].addresses_max",
+            ),
+            (
+                "partners = [{id = 'ID', relay_port = 1, use_relay = true}]",
+                "partners[0].relay_port",
+            ),
         ] {
             let error = section(line).validate().unwrap_err().to_string();
             assert!(error.contains(&format!("federation.{key}")), "{line}: {error}");

@@ -70,7 +70,7 @@ pub use chat_page::ChatPage;
 pub use data_center::{DATA_CENTERS_MAX, DataCenter, DataCenterMember, is_client_url, is_host_and_port};
 pub use directory::Directory;
 pub use drain::Drain;
-pub use federation::{BootstrapPeer, Federation, FederationAdvertise, FederationLimits};
+pub use federation::{BootstrapPeer, Federation, FederationAdvertise, FederationLimits, FederationPartner};
 pub use identity::Identity;
 pub use json_web_tokens::{JsonWebTokens, JwtAlgorithm};
 pub use limits::Limits;

@@ -57,7 +57,7 @@ pub struct Limits {
     /// Rate limit and burst size for wrong passwords per client IP address, per minute. Above it, password
     /// logins are asked to retry, and token requests and password changes fail with 5104. 0 disables the
     /// limit. IPv6 addresses are grouped by /64. Behind a proxy, set `listeners.trusted_proxies`, or all
-    /// clients share one limit.
+    /// clients share one limit. Wrong tokens and credentials are counted separately, with the same limit.
     pub failed_logins_per_address_per_minute: u32,
     /// Rate limit and burst size for registrations per client IP address, per minute. Excess requests fail
     /// with 5104. 0 disables the limit. Addresses are grouped as for `failed_logins_per_address_per_minute`.

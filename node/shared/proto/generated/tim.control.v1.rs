@@ -270,7 +270,7 @@ pub struct RewoundDatabase {
 }
 /// Only the node with `serves_directory` reports `peers`, `hosted` and all of `unpublished`. For the whole
 /// cluster, add up `owed` over the nodes and take the maximum of `oldest_owed_seconds`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FederationStatus {
     /// The cluster ID.
     #[prost(string, tag = "1")]
@@ -294,6 +294,26 @@ pub struct FederationStatus {
     pub owed: u64,
     #[prost(uint64, tag = "8")]
     pub oldest_owed_seconds: u64,
+    #[prost(message, repeated, tag = "9")]
+    pub partners: ::prost::alloc::vec::Vec<PartnerStatus>,
+}
+/// A partner cluster, as one node sees it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PartnerStatus {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// `connecting`, `unreachable`, `oneSided`, `noClientUrl`, `full` or `active`.
+    #[prost(string, tag = "2")]
+    pub state: ::prost::alloc::string::String,
+    /// The cause and the remedy. Empty if there is no problem.
+    #[prost(string, tag = "3")]
+    pub problem: ::prost::alloc::string::String,
+    /// This cluster's addresses at the partner.
+    #[prost(uint64, tag = "4")]
+    pub addresses: u64,
+    /// The partner's addresses here.
+    #[prost(uint64, tag = "5")]
+    pub guests: u64,
 }
 /// Generations count the lines of the storage key file from 1.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -40,6 +40,87 @@ pub struct AnnounceRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AnnounceReply {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DialBackRequest {
+    /// HOST:PORT.
+    #[prost(string, tag = "1")]
+    pub border: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DialBackReply {
+    #[prost(enumeration = "dial_back_reply::Outcome", tag = "1")]
+    pub outcome: i32,
+}
+/// Nested message and enum types in `DialBackReply`.
+pub mod dial_back_reply {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Outcome {
+        /// No handshake with the caller's key has succeeded. The reason is withheld, so that ports cannot be scanned.
+        Failed = 0,
+        Reached = 1,
+        /// The name does not resolve, or the callee's address guard forbids its addresses.
+        NotPublic = 2,
+    }
+    impl Outcome {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Failed => "OUTCOME_FAILED",
+                Self::Reached => "OUTCOME_REACHED",
+                Self::NotPublic => "OUTCOME_NOT_PUBLIC",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "OUTCOME_FAILED" => Some(Self::Failed),
+                "OUTCOME_REACHED" => Some(Self::Reached),
+                "OUTCOME_NOT_PUBLIC" => Some(Self::NotPublic),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PartnershipRequest {
+    /// The caller has started, or its list of partners has changed, so the callee should make this call too.
+    #[prost(bool, tag = "1")]
+    pub has_changed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PartnershipReply {
+    /// Whether the callee lists the caller. If not, no other field is set.
+    #[prost(bool, tag = "1")]
+    pub is_partner: bool,
+    /// The caller's addresses that the callee hosts, and its limit.
+    #[prost(uint32, tag = "2")]
+    pub addresses: u32,
+    #[prost(uint32, tag = "3")]
+    pub addresses_max: u32,
+    /// Whether the callee refuses the caller's messages because of a disk quota.
+    #[prost(bool, tag = "4")]
+    pub is_storage_full: bool,
+    /// Whether the callee advertises a URL for clients.
+    #[prost(bool, tag = "5")]
+    pub has_client_url: bool,
+    /// HOST:PORT of the callee's relay for the caller, if it has one.
+    #[prost(string, tag = "6")]
+    pub relay: ::prost::alloc::string::String,
+}
 /// Generated client implementations.
 pub mod records_client {
     #![allow(
@@ -197,6 +278,53 @@ pub mod records_client {
                 .insert(GrpcMethod::new("tim.federation.v1.Records", "Announce"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes the callee open a TLS connection to the caller's border. Since 0.7.0.
+        pub async fn dial_back(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DialBackRequest>,
+        ) -> std::result::Result<tonic::Response<super::DialBackReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::bounded::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.federation.v1.Records/DialBack",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tim.federation.v1.Records", "DialBack"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns what the callee offers the caller as its partner. Since 0.7.0.
+        pub async fn partnership(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PartnershipRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PartnershipReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::bounded::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.federation.v1.Records/Partnership",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tim.federation.v1.Records", "Partnership"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -227,6 +355,19 @@ pub mod records_server {
             &self,
             request: tonic::Request<super::AnnounceRequest>,
         ) -> std::result::Result<tonic::Response<super::AnnounceReply>, tonic::Status>;
+        /// Makes the callee open a TLS connection to the caller's border. Since 0.7.0.
+        async fn dial_back(
+            &self,
+            request: tonic::Request<super::DialBackRequest>,
+        ) -> std::result::Result<tonic::Response<super::DialBackReply>, tonic::Status>;
+        /// Returns what the callee offers the caller as its partner. Since 0.7.0.
+        async fn partnership(
+            &self,
+            request: tonic::Request<super::PartnershipRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PartnershipReply>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct RecordsServer<T> {
@@ -418,6 +559,94 @@ pub mod records_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AnnounceSvc(inner);
+                        let codec = crate::bounded::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.federation.v1.Records/DialBack" => {
+                    #[allow(non_camel_case_types)]
+                    struct DialBackSvc<T: Records>(pub Arc<T>);
+                    impl<T: Records> tonic::server::UnaryService<super::DialBackRequest>
+                    for DialBackSvc<T> {
+                        type Response = super::DialBackReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DialBackRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Records>::dial_back(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DialBackSvc(inner);
+                        let codec = crate::bounded::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.federation.v1.Records/Partnership" => {
+                    #[allow(non_camel_case_types)]
+                    struct PartnershipSvc<T: Records>(pub Arc<T>);
+                    impl<
+                        T: Records,
+                    > tonic::server::UnaryService<super::PartnershipRequest>
+                    for PartnershipSvc<T> {
+                        type Response = super::PartnershipReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PartnershipRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Records>::partnership(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PartnershipSvc(inner);
                         let codec = crate::bounded::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -1409,6 +1638,21 @@ pub struct SyncAccountRequest {
     /// Requests the conversation list.
     #[prost(bool, tag = "3")]
     pub wants_conversations: bool,
+    /// Set if the callee is the address's standby, or should become it as the caller's partner.
+    #[prost(message, optional, tag = "4")]
+    pub standby: ::core::option::Option<StandbyRequest>,
+    /// Whether the caller hosts the address without an account for its user.
+    #[prost(bool, tag = "5")]
+    pub is_guest: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyRequest {
+    /// 32 bytes that verify the credentials which the caller issues. A new key revokes all earlier credentials.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub credential_key: ::prost::bytes::Bytes,
+    /// The address's owner is deleted, so the callee erases its copy.
+    #[prost(bool, tag = "2")]
+    pub is_deleted: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SyncAccountResponse {
@@ -1423,6 +1667,12 @@ pub struct SyncAccountResponse {
     /// The address's conversations, if requested. At most 20,000.
     #[prost(message, repeated, tag = "4")]
     pub conversations: ::prost::alloc::vec::Vec<ConversationName>,
+    /// Whether the callee hosts the address without an account for its user.
+    #[prost(bool, tag = "5")]
+    pub is_guest: bool,
+    /// Why the callee has not become the standby.
+    #[prost(enumeration = "sync_account_response::Refusal", tag = "6")]
+    pub refusal: i32,
 }
 /// Nested message and enum types in `SyncAccountResponse`.
 pub mod sync_account_response {
@@ -1470,6 +1720,47 @@ pub mod sync_account_response {
                 "STATE_COPYING" => Some(Self::Copying),
                 "STATE_ACTIVE" => Some(Self::Active),
                 "STATE_LEAVING" => Some(Self::Leaving),
+                _ => None,
+            }
+        }
+    }
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum Refusal {
+        None = 0,
+        /// The callee does not list the caller as a partner.
+        NotPartner = 1,
+        /// The callee hosts as many of the caller's addresses as it allows.
+        Full = 2,
+    }
+    impl Refusal {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::None => "REFUSAL_NONE",
+                Self::NotPartner => "REFUSAL_NOT_PARTNER",
+                Self::Full => "REFUSAL_FULL",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "REFUSAL_NONE" => Some(Self::None),
+                "REFUSAL_NOT_PARTNER" => Some(Self::NotPartner),
+                "REFUSAL_FULL" => Some(Self::Full),
                 _ => None,
             }
         }

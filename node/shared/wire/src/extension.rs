@@ -23,7 +23,7 @@ pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
 pub use fetch::frozen_fetch::TimFetch;
 pub use needle::Needle;
 pub use network::frozen_network::TimNetwork;
-pub use network::{TimHost, hosting};
+pub use network::{TimHost, hosting, standby};
 pub use request::frozen_request::TimRequest;
 pub use request::op;
 pub use response::frozen_conversation::TimConversation;

@@ -55,6 +55,12 @@ impl SecurityStamp {
         Self(revoked_ms.max(created_ns / 1_000_000))
     }
 
+    /// Returns the input for a key that must change with the stamp.
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; 8] {
+        self.0.to_be_bytes()
+    }
+
     /// Returns whether it seems to date from after a Unix time in seconds. Clocks differ, so this must not
     /// grant access.
     #[must_use]

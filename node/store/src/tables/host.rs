@@ -4,6 +4,10 @@
 //! An address has one row in its own slot. Its owner has a *claim* in the owner's slot, which is written
 //! first. Either counts as ownership only together with the other.
 
+mod hosting;
+
+pub use hosting::{Guest, Hosting, HostingState, Owner, Standby, StandbyState};
+
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
@@ -33,29 +37,35 @@ pub type QueuingChange<'a> = &'a (dyn Fn(&mut Option<Host>) -> Vec<Work> + Send 
 pub struct Host {
     /// The newest host record.
     pub record: Signed<HostRecord>,
-    /// Present if a local account owns the address.
+    /// Present if this cluster hosts the address.
     pub hosting: Option<Hosting>,
 }
 
-/// How this cluster hosts an address.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hosting {
-    /// The local account that may log in as the address.
-    pub owner: AccountId,
-    pub state: HostingState,
-}
+impl Host {
+    /// Returns the local account that owns the address.
+    #[must_use]
+    pub fn account(&self) -> Option<&AccountId> {
+        match &self.hosting.as_ref()?.owner {
+            Owner::Account(account) => Some(account),
+            Owner::Partner(_) => None,
+        }
+    }
 
-/// The stages of hosting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HostingState {
-    /// The cluster is copying the address's keys and conversations.
-    Copying,
-    /// The cluster acts for the address.
-    Active,
-    /// The cluster is handing the address over, and accepts no new operations from it.
-    Leaving,
-    /// The cluster is erasing the address's conversations, and accepts no events for it.
-    Erasing,
+    /// Returns the terms on which this cluster hosts the address for a partner.
+    #[must_use]
+    pub fn guest(&self) -> Option<&Guest> {
+        match &self.hosting.as_ref()?.owner {
+            Owner::Account(_) => None,
+            Owner::Partner(guest) => Some(guest),
+        }
+    }
+
+    /// Returns the address's standby, unless the record has dropped it.
+    #[must_use]
+    pub fn standby(&self) -> Option<&Standby> {
+        let standby = self.hosting.as_ref()?.standby.as_ref();
+        standby.filter(|standby| self.record.hosts.contains(&standby.cluster))
+    }
 }
 
 /// An address before and after [`change`].
@@ -94,9 +104,30 @@ pub struct Claim {
 
 #[derive(Serialize, Deserialize)]
 enum Contents {
-    Address(Vec<u8>, Option<Hosting>),
+    Address(Vec<u8>, Option<(AccountId, HostingState)>),
     /// A released claim keeps its row, so that a repartition sees a higher version.
     Owner(Option<Claim>),
+    /// A guest, or an address with a standby. Needs `Feature::Partners`.
+    Partnered(Vec<u8>, Hosting),
+}
+
+impl Contents {
+    fn of(host: &Host) -> Self {
+        let record = host.record.to_stored();
+        match host.hosting.clone() {
+            None => Self::Address(record, None),
+            Some(Hosting {
+                owner: Owner::Account(owner),
+                state,
+                standby: None,
+            }) => Self::Address(record, Some((owner, state))),
+            Some(hosting) => Self::Partnered(record, hosting),
+        }
+    }
+
+    fn is_hosted(&self) -> bool {
+        matches!(self, Self::Address(_, Some(_)) | Self::Partnered(..))
+    }
 }
 
 fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
@@ -166,8 +197,7 @@ pub async fn change_queuing(
                 }
             }
             if let Some(host) = after.as_ref().filter(|_| after != before) {
-                let contents = Contents::Address(host.record.to_stored(), host.hosting.clone());
-                write_host_row(transaction, id, &contents, version).await?;
+                write_host_row(transaction, id, &Contents::of(host), version).await?;
             }
             let changed = HostChange { before, after };
             work.extend(changed.announcement());
@@ -213,7 +243,7 @@ pub async fn replace_claim(
                 .await?;
             let (current, version) = match host_row(transaction, owner, transaction.row_lock()).await? {
                 Some((Contents::Owner(current), version)) => (current, Some(version)),
-                Some((Contents::Address(..), _)) => return Ok(None),
+                Some((Contents::Address(..) | Contents::Partnered(..), _)) => return Ok(None),
                 None => (None, None),
             };
             if current != expected || current == claim {
@@ -267,8 +297,12 @@ fn host_contents(database: &Database, key: &RowKey, sealed: Sealed) -> Result<Co
 }
 
 fn host_of(database: &Database, contents: Contents) -> Result<Option<Host>, StoreError> {
-    let Contents::Address(record, hosting) = contents else {
-        return Ok(None);
+    let (record, hosting) = match contents {
+        Contents::Address(record, owned) => {
+            (record, owned.map(|(owner, state)| Hosting::owned(owner, state)))
+        }
+        Contents::Partnered(record, hosting) => (record, Some(hosting)),
+        Contents::Owner(_) => return Ok(None),
     };
     let record = Signed::from_stored(&record).map_err(|_| database.undecodable(&HOST))?;
     Ok(Some(Host { record, hosting }))
@@ -283,7 +317,7 @@ pub(crate) async fn hosted_address(
         return Ok(None);
     };
     let row = host_row(transaction, id, "").await?;
-    Ok(matches!(row, Some((Contents::Address(_, Some(_)), _))).then_some(address))
+    Ok(row.filter(|(contents, _)| contents.is_hosted()).map(|_| address))
 }
 
 /// Returns a row's contents and version.
@@ -315,7 +349,7 @@ async fn write_host_row(
     let row = entity::Host {
         slot: RowSlot(placement::slot(id.as_bytes())),
         account: KeyedId(key),
-        hosted: Flag(matches!(contents, Contents::Address(_, Some(_)))),
+        hosted: Flag(contents.is_hosted()),
         sealed: transaction.database.encrypt(place(&[&key]), contents)?,
         version: previous.map_or(1, |version| version + 1),
     };

@@ -1,10 +1,11 @@
-//! Other clusters of the network: their newest records and keys, and the directory's peers for the next
-//! start.
+//! Other clusters of the network: their newest records and keys, the addresses that are hosted for each
+//! partner, and the directory's peers for the next start.
 
 use serde::Serialize;
+use std::collections::BTreeSet;
 use tim_core::id::Epoch;
 use tim_core::placement;
-use tim_federation::{ClusterId, ClusterRecord, KeyCertificate, Signed};
+use tim_federation::{Address, ClusterId, ClusterRecord, KeyCertificate, Signed};
 
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::contents::Fields;
@@ -42,6 +43,10 @@ fn decode_peer(mut fields: Fields<'_>) -> postcard::Result<Contents> {
 }
 
 fn decode_directory_peers(mut fields: Fields<'_>) -> postcard::Result<Vec<String>> {
+    fields.required()
+}
+
+fn decode_guests(mut fields: Fields<'_>) -> postcard::Result<BTreeSet<Address>> {
     fields.required()
 }
 
@@ -130,6 +135,70 @@ pub async fn put_directory_peers(
                 write_peer_row(transaction, id, &peers, version).await?;
             }
             Ok(())
+        })
+        .await
+}
+
+/// Returns the ID that places the row with a partner's guests.
+#[must_use]
+pub fn guests_id(partner: &ClusterId) -> Vec<u8> {
+    [b"guests of ".as_slice(), &partner.0].concat()
+}
+
+/// Returns how many addresses use a partner's quota. `epoch` is that of [`guests_id`].
+pub async fn count_guests(
+    database: &Database,
+    epoch: Epoch,
+    partner: &ClusterId,
+) -> Result<usize, StoreError> {
+    Ok(read_peer_row(database, epoch, &guests_id(partner), decode_guests)
+        .await?
+        .len())
+}
+
+/// Adds an address to a partner's guests, unless it has `limit` others. Returns whether the address is among
+/// them. Safe to repeat. It needs `Feature::Partners`.
+pub async fn add_guest(
+    database: &Database,
+    epoch: Epoch,
+    partner: &ClusterId,
+    address: Address,
+    limit: usize,
+) -> Result<bool, StoreError> {
+    let add = |guests: &mut BTreeSet<Address>| guests.len() < limit && guests.insert(address);
+    Ok(change_guests(database, epoch, partner, &add)
+        .await?
+        .contains(&address))
+}
+
+/// Returns an address's place in a partner's quota. Safe to repeat.
+pub async fn remove_guest(
+    database: &Database,
+    epoch: Epoch,
+    partner: &ClusterId,
+    address: Address,
+) -> Result<(), StoreError> {
+    let remove = |guests: &mut BTreeSet<Address>| guests.remove(&address);
+    change_guests(database, epoch, partner, &remove).await.map(drop)
+}
+
+/// `change` returns whether it has changed the set.
+async fn change_guests(
+    database: &Database,
+    epoch: Epoch,
+    partner: &ClusterId,
+    change: &(dyn Fn(&mut BTreeSet<Address>) -> bool + Send + Sync),
+) -> Result<BTreeSet<Address>, StoreError> {
+    let id = &guests_id(partner);
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(id, epoch, Access::Write).await?;
+            let (mut guests, version) =
+                peer_row(transaction, id, transaction.row_lock(), decode_guests).await?;
+            if change(&mut guests) {
+                write_peer_row(transaction, id, &guests, version).await?;
+            }
+            Ok(guests)
         })
         .await
 }

@@ -48,10 +48,7 @@ fn host(seed: u8, version: u64, owner: Option<&str>) -> Host {
     };
     Host {
         record: signed(&record, seed),
-        hosting: owner.map(|owner| Hosting {
-            owner: account(owner),
-            state: HostingState::Active,
-        }),
+        hosting: owner.map(|owner| Hosting::owned(account(owner), HostingState::Active)),
     }
 }
 

@@ -383,6 +383,7 @@ async fn contacts_host_restates_after_a_move_and_shares_no_account() {
             record: presented,
             account: account.encode().into(),
             wants_conversations: true,
+            ..SyncAccountRequest::default()
         };
         let expected = SyncAccountResponse {
             record,

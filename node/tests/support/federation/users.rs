@@ -106,6 +106,14 @@ impl Owner {
         .await;
     }
 
+    /// Waits for a value of `standbyState`.
+    pub async fn until_standby(&mut self, state: &str) {
+        eventually(&format!("standby {state}"), async || {
+            self.network().await.standby_state.as_deref() == Some(state)
+        })
+        .await;
+    }
+
     pub async fn token(&mut self) -> String {
         self.client.call(request(op::ADDRESS_TOKEN)).await.token.unwrap()
     }
@@ -354,4 +362,23 @@ pub async fn add_standby(
     standby.client.call(join).await;
     standby.until_state(Some(hosting::ACTIVE)).await;
     standby
+}
+
+/// Like [`join`], with a partner as the standby. It does not wait for that.
+pub async fn join_with_standby(
+    net: &Federation,
+    (site, partner): (usize, usize),
+    name: &str,
+    master: Master,
+) -> (Owner, User) {
+    let mut owner = Owner::register(net, site, name).await;
+    let join = TimRequest {
+        with_standby: Some(true),
+        ..owner.join_request(master, 1, &[owner.cluster, net.id(partner)])
+    };
+    owner.client.call(join).await;
+    owner.until_state(Some(hosting::ACTIVE)).await;
+    let mut user = owner.open("phone").await;
+    user.put_keys(&format!("record of {}", user.id), false).await;
+    (owner, user)
 }

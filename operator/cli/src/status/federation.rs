@@ -2,6 +2,7 @@
 
 use super::Observation;
 use crate::quantity::{count, long_duration};
+use crate::terminal::sanitize;
 use schemars::JsonSchema;
 use serde::Serialize;
 use tim_proto::control::v1::FederationStatus;
@@ -25,6 +26,25 @@ pub struct FederationRow {
     pub owed: u64,
     /// Age of the oldest such change; null if nothing is owed.
     pub oldest_owed_seconds: Option<u64>,
+    /// The clusters that are the standby hosts of this one's users.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partners: Vec<PartnerRow>,
+}
+
+/// A partner cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PartnerRow {
+    /// Its cluster ID.
+    pub id: String,
+    /// `connecting`, `unreachable`, `oneSided`, `noClientUrl`, `full` or `active`.
+    pub state: String,
+    /// The cause and the remedy; null if there is no problem.
+    pub problem: Option<String>,
+    /// This cluster's addresses at the partner.
+    pub addresses: u64,
+    /// The partner's addresses here.
+    pub guests: u64,
 }
 
 pub(super) fn row(observation: &Observation) -> Option<FederationRow> {
@@ -37,7 +57,19 @@ pub(super) fn row(observation: &Observation) -> Option<FederationRow> {
         .map(|report| report.owed)
         .fold(0, u64::saturating_add);
     let oldest = reports.iter().map(|report| report.oldest_owed_seconds).max();
+    let partners = directory
+        .or(reports.first())?
+        .partners
+        .iter()
+        .map(|partner| PartnerRow {
+            id: partner.id.clone(),
+            state: partner.state.clone(),
+            problem: Some(partner.problem.clone()).filter(|problem| !problem.is_empty()),
+            addresses: partner.addresses,
+            guests: partner.guests,
+        });
     Some(FederationRow {
+        partners: partners.collect(),
         id: reports.first()?.id.clone(),
         bootstrap_address: directory
             .map(|report| report.bootstrap_address.clone())
@@ -65,12 +97,26 @@ pub(super) fn lines(row: &FederationRow) -> Vec<String> {
         oldest.unwrap_or_default()
     );
     let bootstrap = row.bootstrap_address.as_deref().unwrap_or("-");
-    vec![
+    let mut lines = vec![
         counts,
         format!("  ID         {}", row.id),
         format!("  bootstrap  {bootstrap}"),
-        String::new(),
-    ]
+    ];
+    for partner in &row.partners {
+        let PartnerRow { id, state, .. } = partner;
+        let (addresses, guests) = (count(partner.addresses), count(partner.guests));
+        lines.push(format!(
+            "  partner    {id} {state}, addresses {addresses}, guests {guests}"
+        ));
+        lines.extend(
+            partner
+                .problem
+                .iter()
+                .map(|problem| format!("             {}", sanitize(problem))),
+        );
+    }
+    lines.push(String::new());
+    lines
 }
 
 #[cfg(test)]

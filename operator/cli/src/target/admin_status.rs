@@ -152,6 +152,17 @@ struct Federation {
     unpublished: u64,
     owed: u64,
     oldest_owed_seconds: u64,
+    partners: Vec<Partner>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Partner {
+    id: String,
+    state: String,
+    problem: String,
+    addresses: u64,
+    guests: u64,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -400,7 +411,15 @@ impl Rewind {
 
 impl Federation {
     fn reply(self) -> control::FederationStatus {
+        let partners = self.partners.into_iter().map(|partner| control::PartnerStatus {
+            id: partner.id,
+            state: partner.state,
+            problem: partner.problem,
+            addresses: partner.addresses,
+            guests: partner.guests,
+        });
         control::FederationStatus {
+            partners: partners.collect(),
             id: self.id,
             bootstrap_address: self.bootstrap_address,
             serves_directory: self.serves_directory,

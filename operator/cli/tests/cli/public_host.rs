@@ -15,7 +15,8 @@ const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// Set for the inner run of the test.
 const INSIDE: &str = "TIM_TEST_IN_HOST_NAMESPACES";
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-const ADDRESSES: &str = "192.0.2.1 a.example\n192.0.2.2 b.example\n";
+/// The second host has only IPv6.
+const ADDRESSES: &str = "192.0.2.1 a.example\n2001:db8::1 a.example\n2001:db8::2 b.example\n";
 
 /// Turns a new mount namespace into a machine. `$1` is the service's directory, and `$2` holds the rest.
 const MACHINE: &str = r#"
@@ -185,7 +186,7 @@ impl Host {
     fn install(&self) {
         self.run(&format!(
             "mkdir examples; cp -r '{REPOSITORY}/examples/public-host' examples\n\
-             sed -i '/^  federation:/a\\    privateNetworks: [192.0.2.0/24]' examples/public-host/host.yaml"
+             sed -i '/^  federation:/a\\    privateNetworks: [192.0.2.0/24, 2001:db8::/32]' examples/public-host/host.yaml"
         ));
         self.follow("Install");
     }
@@ -197,8 +198,8 @@ impl Host {
 
     /// Returns the TCP and UDP sockets that other machines can reach.
     fn open_ports(&self) -> Vec<String> {
-        let sockets =
-            self.run("ss --no-header --listening --numeric --tcp --udp | awk '{print $5}' | sort -u");
+        let sockets = self
+            .run("ss --no-header --listening --numeric --tcp --udp | awk '{print $5}' | LC_ALL=C sort -u");
         let open = sockets
             .lines()
             .filter(|address| !address.starts_with("127.0.0.1:"));
@@ -213,10 +214,11 @@ fn connect(hosts: [&Host; 2]) {
     ));
     for (host, number) in hosts.into_iter().zip(1..) {
         host.run(&format!(
-            "ip address add 192.0.2.{number}/24 dev wire; ip link set wire up"
+            "ip address add 2001:db8::{number}/64 dev wire nodad; ip link set wire up"
         ));
-        assert_eq!(host.run("ip route | cut -d' ' -f1"), "192.0.2.0/24\n");
+        assert_eq!(host.run("ip route; ip -6 route show default"), "");
     }
+    hosts[0].run("ip address add 192.0.2.1/24 dev wire");
 }
 
 fn exchange(alice: &mut Running, bob: &mut Running, text: &str) {
@@ -241,7 +243,10 @@ fn run_two_hosts() {
     b.join_through(&bootstrap);
     for host in [&a, &b] {
         host.await_peers(1);
-        assert_eq!(host.open_ports(), ["0.0.0.0:443", "0.0.0.0:5084", "0.0.0.0:5085"]);
+        assert_eq!(
+            host.open_ports(),
+            ["*:443", "*:5084", "0.0.0.0:5085", "[::]:5085"]
+        );
     }
 
     // Each user sits at the other machine.

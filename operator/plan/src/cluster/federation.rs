@@ -1,10 +1,9 @@
-//! The federation key, `status.federation` and the condition `FederationConnected`. No other condition
-//! depends on the state of the network.
+//! The federation key, `status.federation` and the conditions `FederationConnected` and `PartnersReady`.
 
 use tim_catalogue::{
-    Report,
+    Cause, Report,
     kubernetes::{FEDERATION_KEY_UNUSABLE, FEDERATION_NOT_CONNECTED},
-    node::DIRECTORY_WITHOUT_PEERS,
+    node::{BORDER_UNREACHABLE, DIRECTORY_WITHOUT_PEERS, PARTNER_NOT_READY, RELAY_UNAVAILABLE},
 };
 use tim_config::BootstrapPeer;
 use tim_crds::cluster::FederationStatus;
@@ -15,6 +14,7 @@ use crate::{
 };
 
 const CONNECTED: &str = "FederationConnected";
+const PARTNERS_READY: &str = "PartnersReady";
 
 /// Returns the ID that the status has already published.
 fn published_id(observed: &Observed) -> Option<&String> {
@@ -75,6 +75,9 @@ pub(super) fn status(observed: &Observed) -> Option<FederationStatus> {
 /// Returns the condition, or `None` for a cluster without `spec.federation`.
 pub(super) fn connected(observed: &Observed) -> Option<ConditionUpdate> {
     let spec = observed.cluster.spec.federation.as_ref()?;
+    if let Some(report) = reported(observed, &BORDER_UNREACHABLE) {
+        return Some(ConditionUpdate::because(CONNECTED, "False", &report));
+    }
     let resolved = &observed.federation;
     let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
     let mut causes = reports.clone().flat_map(|report| &report.causes);
@@ -103,4 +106,34 @@ pub(super) fn connected(observed: &Observed) -> Option<ConditionUpdate> {
     };
     let report = Report::new(&FEDERATION_NOT_CONNECTED, reason);
     Some(ConditionUpdate::because(CONNECTED, "False", &report))
+}
+
+/// Returns the condition, or `None` for a cluster without partners.
+pub(super) fn partners_ready(observed: &Observed) -> Option<ConditionUpdate> {
+    observed.cluster.spec.federation.as_ref()?.partners.first()?;
+    let unresolved = observed.federation.unresolved_partners.first();
+    let problem = unresolved
+        .map(|reason| Report::new(&PARTNER_NOT_READY, reason.as_str()))
+        .or_else(|| reported(observed, &PARTNER_NOT_READY))
+        .or_else(|| reported(observed, &RELAY_UNAVAILABLE));
+    let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
+    Some(
+        match (problem, reports.filter_map(|report| report.active_partners).min()) {
+            (Some(report), _) => ConditionUpdate::because(PARTNERS_READY, "False", &report),
+            (None, Some(active)) if active >= observed.federation.partners => {
+                ConditionUpdate::yes(PARTNERS_READY, "Ready", "every partner has accepted this cluster")
+            }
+            (None, _) => {
+                ConditionUpdate::unknown(PARTNERS_READY, "NotReported", "a partner has not responded yet")
+            }
+        },
+    )
+}
+
+/// Returns a cause if a node reports it.
+fn reported(observed: &Observed, cause: &'static Cause) -> Option<Report> {
+    let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
+    let mut causes = reports.flat_map(|report| &report.causes);
+    let (_, details) = causes.find(|(code, _)| code == cause.code)?;
+    Some(Report::new(cause, details.as_str()))
 }

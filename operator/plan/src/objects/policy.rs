@@ -70,6 +70,13 @@ pub(super) fn network_policy(source: &Source<'_>) -> Option<Value> {
             ingress.push(json!({"ports": [{"port": port(name), "protocol": "TCP"}]}));
         }
     }
+    if let Some(federation) = &source.cluster.spec.federation {
+        ingress.extend(
+            federation
+                .relay_ports()
+                .map(|port| json!({"ports": [{"port": port, "protocol": "TCP"}]})),
+        );
+    }
     Some(json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",

@@ -71,11 +71,20 @@ pub(super) fn border(source: &Source<'_>) -> Option<Value> {
     Some(service)
 }
 
-/// For the directory, on the first node until [`select_pod`] changes that. It includes the unready pod,
-/// because a peer dials back as soon as the node connects to it.
+/// For the directory and the relays, on the first node until [`select_pod`] changes that. It includes the
+/// unready pod, because a peer dials back as soon as the node connects to it.
 pub(super) fn directory(source: &Source<'_>) -> Option<Value> {
     let name = names::directory_service(&source.intent.name);
     let mut service = between_clusters(source, &name, ListenerName::Directory)?;
+    let relays = source
+        .cluster
+        .spec
+        .federation
+        .iter()
+        .flat_map(tim_crds::cluster::Federation::relay_ports);
+    service["spec"]["ports"].as_array_mut()?.extend(relays.map(|port| {
+        json!({"name": format!("relay-{port}"), "port": port, "targetPort": port, "protocol": "TCP", "appProtocol": "tcp"})
+    }));
     select_pod(&mut service, names::node(&source.intent.name, 0));
     service["spec"]["publishNotReadyAddresses"] = true.into();
     Some(service)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::Context as _;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
-use tim_catalogue::node::DIRECTORY_WITHOUT_PEERS;
+use tim_catalogue::node::{BORDER_UNREACHABLE, DIRECTORY_WITHOUT_PEERS, PARTNER_NOT_READY};
 use tim_config::NodeConfig;
 use tim_crds::{TimCluster, cluster::RetainPolicy};
 use tim_plan::{
@@ -292,6 +292,67 @@ fn condition_follows_the_directory_and_leaves_readiness_alone() -> anyhow::Resul
         assert!(planned_condition(&observed, "Ready").starts_with("True"));
     }
     Ok(())
+}
+
+#[test]
+fn partners_reach_the_nodes_and_a_relay_gets_its_port() -> anyhow::Result<()> {
+    let mut beta = cluster("beta", json!({"federation": {"network": "example"}}))?;
+    beta.status = Some(serde_json::from_value(json!({"federation": {"id": ID}}))?);
+    let spec = |port| {
+        let partners =
+            json!([{"cluster": "chat"}, {"cluster": "gone"}, {"cluster": "beta", "relayPort": port}]);
+        json!({"federation": {"network": "example", "partners": partners}, "networkPolicy": {"enabled": true}})
+    };
+    let (made, resolved) = objects(spec(5086), &[], &[beta])?;
+    assert_eq!(resolved.unresolved_partners, ["partner gone does not exist"]);
+    let expected =
+        json!([{"id": ID, "border": "", "addresses_max": 1000, "relay_port": 5086, "use_relay": false}]);
+    assert_eq!(
+        json!(file(&made, "federation.toml")?.federation.partners),
+        expected
+    );
+    assert_eq!(
+        spec_of(&made, "Service", "chat-directory")["ports"][1]["targetPort"],
+        5086
+    );
+    let policy = made
+        .ids()
+        .find(|id| id.kind == "NetworkPolicy")
+        .and_then(|id| made.get(id));
+    assert!(
+        policy
+            .context("policy")?
+            .to_string()
+            .contains(r#"{"ports":[{"port":5086,"protocol":"TCP"}]}"#)
+    );
+    let taken = tim_plan::federation::check(&cluster("chat", spec(5084))?);
+    assert!(taken.is_err_and(|report| report.to_string().contains("relayPort 5084")));
+    Ok(())
+}
+
+#[test]
+fn conditions_name_a_partner_that_is_not_ready_and_an_unreachable_border() {
+    let mut observed = running(json!({"network": "example", "partners": [{"id": ID}]}));
+    observed.federation.partners = 1;
+    for (active, expected) in [(0, "Unknown"), (1, "True")] {
+        let reports = observed.nodes.iter_mut().filter_map(|node| node.report.as_mut());
+        reports.for_each(|report| report.active_partners = Some(active));
+        assert!(planned_condition(&observed, "PartnersReady").starts_with(expected));
+    }
+    for (cause, condition) in [
+        (&PARTNER_NOT_READY, "PartnersReady"),
+        (&BORDER_UNREACHABLE, "FederationConnected"),
+    ] {
+        let report = observed.nodes[0].report.as_mut().unwrap();
+        report.directory_peers = Some(1);
+        report.causes.push((cause.code.into(), "details".into()));
+        let shown = planned_condition(&observed, condition);
+        assert!(
+            shown.starts_with(&format!("False {} details", cause.code)),
+            "{shown}"
+        );
+        assert!(planned_condition(&observed, "Ready").starts_with("True"));
+    }
 }
 
 #[test]

@@ -119,7 +119,14 @@ impl Attempt<'_> {
     /// other participants' hosts can tell that there is none.
     async fn copy_from_other_host(&self, host: &Host, scope: Scope) -> Result<bool, Retry> {
         let federation = self.federation;
-        let Some(other) = federation.service.addresses.other_host(host) else {
+        // A standby that this cluster has requested has nothing more, and may be down.
+        let is_source = host.standby().is_none_or(|standby| !standby.is_requested);
+        let Some(other) = federation
+            .service
+            .addresses
+            .other_host(host)
+            .filter(|_| is_source)
+        else {
             return Ok(false);
         };
         self.admit_sources(scope, &[]).await?;

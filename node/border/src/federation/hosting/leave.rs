@@ -163,8 +163,8 @@ impl Attempt<'_> {
         Err("the other host lacks events".into())
     }
 
-    /// The last host withdraws the address from its conversations. Otherwise it hands them over to the other
-    /// host.
+    /// The last host with an account for the user withdraws the address from its conversations. Otherwise it
+    /// hands them over to the other host.
     #[crate::boxed]
     pub(super) async fn close(&self, sent: SentMessages) -> Followers {
         let service = &self.federation.service;
@@ -172,7 +172,11 @@ impl Attempt<'_> {
         let Some(host) = self.host_in(&[Leaving]).await? else {
             return Ok(vec![Work::Erase]);
         };
-        let is_last = match service.addresses.other_host(&host) {
+        let is_last = match service
+            .addresses
+            .other_host(&host)
+            .filter(|_| host.standby().is_none())
+        {
             None => true,
             Some(other) => match self.sync_with(&host, other, false).await {
                 Ok(synced) => synced.state == State::None,
@@ -221,11 +225,14 @@ impl Attempt<'_> {
         // While this cluster accepts events for the address, a contact's host refills each conversation that
         // is erased.
         if let Some(host) = self.host_in(&[Leaving]).await? {
+            if self.age_ms <= EXPIRY_MS {
+                self.release_standby(&host).await?;
+            }
             // The deletion of an account waits for its files only while they can be copied.
             if let Some(other) = service
                 .addresses
                 .other_host(&host)
-                .filter(|_| self.age_ms <= DELETION_WAIT_MS)
+                .filter(|_| self.age_ms <= DELETION_WAIT_MS && host.standby().is_none())
             {
                 let tally = self.final_tally(other).await?;
                 if tally.is_none_or(|tally| tally.copied < tally.files && tally.stalled.is_none()) {
@@ -237,6 +244,14 @@ impl Attempt<'_> {
                 .change_hosting_state(&self.address, Leaving, Erasing)
                 .await?;
             tokio::time::sleep(Duration::from_millis(SETTLE_MS.unsigned_abs())).await;
+        } else if self.age_ms < SETTLE_MS {
+            let host = self.federation.runtime.databases.host(&self.address).await?;
+            if host
+                .and_then(|host| host.hosting)
+                .is_some_and(|hosting| hosting.state == Erasing)
+            {
+                return Err("accepted events may still commit".into());
+            }
         }
         if !service.addresses.erase_address(self.address).await? {
             return Err("a repartition is copying a slot range, or a rewind is unconfirmed".into());

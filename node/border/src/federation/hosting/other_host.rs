@@ -8,16 +8,20 @@ use tim_node_network::MESSAGE_BYTES_MAX;
 use tim_node_service::network::Addresses;
 use tim_peer::shipments::{decode_name, encode_address, encode_name};
 use tim_proto::federation::v1::hosting_client::HostingClient;
-use tim_proto::federation::v1::sync_account_response::State;
-use tim_proto::federation::v1::{RequestStatesRequest, SyncAccountRequest};
-use tim_store::Host;
+use tim_proto::federation::v1::sync_account_response::{Refusal, State};
+use tim_proto::federation::v1::{
+    RequestStatesRequest, StandbyRequest, SyncAccountRequest, SyncAccountResponse,
+};
 use tim_store::HostingState::{Active, Copying, Leaving};
 use tim_store::hosting_task::Work;
+use tim_store::{Host, StandbyState};
 use tonic::transport::Channel;
 
 /// The other host's response to a sync.
 pub(super) struct Synced {
     pub(super) state: State,
+    /// Whether it is active, and refuses nothing.
+    is_settled: bool,
     /// The address's conversations, if they were requested.
     pub(super) scopes: Vec<Scope>,
 }
@@ -32,9 +36,57 @@ impl Attempt<'_> {
         let Some((host, other)) = host.zip(other) else {
             return Ok(Vec::new());
         };
-        self.sync_with(&host, other, false).await?;
+        let addresses = &self.federation.service.addresses;
+        let synced = self.sync_with(&host, other, false).await?;
+        if host.standby().is_some() && synced.state == State::None {
+            return Err("the standby does not host the address".into());
+        }
         self.ensure_offers(other).await?;
+        if host.standby().is_some() && !synced.is_settled {
+            return Err("the standby is copying the address, or its partnership has ended".into());
+        }
+        // A guest's last copy is never given up.
+        if synced.state == State::Active {
+            addresses.follow_partnership(&host).await?;
+        }
         Ok(vec![Work::Sync])
+    }
+
+    /// Makes the standby of a deleted user erase its copy.
+    pub(super) async fn release_standby(&self, host: &Host) -> Result<(), Retry> {
+        let Some(standby) = host.standby() else {
+            return Ok(());
+        };
+        let mut request = self.sync_request(host, false).await?;
+        request
+            .standby
+            .iter_mut()
+            .for_each(|standby| standby.is_deleted = true);
+        client(self.federation, standby.cluster)
+            .await?
+            .sync_account(request)
+            .await?;
+        Ok(())
+    }
+
+    async fn sync_request(
+        &self,
+        host: &Host,
+        wants_conversations: bool,
+    ) -> Result<SyncAccountRequest, Retry> {
+        let addresses = &self.federation.service.addresses;
+        let account = addresses.shared_account(&self.address).await?;
+        let standby = addresses.credential_key(host).await?.map(|key| StandbyRequest {
+            credential_key: key.to_vec().into(),
+            is_deleted: false,
+        });
+        Ok(SyncAccountRequest {
+            record: host.record.bytes().clone(),
+            account: account.ok_or("the address has no account")?.encode().into(),
+            wants_conversations,
+            standby,
+            is_guest: host.guest().is_some(),
+        })
     }
 
     /// Merges the account with the other host's. It fails if that host has a newer record, which is stored
@@ -47,12 +99,7 @@ impl Attempt<'_> {
     ) -> Result<Synced, Retry> {
         let service = &self.federation.service;
         let network = &self.federation.network;
-        let account = service.addresses.shared_account(&self.address).await?;
-        let request = SyncAccountRequest {
-            record: host.record.bytes().clone(),
-            account: account.ok_or("the address has no account")?.encode().into(),
-            wants_conversations,
-        };
+        let request = self.sync_request(host, wants_conversations).await?;
         let response = client(self.federation, other)
             .await?
             .sync_account(request)
@@ -64,6 +111,11 @@ impl Attempt<'_> {
                 return Err("the other host has a newer record".into());
             }
         }
+        let state = standby_state(&response);
+        service
+            .addresses
+            .observe_other_host(host, other, (state, response.is_guest))
+            .await?;
         if !response.account.is_empty() {
             let theirs = AccountRecord::decode(&response.account)?;
             service
@@ -79,9 +131,22 @@ impl Attempt<'_> {
         };
         Ok(Synced {
             state: response.state(),
+            is_settled: response.state() == State::Active && response.refusal() == Refusal::None,
             scopes: names.filter_map(|name| scope(decode_name(Some(name))?)).collect(),
         })
     }
+}
+
+/// Returns `None` if the other host has an account for the address's user.
+fn standby_state(response: &SyncAccountResponse) -> Option<StandbyState> {
+    Some(match (response.state(), response.refusal()) {
+        (State::None, Refusal::Full) => StandbyState::Full,
+        (_, Refusal::NotPartner) => StandbyState::Ending,
+        (State::None, _) => StandbyState::Copying,
+        _ if !response.is_guest => return None,
+        (State::Active, _) => StandbyState::Active,
+        _ => StandbyState::Copying,
+    })
 }
 
 /// Fetches the address's cursors and member state, so that its devices are not sent the history again.

@@ -45,6 +45,25 @@ impl Hosting for Handler {
         if stored(service.addresses.current_host(&address).await)?.is_some() {
             network.learn(&record).await?;
         }
+        if let Some(standby) = &request.standby {
+            let key = standby.credential_key[..]
+                .try_into()
+                .map_err(|_| invalid("a credential key has 32 bytes"))?;
+            let addresses = &service.addresses;
+            if standby.is_deleted {
+                addresses
+                    .erase_guest(address, peer)
+                    .await
+                    .map_err(Error::Storage)?;
+                return Ok(Response::new(response));
+            }
+            response.set_refusal(
+                addresses
+                    .host_guest(peer, &record, key)
+                    .await
+                    .map_err(Error::Storage)?,
+            );
+        }
         let Some(host) = stored(self.0.runtime.databases.host(&address).await)? else {
             return Ok(Response::new(response));
         };
@@ -53,6 +72,11 @@ impl Hosting for Handler {
             response.record = host.record.bytes().clone();
         }
         if host.record.hosts.contains(&peer) {
+            response.is_guest = host.guest().is_some();
+            if !request.is_guest && host.standby().is_some() {
+                let observed = service.addresses.observe_other_host(&host, peer, (None, false));
+                observed.await.map_err(Error::Storage)?;
+            }
             let theirs = AccountRecord::decode(&request.account).map_err(invalid)?;
             let synced = self.sync(&host, theirs, request.wants_conversations, &mut response);
             synced.await.map_err(Error::Storage)?;

@@ -78,7 +78,7 @@ pub(super) async fn accept<'a>(
 
 /// Returns whether an event is exempt from the quotas, like those that its sender sends here. This cluster
 /// must host the sender, and one of the sender's current hosts must have signed it: any other cluster could
-/// have made it up.
+/// have made it up. A partner pays for its guests.
 ///
 /// If senders here have a budget, nothing is exempt: the other host may have none.
 pub(super) fn is_exempt(federation: &Federation, access: &Access, event: &Event) -> bool {
@@ -87,7 +87,7 @@ pub(super) fn is_exempt(federation: &Federation, access: &Access, event: &Event)
     federation.runtime.databases.counts_remote_storage()
         && federation.runtime.config.limits.stored_bytes_per_account_max == 0
         && is_hosted_here(federation, host)
-        && host.is_some_and(|host| host.record.hosts.contains(&origin))
+        && host.is_some_and(|host| host.guest().is_none() && host.record.hosts.contains(&origin))
 }
 
 async fn reserve(

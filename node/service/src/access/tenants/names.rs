@@ -141,6 +141,7 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest, missing_room: Mis
         // Only federation uses them.
         rooms: _,
         proof: _,
+        with_standby: _,
         // Mailboxes belong to no account.
         mailbox: _,
         // A mention reaches only a reader of the message.

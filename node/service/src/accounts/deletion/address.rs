@@ -3,7 +3,7 @@
 use tim_catalogue::Report;
 use tim_node_runtime::Runtime;
 use tim_store::hosting_task::Work;
-use tim_store::{Deletion, Host, HostingState};
+use tim_store::{Deletion, Host, HostingState, Owner};
 
 /// Ends the hosting of a deleted account's address, if it has one. Safe to repeat.
 #[crate::boxed]
@@ -19,7 +19,7 @@ pub(super) async fn close_address_of(runtime: &Runtime, deletion: &Deletion) -> 
     let close = |host: &mut Option<Host>| {
         let hosting = host.as_mut().and_then(|host| host.hosting.as_mut());
         let hosting = hosting.filter(|hosting| hosting.state != HostingState::Erasing);
-        let Some(hosting) = hosting.filter(|hosting| hosting.owner == *owner) else {
+        let Some(hosting) = hosting.filter(|hosting| hosting.owner == Owner::Account(owner.clone())) else {
             return Vec::new();
         };
         hosting.state = HostingState::Leaving;

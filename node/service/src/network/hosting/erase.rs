@@ -6,7 +6,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_federation::{Address, Conversation};
 use tim_store::hosting_task::Kind;
-use tim_store::{Host, Removal};
+use tim_store::{Host, Owner, Removal};
 
 /// The pause between two pieces of a conversation, so that other writers hardly wait.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -48,8 +48,13 @@ impl Addresses {
             databases.cache_key_record(&account, &keys.record).await?;
         }
         let end = |host: &mut Option<Host>| host.iter_mut().for_each(|host| host.hosting = None);
+        if let Owner::Partner(guest) = &hosting.owner {
+            databases.remove_guest(&guest.sponsor, address).await?;
+        }
         databases.change_host(&address, &end).await?;
-        databases.release_address(&hosting.owner, &address).await?;
+        if let Owner::Account(owner) = &hosting.owner {
+            databases.release_address(owner, &address).await?;
+        }
         Ok(true)
     }
 

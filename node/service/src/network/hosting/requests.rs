@@ -1,24 +1,26 @@
 //! The requests that add or remove a host. Each returns once its work is durable.
 
 use super::moving;
+use super::standby::new_standby;
 use crate::error::{Error, NetworkError};
 use crate::network::Addresses;
 use tim_core::id::{AccountId, ConversationId};
-use tim_federation::{Address, HostRecord, RoomName, Scope, Signed};
+use tim_federation::{Address, ClusterId, HostRecord, RoomName, Scope, Signed};
 use tim_node_network::HostChange;
 use tim_store::hosting_task::{Kind, Work};
 use tim_store::{Host, Hosting, HostingState};
 
 impl Addresses {
     /// Begins to host an address that has or had other hosts, or applies a newer record to one that is hosted
-    /// already. The caller has verified the record and the proof, and has claimed the address for `owner`.
+    /// already. The caller has verified the record and the proof, and has claimed the address for `owner`,
+    /// which also takes a guest over.
     #[crate::boxed]
     pub(in crate::network) async fn join_as_new_host(
         &self,
         owner: &AccountId,
         record: Signed<HostRecord>,
-        contacts: Vec<Address>,
-        rooms: Vec<RoomName>,
+        (contacts, rooms): (Vec<Address>, Vec<RoomName>),
+        partner: Option<ClusterId>,
     ) -> Result<(), Error> {
         let address = record.address;
         let databases = &self.runtime.databases;
@@ -41,7 +43,9 @@ impl Addresses {
                 return Vec::new();
             }
             let mut work = copies.clone();
-            work.extend((state.is_none() && record.hosts.len() > 1).then_some(Work::Join));
+            work.extend(
+                (state.is_none() && record.hosts.len() > 1 && partner.is_none()).then_some(Work::Join),
+            );
             // A move that is cancelled may have suspended copies.
             let is_copying = !work.is_empty() || state.is_some_and(|state| state != HostingState::Active);
             work.extend(is_copying.then_some(Work::Activate));
@@ -50,13 +54,30 @@ impl Addresses {
             } else {
                 HostingState::Active
             };
+            let kept = before
+                .and_then(Host::standby)
+                .filter(|kept| record.hosts.contains(&kept.cluster));
+            let standby = kept
+                .cloned()
+                .or_else(|| partner.map(|partner| new_standby(partner, true)));
+            // The other host must learn that it is a standby, or that this cluster no longer is.
+            work.extend((partner.is_some() || before.and_then(Host::guest).is_some()).then_some(Work::Sync));
             let record = record.clone();
-            let owner = owner.clone();
-            let hosting = Some(Hosting { owner, state });
+            let hosting = Some(Hosting {
+                standby,
+                ..Hosting::owned(owner.clone(), state)
+            });
             *host = Some(Host { record, hosting });
             work
         };
         let changed = databases.change_host_queuing(&address, &join).await?;
+        if let Some(guest) = changed.before.as_ref().and_then(Host::guest)
+            && changed.after.as_ref().and_then(Host::guest).is_none()
+        {
+            databases.remove_guest(&guest.sponsor, address).await?;
+            // The other host's credentials are no longer accepted.
+            self.log_out_address(&address).await?;
+        }
         if changed.has_new_record() {
             self.require_network()?.notify(HostChange {
                 previous: changed.before.map(|host| host.record),
@@ -64,7 +85,7 @@ impl Addresses {
             });
         }
         match changed.after {
-            Some(host) if host.record == record && host.hosting.is_some() => Ok(()),
+            Some(host) if host.record == record && host.account() == Some(owner) => Ok(()),
             Some(host) if record.supersedes(Some(&host.record)) => Err(ending()),
             _ => Err(NetworkError::OutdatedRecord.into()),
         }
@@ -134,6 +155,11 @@ impl Addresses {
         if self.other_host(&host).is_none_or(|other| record.hosts != [other]) {
             return Err(invalid(
                 "expected only the address's other host; join that cluster first",
+            ));
+        }
+        if host.standby().is_some() {
+            return Err(invalid(
+                "the other host is a standby, where you have no account; join it with one, or replace it first",
             ));
         }
         if self.has_task(record.address, &[Kind::Join]).await? {

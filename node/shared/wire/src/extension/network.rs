@@ -36,6 +36,16 @@ wire_struct! {
     since "0.7.0" {
         /// Up to 256 contacts and rooms that cannot be used until one of their hosts returns.
         optional 13 "waiting" waiting: Vec<String>,
+        /// The partners that accept another address, the preferred one first. Only in a local account's
+        /// session.
+        optional 14 "partners" partners: Vec<TimHost>,
+        /// The host that has the caller's address without an account for its user.
+        optional 15 "standby" standby: TimHost,
+        /// The state of that host: `copying`, `active`, `full` or `ending`.
+        optional 16 "standbyState" standby_state: String,
+        /// `findAddress` in a local account's session: the IDs of the hosts that do not respond, if the
+        /// address has two.
+        optional 17 "unreachable" unreachable: Vec<String>,
     }
 }
 
@@ -62,4 +72,17 @@ pub mod hosting {
     /// The cluster accepts no new messages from the address, and is waiting for the remaining host to catch
     /// up.
     pub const LEAVING: &str = "leaving";
+}
+
+pub mod standby {
+    //! Values of `TimNetwork.standbyState`.
+
+    /// The standby does not have all conversations yet.
+    pub const COPYING: &str = "copying";
+    /// Devices can fail over to it.
+    pub const ACTIVE: &str = "active";
+    /// Its quota for this cluster's users is used up, so it lacks the address or its newest messages.
+    pub const FULL: &str = "full";
+    /// The partnership has ended. The standby deletes its copy after 30 days.
+    pub const ENDING: &str = "ending";
 }

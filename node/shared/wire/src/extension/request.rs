@@ -131,6 +131,10 @@ wire_struct! {
         /// `setUnlisted`: whether searches of the directory omit the caller.
         optional 55 "unlisted" unlisted: bool,
     }
+    since "0.7.0" {
+        /// `joinNetwork`: whether the record's other host is a partner that should become the standby.
+        optional 61 "withStandby" with_standby: bool,
+    }
 }
 
 pub mod report {
@@ -292,6 +296,9 @@ pub mod op {
         SEARCH_PEOPLE = "searchPeople";
         /// Returns the `openRooms` whose topics have words that start with those of `text`.
         SEARCH_ROOMS = "searchRooms";
+        /// Returns the `network` and, if the caller's address has a standby, a `token` with which the
+        /// caller's named device can log in there.
+        STANDBY_CREDENTIAL = "standbyCredential";
     }
 }
 

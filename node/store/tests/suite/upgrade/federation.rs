@@ -18,10 +18,7 @@ fn users() -> (User, User) {
 fn host() -> Host {
     Host {
         record: users().0,
-        hosting: Some(Hosting {
-            owner: account("alice"),
-            state: HostingState::Active,
-        }),
+        hosting: Some(Hosting::owned(account("alice"), HostingState::Active)),
     }
 }
 

@@ -322,6 +322,18 @@ impl<'a> Subject<'a> {
             request(op::NETWORK),
             with_peer(op::FIND_ADDRESS, &master.address().to_string()),
             request(op::ADDRESS_TOKEN),
+        ] {
+            self.measure(page::operation(&request.op), client.call(request))
+                .await;
+        }
+        let token = client.call(request(op::ADDRESS_TOKEN)).await.token.unwrap();
+        let (mut address, _) =
+            crate::support::federation::users::token_login(self.port(), &token, "phone").await;
+        let credential = address.call(request(op::STANDBY_CREDENTIAL));
+        self.measure(page::operation(op::STANDBY_CREDENTIAL), credential)
+            .await;
+        address.close().await;
+        for request in [
             join(2, &[own, other]),
             TimRequest {
                 record: Some(master.record(3, &[other])),

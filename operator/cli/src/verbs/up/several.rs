@@ -217,12 +217,11 @@ impl Group<'_> {
             let cluster = view::observe(&self.start.directory, name, NODE_ANSWER_MAX).await;
             seen.push(cluster.map_err(|error| Failure::unexpected(&error))?);
         }
-        for name in seen.iter().filter_map(|cluster| unconnected(cluster, self.names)) {
+        for (name, peer) in seen.iter().filter_map(|cluster| unconnected(cluster, self.names)) {
             if !is_overdue {
                 return Ok(false);
             }
-            let message =
-                format!("{name} has no directory peer yet; see tim status --cluster {name} --verbose");
+            let message = format!("{name} has no {peer} yet; see tim status --cluster {name} --verbose");
             self.start.terminal.message(message);
         }
         let started: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
@@ -233,12 +232,28 @@ impl Group<'_> {
     }
 }
 
-/// Returns the cluster's name if it bootstraps from another of `names` and its directory has no peer.
-fn unconnected<'a>(seen: &'a ClusterView, names: &[String]) -> Option<&'a str> {
+/// Returns the cluster's name and what it lacks, if it names another of `names` as a bootstrap peer or a
+/// partner and has none.
+fn unconnected<'a>(seen: &'a ClusterView, names: &[String]) -> Option<(&'a str, &'static str)> {
     let own = seen.cluster.metadata.name.as_deref()?;
-    let mut bootstrap = seen.cluster.spec.federation.as_ref()?.bootstrap_clusters();
-    let expects_peer = bootstrap.any(|other| other != own && names.iter().any(|name| name == other));
+    let spec = seen.cluster.spec.federation.as_ref()?;
+    let is_started = |other: &str| other != own && names.iter().any(|name| name == other);
+    let expects_peer = spec.bootstrap_clusters().any(is_started);
+    let expects_partner = spec
+        .partners
+        .iter()
+        .filter_map(|partner| partner.cluster.as_deref())
+        .any(is_started);
     let reply = seen.nodes.first()?.reply.as_ref();
     let has_peer = reply.is_some_and(|reply| reply.federation.iter().any(|status| status.peers > 0));
-    (expects_peer && !has_peer).then_some(own)
+    // A user who joins before then gets no standby.
+    let mut partners = reply
+        .iter()
+        .flat_map(|reply| &reply.federation)
+        .flat_map(|status| &status.partners);
+    let has_partner = partners.any(|partner| ["active", "full"].contains(&partner.state.as_str()));
+    if expects_peer && !has_peer {
+        return Some((own, "directory peer"));
+    }
+    (expects_partner && !has_partner).then_some((own, "partner"))
 }

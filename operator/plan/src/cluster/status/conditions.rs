@@ -39,6 +39,7 @@ pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condit
     judgements.extend(crate::cluster::backup::restore_condition(picture.observed));
     judgements.extend(super::data_centers::in_sync(picture.observed));
     judgements.extend(federation::connected(picture.observed));
+    judgements.extend(federation::partners_ready(picture.observed));
     merge(
         before,
         judgements,

@@ -23,6 +23,16 @@ metrics! {
         description: "open connections from other clusters to this node",
     }
 
+    FEDERATION_GUESTS: Gauge = "tim.federation.guests" {
+        unit: "{address}",
+        description: "addresses that the cluster hosts for its partners; reported by the directory node",
+    }
+
+    FEDERATION_RELAYED: Gauge = "tim.federation.relay.connections" {
+        unit: "{connection}",
+        description: "connections that this node forwards to a partner, or receives through one",
+    }
+
     FEDERATION_DIALS_FAILED: Counter = "tim.federation.dials.failed" {
         unit: "{dial}",
         description: "failed attempts to connect to another cluster",

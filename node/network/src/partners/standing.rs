@@ -1,0 +1,148 @@
+//! What this node knows about one partner.
+
+use tim_proto::federation::v1::PartnershipReply;
+
+/// Whether a partner can be the standby of this cluster's users.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PartnerState {
+    /// No call has finished yet.
+    Connecting,
+    Unreachable,
+    /// It does not list this cluster.
+    OneSided,
+    /// Clients cannot fail over to it.
+    NoClientUrl,
+    /// One of its quotas for this cluster is used up.
+    Full,
+    Active,
+}
+
+impl PartnerState {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Connecting => "connecting",
+            Self::Unreachable => "unreachable",
+            Self::OneSided => "oneSided",
+            Self::NoClientUrl => "noClientUrl",
+            Self::Full => "full",
+            Self::Active => "active",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Standing {
+    /// Its last response. An outage does not clear it.
+    pub(crate) offer: Option<PartnershipReply>,
+    /// Why the last call failed.
+    pub(crate) failure: Option<String>,
+    /// Its addresses here.
+    pub(crate) guests: u64,
+    /// From its cluster record.
+    pub(crate) client_url: Option<String>,
+}
+
+impl Standing {
+    pub(super) fn observe(&mut self, result: Result<PartnershipReply, String>) {
+        self.failure = result.map(|offer| self.offer = Some(offer)).err();
+    }
+
+    pub(super) fn state(&self) -> PartnerState {
+        match (&self.failure, &self.offer) {
+            (Some(_), _) => PartnerState::Unreachable,
+            (None, None) => PartnerState::Connecting,
+            (None, Some(offer)) => state_of(offer),
+        }
+    }
+
+    /// A partner that is down is still offered, so that users who join meanwhile get their standby later.
+    pub(super) fn accepts_addresses(&self) -> bool {
+        let offer = self.offer.as_ref();
+        offer.is_some_and(|offer| offer.addresses_max > 0 && state_of(offer) == PartnerState::Active)
+    }
+
+    /// Returns the address of its relay for this cluster.
+    pub(crate) fn relay(&self) -> Option<&str> {
+        let relay = &self.offer.as_ref()?.relay;
+        // It goes into this cluster's record and log.
+        let is_valid = relay.len() <= 260 && tim_config::is_host_and_port(relay);
+        is_valid.then_some(relay)
+    }
+
+    /// Returns the cause and the remedy. `guests_max` is this cluster's limit for the partner.
+    pub(super) fn problem(&self, guests_max: u32) -> Option<String> {
+        let offer = self.offer.clone().unwrap_or_default();
+        Some(match self.state() {
+            PartnerState::Unreachable => self.failure.clone()?,
+            PartnerState::OneSided => "it does not list this cluster; ask its administrator to add this cluster's ID".into(),
+            PartnerState::NoClientUrl => "it advertises no client URL; ask its administrator to set one".into(),
+            PartnerState::Full if offer.is_storage_full => {
+                "its disk quota is nearly used up; ask its administrator to raise federation.limits.stored_bytes_per_peer or \
+                 stored_bytes_total".into()
+            }
+            PartnerState::Full => format!(
+                "it hosts {} addresses of this cluster, and allows {}; ask its administrator to raise addresses_max",
+                offer.addresses, offer.addresses_max
+            ),
+            PartnerState::Active if guests_max > 0 && self.guests >= guests_max.into() => {
+                format!("this cluster hosts {} of its addresses, and allows {guests_max}; raise addresses_max", self.guests)
+            }
+            PartnerState::Connecting | PartnerState::Active => return None,
+        })
+    }
+}
+
+fn state_of(offer: &PartnershipReply) -> PartnerState {
+    if !offer.is_partner {
+        PartnerState::OneSided
+    } else if offer.addresses_max == 0 {
+        PartnerState::Active
+    } else if !offer.has_client_url {
+        PartnerState::NoClientUrl
+    } else if offer.is_storage_full || offer.addresses >= offer.addresses_max {
+        PartnerState::Full
+    } else {
+        PartnerState::Active
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PartnerState::{Active, Full, NoClientUrl, OneSided, Unreachable};
+    use super::*;
+
+    #[test]
+    fn partner_is_offered_while_its_last_response_has_room() {
+        type Change = fn(&mut PartnershipReply);
+        let cases: [(Change, _, _); 6] = [
+            (|_| {}, Active, true),
+            (|offer| offer.addresses_max = 0, Active, false),
+            (|offer| offer.addresses = 2, Full, false),
+            (|offer| offer.is_storage_full = true, Full, false),
+            (|offer| offer.has_client_url = false, NoClientUrl, false),
+            (|offer| offer.is_partner = false, OneSided, false),
+        ];
+        for (change, state, is_offered) in cases {
+            let mut offer = PartnershipReply {
+                is_partner: true,
+                addresses: 1,
+                addresses_max: 2,
+                has_client_url: true,
+                ..PartnershipReply::default()
+            };
+            change(&mut offer);
+            let mut standing = Standing::default();
+            standing.observe(Ok(offer));
+            assert_eq!(
+                (standing.state(), standing.accepts_addresses()),
+                (state, is_offered)
+            );
+            assert_eq!(standing.problem(1).is_some(), state != Active, "{state:?}");
+            standing.observe(Err("down".into()));
+            assert_eq!(
+                (standing.state(), standing.accepts_addresses()),
+                (Unreachable, is_offered)
+            );
+        }
+    }
+}

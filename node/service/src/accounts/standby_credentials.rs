@@ -1,0 +1,174 @@
+//! The credentials with which an address's devices log in at its standby.
+//!
+//! The host with the user's account issues them, and only the standby accepts them. Their key depends on the
+//! address's security stamp, so whatever revokes its sessions also revokes them.
+
+use super::grants::Proof;
+use super::login::Authenticated;
+use super::requester::Secret;
+use super::{Accounts, Requester, revocation};
+use crate::error::Error;
+use crate::principal::Principal;
+use aws_lc_rs::hmac;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use tim_federation::Address;
+use tim_node_runtime::clock;
+use tim_node_runtime::databases::token_record::named_device;
+use tim_store::{Host, SecurityStamp, Standby};
+use tim_wire::TimAuth;
+
+pub(super) const PREFIX: &str = "tim-standby-";
+
+/// What a credential states about its device.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Claims {
+    address: Address,
+    /// The device's recorded login. A later record may hide a removal, so it ends the credential.
+    login_ms: i64,
+}
+
+impl Claims {
+    fn signed_bytes(self, device: &str) -> Vec<u8> {
+        [
+            &self.address.0[..],
+            &self.login_ms.to_be_bytes(),
+            device.as_bytes(),
+        ]
+        .concat()
+    }
+
+    fn encode(self, key: &[u8; 32], device: &str) -> String {
+        let tag = hmac::sign(
+            &hmac::Key::new(hmac::HMAC_SHA256, key),
+            &self.signed_bytes(device),
+        );
+        let bytes = [&self.address.0[..], &self.login_ms.to_be_bytes(), tag.as_ref()].concat();
+        PREFIX.to_owned() + &URL_SAFE_NO_PAD.encode(bytes)
+    }
+
+    /// Returns the claims and their unverified tag.
+    fn decode(token: &str) -> Option<(Self, [u8; 32])> {
+        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
+        let (address, rest) = bytes.split_first_chunk()?;
+        let (login_ms, tag) = rest.split_first_chunk()?;
+        let claims = Self {
+            address: Address(*address),
+            login_ms: i64::from_be_bytes(*login_ms),
+        };
+        Some((claims, tag.try_into().ok()?))
+    }
+
+    fn verify(self, key: &[u8; 32], device: &str, tag: &[u8]) -> bool {
+        hmac::verify(
+            &hmac::Key::new(hmac::HMAC_SHA256, key),
+            &self.signed_bytes(device),
+            tag,
+        )
+        .is_ok()
+    }
+}
+
+/// Returns the key of the credentials that are issued under a stamp.
+pub(crate) fn key(standby: &Standby, stamp: SecurityStamp) -> [u8; 32] {
+    let tag = hmac::sign(
+        &hmac::Key::new(hmac::HMAC_SHA256, &standby.secret),
+        &stamp.to_bytes(),
+    );
+    let mut key = [0; 32];
+    key.copy_from_slice(tag.as_ref());
+    key
+}
+
+impl Accounts {
+    /// Issues a credential for the caller's device. A session that has missed its revocation gets one under
+    /// the old key.
+    #[crate::boxed]
+    pub(crate) async fn issue_standby_credential(
+        &self,
+        principal: &Principal,
+        standby: &Standby,
+    ) -> Result<String, Error> {
+        let granted = principal.session.and_then(|session| self.grants.login(session));
+        let (Some((stamp, _, true)), Some(address)) = (granted, Address::of(&principal.account)) else {
+            let detail = "extend[\"tim.device\"]: a credential needs a named device; set it in the login";
+            return Err(Error::Invalid(detail.to_owned()));
+        };
+        let devices = self.runtime.databases.device_list(&principal.account).await?;
+        let device = devices
+            .identity_of(principal.class)
+            .zip(devices.login_ms(principal.class));
+        let (device, login_ms) = device.ok_or(Error::WrongToken)?;
+        Ok(Claims { address, login_ms }.encode(&key(standby, stamp), &device.id))
+    }
+
+    /// Authenticates the login of a guest.
+    #[crate::boxed]
+    pub(super) async fn by_standby_credential(
+        &self,
+        (auth, token): (&TimAuth, &str),
+        requester: Requester,
+    ) -> Result<Authenticated, Error> {
+        self.check_login_limit(requester, Secret::Token)?;
+        let wrong = || {
+            self.count_failed_login(requester, Secret::Token);
+            Error::WrongToken
+        };
+        let named = Claims::decode(token).zip(named_device(auth));
+        let ((claims, tag), device) = named
+            .filter(|_| self.runtime.ids.has_addresses())
+            .ok_or_else(wrong)?;
+        let account = claims.address.account();
+        let databases = &self.runtime.databases;
+        // Before the key, so that a concurrent change of the key revokes this session.
+        let read = clock::ordered_now();
+        let stamp = revocation::current_stamp(&self.runtime, &account).await?;
+        let host = databases.host(&claims.address).await?;
+        let guest = host.as_ref().and_then(Host::guest);
+        if stamp.is_none() || !guest.is_some_and(|guest| claims.verify(&guest.credential_key, device, &tag)) {
+            return Err(wrong());
+        }
+        let devices = databases.device_list(&account).await?;
+        let class = devices.class_of(device);
+        if class.is_none_or(|class| devices.has_changed_since(class, claims.login_ms)) {
+            return Err(Error::WrongToken);
+        }
+        Ok(Authenticated {
+            stamp,
+            reread: Some(read),
+            proof: Proof::Standby,
+            ..Authenticated::new(account, auth)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credential_is_valid_for_one_key_and_device_and_cannot_be_changed() {
+        let claims = Claims {
+            address: Address([1; 32]),
+            login_ms: 7,
+        };
+        let token = claims.encode(&[2; 32], "phone");
+        let accepts = |token: &str, key, device| {
+            Claims::decode(token).is_some_and(|(claims, tag)| claims.verify(&[key; 32], device, &tag))
+        };
+        assert_eq!(Claims::decode(&token).unwrap().0, claims);
+        assert!(accepts(&token, 2, "phone"));
+        assert!(!accepts(&token, 3, "phone") && !accepts(&token, 2, "laptop"));
+        for index in 0..token.len() {
+            let mut changed = token.clone();
+            changed.replace_range(
+                index..=index,
+                if &token[index..=index] == "A" { "B" } else { "A" },
+            );
+            assert!(
+                !accepts(&changed, 2, "phone") && !accepts(&token[..index], 2, "phone"),
+                "{index}"
+            );
+        }
+    }
+}

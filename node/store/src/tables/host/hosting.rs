@@ -1,0 +1,97 @@
+//! For whom this cluster hosts an address. The types are stored with postcard, so variants are only appended.
+
+use serde::{Deserialize, Serialize};
+use tim_core::id::AccountId;
+use tim_federation::ClusterId;
+
+/// How this cluster hosts an address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hosting {
+    pub owner: Owner,
+    pub state: HostingState,
+    /// The other host, if the address is a guest there. Read it with [`super::Host::standby`].
+    pub standby: Option<Standby>,
+}
+
+impl Hosting {
+    /// Returns the hosting for a local account, without a standby.
+    #[must_use]
+    pub fn owned(owner: AccountId, state: HostingState) -> Self {
+        Self {
+            owner: Owner::Account(owner),
+            state,
+            standby: None,
+        }
+    }
+}
+
+/// The party that decides who may log in as an address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Owner {
+    Account(AccountId),
+    Partner(Guest),
+}
+
+/// An address whose user has no account here.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guest {
+    /// The partner whose quotas the address uses.
+    pub sponsor: ClusterId,
+    /// The host that issues the devices' credentials. It is the sponsor until the user replaces that.
+    pub issuer: ClusterId,
+    /// Verifies those credentials.
+    pub credential_key: [u8; 32],
+    /// When the user's other host was first notified that the partnership has ended, in Unix milliseconds.
+    pub ending_since_ms: Option<i64>,
+}
+
+/// The host at which an address of a local account is a guest.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standby {
+    pub cluster: ClusterId,
+    /// Random. With the address's security stamp, it yields the [`Guest::credential_key`].
+    pub secret: [u8; 32],
+    /// Whether this cluster has requested it. Otherwise it had the address first.
+    pub is_requested: bool,
+    /// Its last response.
+    pub state: StandbyState,
+}
+
+/// What a standby has reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StandbyState {
+    /// It has not responded, or is copying the conversations.
+    Copying,
+    Active,
+    /// It refuses the address, because it hosts too many.
+    Full,
+    /// It does not list the sponsor as a partner.
+    Ending,
+}
+
+/// The stages of hosting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HostingState {
+    /// The cluster is copying the address's keys and conversations.
+    Copying,
+    /// The cluster acts for the address.
+    Active,
+    /// The cluster is handing the address over, and accepts no new operations from it.
+    Leaving,
+    /// The cluster is erasing the address's conversations, and accepts no events for it.
+    Erasing,
+}
+
+/// Omits the key.
+impl std::fmt::Debug for Guest {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "Guest({})", self.sponsor)
+    }
+}
+
+/// Omits the secret.
+impl std::fmt::Debug for Standby {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "Standby({}, {:?})", self.cluster, self.state)
+    }
+}
