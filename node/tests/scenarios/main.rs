@@ -170,6 +170,7 @@ mod federation {
     mod direct;
     mod directory;
     mod encrypted;
+    mod failover;
     mod files;
     mod flood;
     mod keys;

@@ -70,7 +70,7 @@ pub use messenger::account::{Logout, ServerInfo};
 pub use messenger::contacts::ProfileChange;
 pub use messenger::directory::{DirectorySettings, OpenRoom, OpenRoomPage, PeoplePage, Person};
 pub use messenger::events::StoredEvent;
-pub use messenger::network::{Hosting, JoinMode, Network};
+pub use messenger::network::{Hosting, Hosts, JoinMode, Network, StandbyState};
 pub use messenger::reports::{Report, ReportReason};
 pub use messenger::rooms::{Invitation, LinkPreview, Room, RoomChange, RoomLink};
 pub use messenger::search::Found;

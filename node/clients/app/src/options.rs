@@ -33,7 +33,7 @@ pub struct Options {
     /// login in each run.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub address: Option<String>,
-    /// The address's other host.
+    /// The address's other host, if its user has an account there. A partner needs no option.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub standby: Option<Standby>,
     /// Receives only the end of a long backlog, and loads the rest when it is shown. The skipped messages

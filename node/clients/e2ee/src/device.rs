@@ -21,6 +21,7 @@ use crate::crypto::{self, Olm, Secret, Signer};
 use crate::encoding::{Bytes, Key};
 use crate::host::{self, Request, Response};
 use crate::member_list::MemberList;
+use crate::network::StandbyLogin;
 use crate::record::Record;
 use crate::session::{Inbound, InboundId, Outbound};
 use crate::state::Published;
@@ -132,6 +133,15 @@ impl<H: Host> Device<H> {
     /// Returns the host.
     pub const fn host(&self) -> &H {
         &self.host
+    }
+
+    /// Stores how this device of an address logs in at its standby, for a start while the other host is down.
+    pub async fn keep_standby_login(&mut self, login: Option<StandbyLogin>) -> Result<(), Error> {
+        if self.state.standby.is_none() && login.is_none() {
+            return Ok(());
+        }
+        self.state.standby = login;
+        self.save().await
     }
 
     /// Exchanges pins with the account's other devices, finishes an interrupted removal, restores the keys

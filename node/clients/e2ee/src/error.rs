@@ -150,7 +150,7 @@ pub enum Error {
     HostsNotFound,
     /// The address already has two other hosts.
     #[error(
-        "your address already has two hosts; leave one of them first, or make this cluster the only host"
+        "your address already has two hosts; replace or leave one of them, or make this cluster the only host"
     )]
     TooManyHosts,
     /// The address has no other host.
@@ -199,6 +199,14 @@ pub enum Error {
     /// The vault has no room for another private contact.
     #[error("you have 300 private contacts and invitations; block one or withdraw an invitation first")]
     TooManyContacts,
+    /// The chosen standby is not on offer.
+    #[error("this cluster has no such partner, or it accepts no further address; choose one of its partners")]
+    UnknownPartner,
+    /// The host to replace cannot be identified.
+    #[error(
+        "the named cluster is not a host of your address, or not exactly one of two hosts is down; name the lost host"
+    )]
+    NoLostHost,
 }
 
 impl Error {
@@ -246,6 +254,8 @@ impl Error {
             Self::NotJoined => "notJoined",
             Self::HostsNotFound => "hostsNotFound",
             Self::TooManyHosts => "tooManyHosts",
+            Self::UnknownPartner => "unknownPartner",
+            Self::NoLostHost => "noLostHost",
             Self::LastHost => "lastHost",
             Self::LocalExport => "localExport",
             Self::DamagedInvitation => "damagedInvitation",

@@ -78,6 +78,8 @@ pub(crate) enum Request<'a> {
         proof: &'a Bytes,
         accounts: &'a [String],
         rooms: &'a [String],
+        #[serde(skip_serializing_if = "Option::is_none")]
+        with_standby: Option<bool>,
     },
     LeaveNetwork {
         record: &'a Bytes,

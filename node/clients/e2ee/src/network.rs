@@ -11,6 +11,7 @@
 //! Use one [`State`] per address, on both of its hosts.
 
 mod documents;
+mod hosts;
 
 use serde::{Deserialize, Serialize};
 
@@ -18,9 +19,10 @@ use crate::address::{founder_of, master_of, parse};
 use crate::encoding::{Bytes, Key};
 use crate::host::{self, Request, Response};
 use crate::{Error, Host, RecoveryKey, State};
-use documents::{HOSTS_MAX, HostRecord};
+use documents::HostRecord;
 
 pub use crate::address::{display_address, is_address, parse_address, read_address, to_account};
+pub use hosts::{HostChoice, Replace, StandbyChoice};
 pub use tim_address::is_meant_as_address;
 
 /// The server's limit of contacts, and of rooms, per request.
@@ -61,6 +63,19 @@ pub struct Network {
     /// Up to 256 contacts and rooms whose conversations cannot be used until one of their hosts returns.
     #[serde(default, deserialize_with = "or_empty", skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<String>,
+    /// In a local account's session: the partners that can be its address's standby, the default first.
+    #[serde(default, deserialize_with = "or_empty", skip_serializing_if = "Vec::is_empty")]
+    pub partners: Vec<Cluster>,
+    /// The host that has the own address without an account for its user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby: Option<Cluster>,
+    /// The state of that host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby_state: Option<StandbyState>,
+    /// After [`find`] in a local account's session: the IDs of the hosts that do not respond, if there are
+    /// two.
+    #[serde(default, deserialize_with = "or_empty", skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<String>,
     #[serde(skip_serializing)]
     record: Option<Bytes>,
 }
@@ -88,6 +103,49 @@ pub enum Hosting {
     Active,
     /// It waits for the remaining host to catch up.
     Leaving,
+}
+
+/// Whether devices can fail over to a [standby](Network::standby).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum StandbyState {
+    /// It does not have all conversations yet.
+    Copying,
+    /// They can.
+    Active,
+    /// Its quota is used up, so it lacks the address or its newest messages.
+    Full,
+    /// The partnership has ended. It deletes its copy after 30 days.
+    Ending,
+    /// A state of a later version.
+    #[serde(other)]
+    Unknown,
+}
+
+/// How one device logs in at its address's standby. The [`State`] holds it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StandbyLogin {
+    /// The standby's WebSocket URL.
+    pub url: String,
+    /// The value of `tim.credential`. No other cluster accepts it.
+    pub credential: String,
+}
+
+impl StandbyLogin {
+    /// Returns the login with these fields.
+    #[must_use]
+    pub const fn new(url: String, credential: String) -> Self {
+        Self { url, credential }
+    }
+}
+
+/// Omits the credential.
+impl std::fmt::Debug for StandbyLogin {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "StandbyLogin({})", self.url)
+    }
 }
 
 /// What happens to an address's other hosts.
@@ -139,6 +197,7 @@ impl Network {
         }
         let named = named.unwrap_or_default();
         network.hosts.retain(|host| named.contains(&host.key));
+        network.standby.take_if(|standby| !named.contains(&standby.key));
         Ok(network)
     }
 
@@ -186,40 +245,53 @@ pub async fn token<H: Host>(host: &H) -> Result<String, Error> {
     response.token.ok_or(Error::InvalidResponse)
 }
 
-/// Makes the cluster a host of the address of `key`, owned by the local `account` that is logged in.
-/// Repeating it is safe.
+/// Makes the cluster a host of the address of `key`, owned by the local `account` that is logged in. If the
+/// address would have no other host, the cluster's first partner becomes its standby. Repeating it is safe.
 pub async fn join<H: Host>(
     host: &H,
     account: &str,
     key: &RecoveryKey,
     options: Join<'_>,
 ) -> Result<Network, Error> {
+    join_with(host, account, key, options, HostChoice::default()).await
+}
+
+/// Like [`join`], with a choice of the other host.
+pub async fn join_with<H: Host>(
+    host: &H,
+    account: &str,
+    key: &RecoveryKey,
+    options: Join<'_>,
+    choice: HostChoice<'_>,
+) -> Result<Network, Error> {
     let here = status(host).await?;
     here.require_owner(key)?;
-    let current = match here.host_record()? {
-        None => look_up(host, key, options).await?,
-        record => record,
+    let is_hosted = matches!(here.state, Some(Hosting::Copying | Hosting::Active));
+    let found = match here.record {
+        Some(_) if choice.replace == Replace::None => None,
+        _ => look_up(host, key, options).await?,
     };
-    let mut hosts = match (&current, options.mode) {
-        (Some(current), JoinMode::New | JoinMode::Add) => current.hosts.clone(),
-        _ => Vec::new(),
-    };
-    if !hosts.contains(&here.cluster.key) {
-        hosts.push(here.cluster.key);
-    }
-    if hosts.len() > HOSTS_MAX {
-        return Err(Error::TooManyHosts);
-    }
-    let source = options.source.filter(|_| hosts.len() == 1);
+    let known = found.as_ref().unwrap_or(&here);
+    let current = known.host_record()?;
+    let former = current
+        .as_ref()
+        .map(|current| current.hosts.clone())
+        .unwrap_or_default();
+    let chosen = hosts::choose(&here, known, &former, options.mode, choice)?;
+    let hosts = chosen.hosts;
+    let source = options.source.filter(|_| hosts.len() == 1 || chosen.with_standby);
     let (accounts, rooms) = source.map(|state| sources(state, key)).unwrap_or_default();
-    let is_unchanged = matches!(here.state, Some(Hosting::Copying | Hosting::Active))
-        && current.as_ref().is_some_and(|current| current.hosts == hosts);
-    let record = match here.record {
-        Some(record) if is_unchanged => record,
+    let is_final = options.mode == JoinMode::Only;
+    let is_unchanged = is_hosted
+        && current
+            .as_ref()
+            .is_some_and(|current| current.hosts == hosts && !(is_final && is_provisional(current)));
+    let record = match &known.record {
+        Some(record) if is_unchanged => Bytes(record.0.clone()),
         _ if current.is_none() && options.mode == JoinMode::Add => {
             Bytes(provisional_record(host, hosts).sign(&here.name, key))
         }
-        _ => Bytes(next_record(host, current.as_ref(), hosts).sign(&here.name, key)),
+        _ => Bytes(next_record(host, current.as_ref(), hosts, is_final).sign(&here.name, key)),
     };
     let proof = Bytes(documents::join_proof(&here.name, here.cluster.key, account, key));
     let mut accounts = accounts.chunks(SOURCES_MAX);
@@ -230,6 +302,7 @@ pub async fn join<H: Host>(
             proof: &proof,
             accounts: accounts.next().unwrap_or_default(),
             rooms: rooms.next().unwrap_or_default(),
+            with_standby: chosen.with_standby.then_some(true),
         };
         let response = host::call(host, &request).await?;
         if accounts.len() == 0 && rooms.len() == 0 {
@@ -252,16 +325,12 @@ pub async fn leave<H: Host>(host: &H, key: &RecoveryKey) -> Result<Network, Erro
     if hosts.is_empty() {
         return Err(Error::LastHost);
     }
-    let record = Bytes(next_record(host, Some(&current), hosts).sign(&here.name, key));
+    let record = Bytes(next_record(host, Some(&current), hosts, false).sign(&here.name, key));
     Network::verified(host::call(host, &Request::LeaveNetwork { record: &record }).await?)
 }
 
-/// Returns the record that a join replaces, if there is one.
-async fn look_up<H: Host>(
-    host: &H,
-    key: &RecoveryKey,
-    options: Join<'_>,
-) -> Result<Option<HostRecord>, Error> {
+/// Returns the address with the record that a join replaces, if there is one.
+async fn look_up<H: Host>(host: &H, key: &RecoveryKey, options: Join<'_>) -> Result<Option<Network>, Error> {
     if options.mode == JoinMode::New {
         return Ok(None);
     }
@@ -271,18 +340,32 @@ async fn look_up<H: Host>(
         return Err(Error::WrongRecoveryKey);
     }
     match find(host, known).await {
-        Ok(Some(found)) => found.host_record(),
+        Ok(Some(found)) => Ok(Some(found)),
         // The new record's version is the time, which normally exceeds that of a record that cannot be found.
         _ if options.mode == JoinMode::Only => Ok(None),
         Ok(None) if options.known.is_some() => Err(Error::HostsNotFound),
-        other => other.map(|_| None),
+        other => other,
     }
 }
 
-fn next_record<H: Host>(host: &H, current: Option<&HostRecord>, hosts: Vec<Key>) -> HostRecord {
+const fn is_provisional(record: &HostRecord) -> bool {
+    record.version < PROVISIONAL_VERSIONS
+}
+
+/// The successor of a provisional record is provisional too, unless the user drops all other hosts.
+fn next_record<H: Host>(
+    host: &H,
+    current: Option<&HostRecord>,
+    hosts: Vec<Key>,
+    is_final: bool,
+) -> HostRecord {
     let lowest = current.map_or(0, |current| current.version.saturating_add(1));
     HostRecord {
-        version: lowest.max(host.now_ms()),
+        version: if !is_final && current.is_some_and(is_provisional) {
+            lowest
+        } else {
+            lowest.max(host.now_ms())
+        },
         hosts,
     }
 }

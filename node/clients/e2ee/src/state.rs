@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::crypto::{Olm, Secret};
 use crate::encoding::{Bytes, Key, from_json, to_json};
 use crate::member_list::Entry;
+use crate::network::StandbyLogin;
 use crate::private::conversation::Local;
 use crate::vault::Vault;
 use crate::{Encrypted, Error};
@@ -47,6 +48,8 @@ pub struct State {
     /// The signed list of each room that the account has founded, to restore it after a rewind.
     #[serde(default)]
     pub(crate) member_lists: BTreeMap<String, Bytes>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) standby: Option<StandbyLogin>,
 }
 
 /// The newest record that lists this device, and the key of its vault. They restore the account's keys after
@@ -112,6 +115,7 @@ impl State {
             private: Local::default(),
             published: None,
             member_lists: BTreeMap::new(),
+            standby: None,
         }
     }
 
@@ -132,6 +136,12 @@ impl State {
     #[must_use]
     pub fn device_id(&self) -> &str {
         &self.device_id
+    }
+
+    /// Returns what [`Device::keep_standby_login`](crate::Device::keep_standby_login) has stored.
+    #[must_use]
+    pub const fn standby_login(&self) -> Option<&StandbyLogin> {
+        self.standby.as_ref()
     }
 
     pub(crate) fn add_pending_grant(&mut self, grant: PendingGrant) {

@@ -9,6 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use rand::Rng as _;
+use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::frame::{client_frame, empty_client_frame};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimPresence, TimReq, WireStruct};
@@ -16,7 +17,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use crate::connection::LoginKeys;
 use crate::driver::{self, DISCONNECTED, Order};
-use crate::login::Login;
+use crate::login::{Login, PARTNER};
+use crate::partner::{Partner, Write};
 use crate::session::Outgoing;
 use crate::{
     Address, Confirmation, ConnectError, Events, Options, RequestError, SendError, Sent, Server, route,
@@ -26,7 +28,12 @@ use crate::{
 /// `TimReq.rtype` for the history of a direct conversation.
 const HISTORY_OF_ACCOUNT: i32 = 1;
 
-type Outcome = oneshot::Receiver<Result<Sent, SendError>>;
+/// A message's outcome, and the message itself if its standby may need it.
+#[derive(Debug)]
+struct Outcome {
+    result: oneshot::Receiver<Result<Sent, SendError>>,
+    journaled: Option<(Arc<Partner>, Box<TimMessage>)>,
+}
 
 /// A logged-in client. It is cheap to clone, and closes its connection when the last clone is dropped.
 #[derive(Debug, Clone)]
@@ -38,7 +45,7 @@ pub struct Client {
     /// The data centre's name for each address, where known.
     data_centers: Arc<[Option<String>]>,
     server: Arc<Server>,
-    login: Login,
+    pub(crate) login: Login,
     node: Arc<str>,
     pub(crate) rewind_epochs: watch::Receiver<i64>,
     pub(crate) encoding: Encoding,
@@ -127,16 +134,29 @@ impl Client {
     }
 
     /// The server and address of the current connection.
-    pub(crate) fn address(&self) -> Option<(&Server, &Address)> {
+    pub(crate) fn address(&self) -> Option<(Arc<Server>, Address)> {
         let index = self.connected.load(Ordering::Relaxed);
-        let address = self.server.addresses.get(index)?;
-        Some((self.login.server(index).unwrap_or(&self.server), address))
+        let own = self.login.server(index);
+        let address = match index {
+            PARTNER => own.as_ref()?.addresses.first(),
+            _ => self.server.addresses.get(index),
+        };
+        let address = address?.clone();
+        Some((own.unwrap_or_else(|| Arc::clone(&self.server)), address))
     }
 
     /// The server of each host.
     pub(crate) fn servers(&self) -> Vec<Server> {
-        let server = |host| self.login.server(host).unwrap_or(&self.server).clone();
-        (0..self.login.host_count()).map(server).collect()
+        let server = |host| {
+            self.login
+                .server(host)
+                .unwrap_or_else(|| Arc::clone(&self.server))
+        };
+        let hosts = (0..self.login.host_count()).map(server);
+        hosts
+            .chain(self.login.server(PARTNER))
+            .map(Arc::unwrap_or_clone)
+            .collect()
     }
 
     /// The number of the host of the current connection. Only an address has more than one.
@@ -220,7 +240,14 @@ impl Client {
         };
         let span = telemetry::send(&message);
         let frame = self.frame(command, &message)?;
-        let (receipt, outcome) = oneshot::channel();
+        let (receipt, result) = oneshot::channel();
+        let partner = self.login.partner();
+        if let (Some(partner), Command::RevokeMessage, Some(mid)) = (partner, command, message.mid) {
+            partner.forget(mid);
+        }
+        let partner = partner.filter(|partner| partner.is_recording() && is_restorable(&message));
+        let journaled = partner.map(|partner| (Arc::clone(partner), Box::new(message)));
+        let outcome = Outcome { result, journaled };
         let outgoing = Outgoing {
             id,
             tim_type: command.tim_type(),
@@ -471,6 +498,22 @@ impl Future for Receipt {
     type Output = Result<Sent, SendError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Poll::Ready(ready!(Pin::new(&mut self.outcome).poll(context)).unwrap_or(Err(SendError::Closed)))
+        let result =
+            ready!(Pin::new(&mut self.outcome.result).poll(context)).unwrap_or(Err(SendError::Closed));
+        if let (Ok(Sent { mid: Some(mid), .. }), Some((partner, message))) =
+            (&result, self.outcome.journaled.take())
+        {
+            partner.record(Write::Message { message, mid: *mid });
+        }
+        Poll::Ready(result)
     }
+}
+
+/// A target's `mid` and an upload mean nothing to a host that lacks them.
+fn is_restorable(message: &TimMessage) -> bool {
+    let has_file = message
+        .extend
+        .as_ref()
+        .is_some_and(|extend| extend.contains_key(ATTACHMENT));
+    message.od_type == operation::NORMAL && !has_file
 }

@@ -39,6 +39,7 @@ mod login;
 pub mod messenger;
 pub mod network;
 mod options;
+mod partner;
 pub mod private;
 mod requests;
 mod rooms;

@@ -1,10 +1,13 @@
 //! How a client logs in at each of its server addresses: with its credentials, or as an address on one of two
 //! hosts.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use futures::{SinkExt as _, StreamExt as _};
-use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_e2ee::network::StandbyLogin;
+use tim_wire::complete::{TimRequest, TimResponse, login, op};
 use tim_wire::extension;
 use tim_wire::{Encoding, ServerFrame, Token, WireStruct as _};
 use tokio::time::timeout;
@@ -12,10 +15,15 @@ use tokio_tungstenite::tungstenite::Message;
 
 use crate::connection::{self, LoggedIn, LoginKeys, Socket, message_bytes};
 use crate::network::AddressLogin;
+use crate::partner::{Partner, Target};
 use crate::{Address, ConnectError, Credentials, Options, Rejection, Server};
 
 /// How often a host that has ended the session is asked whether it still hosts the address.
 const MOVE_CHECKS_MAX: u32 = 5;
+/// How long a login at the first host may take before one at the partner begins beside it.
+const HEAD_START: Duration = Duration::from_secs(2);
+/// Stands in for the index of the server address while the connection is to the partner.
+pub(crate) const PARTNER: usize = usize::MAX - 1;
 
 /// The login settings that are not part of the options.
 #[derive(Clone, Default)]
@@ -36,10 +44,13 @@ impl std::fmt::Debug for Login {
 struct Hosts {
     address: String,
     hosts: Vec<Host>,
+    /// Unused if the application has named a second host.
+    partner: Arc<Partner>,
+    partner_tls: Option<Arc<rustls::ClientConfig>>,
 }
 
 struct Host {
-    server: Server,
+    server: Arc<Server>,
     owner: Credentials,
     /// The latest token, which may resume its session.
     token: Mutex<Option<String>>,
@@ -57,6 +68,7 @@ impl Login {
         let mut hosts = Vec::new();
         for (server, owner, token) in [Some(first), standby].into_iter().flatten() {
             let token = Mutex::new(token);
+            let server = Arc::new(server);
             hosts.push(Host { server, owner, token });
         }
         let rounds = hosts.iter().map(|host| host.server.addresses.len());
@@ -66,10 +78,30 @@ impl Login {
             .flat_map(|round| hosts.iter().map(move |host| (round, &host.server.addresses)))
             .map(|(round, addresses)| addresses[round % addresses.len()].clone())
             .collect();
-        let address = login.address;
+        let hosts = Hosts {
+            address: login.address,
+            hosts,
+            partner: login.partner,
+            partner_tls: login.partner_tls,
+        };
         Self {
             keys,
-            hosts: Some(Arc::new(Hosts { address, hosts })),
+            hosts: Some(Arc::new(hosts)),
+        }
+    }
+
+    /// Returns the partner of a named device of an address that has no second host of the application's.
+    pub(crate) fn partner(&self) -> Option<&Arc<Partner>> {
+        let hosts = self.hosts.as_ref().filter(|hosts| hosts.hosts.len() == 1)?;
+        self.keys
+            .as_ref()?
+            .contains_key(login::DEVICE)
+            .then_some(&hosts.partner)
+    }
+
+    pub(crate) fn set_partner(&self, login: Option<&StandbyLogin>) {
+        if let Some((hosts, partner)) = self.hosts.as_ref().zip(self.partner()) {
+            partner.set(login, &hosts.hosts[0].server, hosts.partner_tls.as_ref());
         }
     }
 
@@ -79,22 +111,87 @@ impl Login {
 
     /// Returns the number of the host that has the server address at `index`.
     pub(crate) fn host_of(&self, index: usize) -> usize {
-        index % self.host_count()
+        if index == PARTNER {
+            1
+        } else {
+            index % self.host_count()
+        }
     }
 
     /// Returns the TLS settings and timeouts for the server address at `index`, if they are not those of the
     /// options.
-    pub(crate) fn server(&self, index: usize) -> Option<&Server> {
-        Some(&self.hosts.as_ref()?.hosts[self.host_of(index)].server)
+    pub(crate) fn server(&self, index: usize) -> Option<Arc<Server>> {
+        if index == PARTNER {
+            return Some(self.partner()?.target()?.server);
+        }
+        Some(Arc::clone(
+            &self.hosts.as_ref()?.hosts[self.host_of(index)].server,
+        ))
     }
 
-    /// Logs in at the server address at `index`.
+    /// Logs in at the server address at `index` or, if that is down or slow, at the partner. Returns the
+    /// index that was used. Only the first host's refusal is final.
     #[tim_macros::boxed]
     pub(crate) async fn open(
         &self,
         options: &Options,
         index: usize,
-    ) -> Result<(Socket, LoggedIn), ConnectError> {
+    ) -> Result<(usize, Socket, LoggedIn), ConnectError> {
+        let at = |index| move |(socket, logged_in)| (index, socket, logged_in);
+        let mut first = self.open_at(options, index);
+        let Some(partner) = self.partner() else {
+            return first.await.map(at(index));
+        };
+        let mut opened = match partner.target() {
+            None => first.await.map(at(index)),
+            Some(target) => {
+                let mut second = self.open_at_partner(options, target);
+                let outcome = match timeout(HEAD_START, &mut first).await {
+                    Ok(outcome) => outcome.map(at(index)),
+                    Err(_) => tokio::select! {
+                        outcome = &mut first => outcome.map(at(index)),
+                        opened = &mut second => {
+                            second = Box::pin(std::future::ready(None));
+                            match opened {
+                                Some(opened) => Ok(at(PARTNER)(opened)),
+                                None => first.await.map(at(index)),
+                            }
+                        }
+                    },
+                };
+                match outcome {
+                    Err(error) if error.may_heal() => second.await.map(at(PARTNER)).ok_or(error),
+                    outcome => outcome,
+                }
+            }
+        }?;
+        opened.2.rewind_epoch = opened
+            .2
+            .rewind_epoch
+            .wrapping_add(partner.losses.load(Ordering::Relaxed));
+        partner.is_in_use.send_replace(opened.0 == PARTNER);
+        Ok(opened)
+    }
+
+    #[tim_macros::boxed]
+    async fn open_at_partner(&self, options: &Options, target: Target) -> Option<(Socket, LoggedIn)> {
+        let options = Options {
+            server: Server::clone(&target.server),
+            credentials: Credentials::none(),
+            ..options.clone()
+        };
+        let mut keys = self.keys.clone()?;
+        keys.insert(login::CREDENTIAL.to_owned(), target.credential);
+        let opened = connection::open(&options, &Some(keys), target.server.addresses.first()?).await;
+        let address = &self.hosts.as_ref()?.address;
+        opened
+            .inspect_err(|error| tracing::debug!(%error, "cannot log in at the standby"))
+            .ok()
+            .filter(|(_, logged_in)| logged_in.node == *address)
+    }
+
+    #[tim_macros::boxed]
+    async fn open_at(&self, options: &Options, index: usize) -> Result<(Socket, LoggedIn), ConnectError> {
         let place = options
             .server
             .addresses
@@ -157,7 +254,7 @@ impl Host {
 
     fn options(&self, options: &Options, credentials: Credentials) -> Options {
         Options {
-            server: self.server.clone(),
+            server: Server::clone(&self.server),
             credentials,
             ..options.clone()
         }

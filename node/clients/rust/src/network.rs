@@ -33,16 +33,18 @@
 //! ```
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tim_e2ee::{Error, RecoveryKey, network};
 
 use crate::encryption::ClientHost;
+use crate::partner::Partner;
 use crate::{Client, Credentials, Server};
 
 pub use tim_e2ee::network::{
-    Cluster, Hosting, Join, JoinMode, Network, display_address, is_address, is_meant_as_address,
-    parse_address, read_address, to_account,
+    Cluster, HostChoice, Hosting, Join, JoinMode, Network, Replace, StandbyChoice, StandbyLogin,
+    StandbyState, display_address, is_address, is_meant_as_address, parse_address, read_address, to_account,
 };
 
 /// How long a request is retried after transient failures, such as a failed lookup.
@@ -53,11 +55,17 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 ///
 /// To get a token, the client briefly logs in as the owner, which counts towards that account's session
 /// limit.
+///
+/// If a partner of that host is the address's [standby](Network::standby), an
+/// [`Encryption`](crate::encryption::Encryption) fails over to it by itself, and sends it the recent messages
+/// that it lacks. It stays there until that connection breaks.
 #[derive(Clone)]
 pub struct AddressLogin {
     pub(crate) address: String,
     pub(crate) token: Option<String>,
     pub(crate) standby: Option<(Server, Credentials)>,
+    pub(crate) partner: Arc<Partner>,
+    pub(crate) partner_tls: Option<Arc<rustls::ClientConfig>>,
 }
 
 impl AddressLogin {
@@ -68,6 +76,17 @@ impl AddressLogin {
             address: to_account(&address.into()).into_owned(),
             token: None,
             standby: None,
+            partner: Arc::default(),
+            partner_tls: None,
+        }
+    }
+
+    /// Verifies the certificate of a partner with this configuration, instead of that of the first host.
+    #[must_use]
+    pub fn trusting_partner(self, tls: Arc<rustls::ClientConfig>) -> Self {
+        Self {
+            partner_tls: Some(tls),
+            ..self
         }
     }
 
@@ -125,6 +144,19 @@ impl Client {
         network::join(&self.network_host(), self.node(), key, options).await
     }
 
+    /// Like [`Self::join_network`], with a choice of the standby, or of a lost host to replace.
+    ///
+    /// # Errors
+    /// As [`Self::join_network`], or the choice names no such cluster.
+    pub async fn join_network_with(
+        &self,
+        key: &RecoveryKey,
+        options: Join<'_>,
+        choice: HostChoice<'_>,
+    ) -> Result<Network, Error> {
+        network::join_with(&self.network_host(), self.node(), key, options, choice).await
+    }
+
     /// Starts to hand this local account's address over to its other host. Poll [`Self::network`] until its
     /// state is `None`.
     ///
@@ -142,7 +174,7 @@ impl Client {
         network::token(&self.network_host()).await
     }
 
-    /// Whether the current connection is to the [standby](AddressLogin::standby).
+    /// Whether the current connection is to the [other host](AddressLogin::standby), or to a partner.
     #[must_use]
     pub fn is_on_standby(&self) -> bool {
         self.host().is_some_and(|host| host > 0)

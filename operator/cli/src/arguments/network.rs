@@ -19,9 +19,11 @@ pub enum NetworkAction {
     #[command(before_help = "\
 Examples
   tim network join --cluster alpha --as alice      create an address, and write its key to alice.recovery
-  tim network join --cluster gamma --as alice --recovery-file alice.recovery          add a standby host
-  tim network join --cluster gamma --as alice --recovery-file alice.recovery --only   replace a lost host
-Registers the account if needed. It is safe to repeat.")]
+  tim network join --cluster gamma --as alice --recovery-file alice.recovery             add a second host
+  tim network join --cluster gamma --as alice --recovery-file alice.recovery --replace   replace a lost host
+  tim network join --cluster gamma --as alice --recovery-file alice.recovery --only      replace all hosts
+Registers the account if needed. If the cluster has a partner, that becomes your standby host, and sees whom
+you talk to. It is safe to repeat.")]
     Join(JoinArguments),
     /// Stop hosting your address on a cluster, after its other host has caught up
     #[command(before_help = "\
@@ -52,6 +54,16 @@ pub struct JoinArguments {
     /// Drop all other hosts without asking them; your contacts' hosts restore the conversations
     #[arg(long)]
     pub only: bool,
+    /// Drop one of your two hosts without asking it, and keep the other (default: the one that is down)
+    #[arg(long, value_name = "CLUSTER_ID", conflicts_with_all = ["new", "only"])]
+    #[arg(num_args = 0..=1, default_missing_value = "")]
+    pub replace: Option<String>,
+    /// The partner that becomes your standby host (default: the cluster's first)
+    #[arg(long, value_name = "CLUSTER_ID")]
+    pub standby: Option<String>,
+    /// Decline a standby host, or drop the present one
+    #[arg(long, conflicts_with = "standby")]
+    pub no_standby: bool,
     /// Take the keys and contacts from this file of tim export --network
     #[arg(long, value_name = "FILE", requires = "only")]
     pub from_export: Option<PathBuf>,

@@ -1,12 +1,15 @@
 //! `tim network`: a user's address, and the clusters that host it.
 
+mod access;
 mod document;
 mod join;
 mod membership;
 mod owner;
 
+pub(super) use access::{AddressSession, open_address};
 pub use document::NetworkDocument;
-pub(super) use owner::{Owner, set_up_device};
+pub(super) use owner::Owner;
+use owner::set_up_device;
 
 use super::keys::{self, KeyFiles};
 use super::opening::Purpose;
@@ -50,7 +53,11 @@ pub(super) fn failure(error: Error) -> Failure {
     let remedy = match error {
         Error::MalformedAddress | Error::MistypedAddress => return Failure::usage(error.to_string()),
         Error::NotJoined | Error::LastHost => "run tim network join for the cluster that should host it",
-        Error::TooManyHosts => "run tim network leave on one of them, or add --only",
+        Error::TooManyHosts => "add --replace if one of them is lost, or run tim network leave on it",
+        Error::NoLostHost => {
+            "list the hosts with tim network find ADDRESS --output json, and pass --replace CLUSTER_ID"
+        }
+        Error::UnknownPartner => "list the partners with tim network find --output json",
         Error::HostsNotFound => "add --invitation INVITATION, or --only if its hosts are gone",
         Error::OtherAddress(_) | Error::WrongRecoveryKey => "name the address's key with --recovery-file",
         Error::LocalExport => "create it with tim export --network",

@@ -15,7 +15,7 @@ use crate::servers;
 use crate::terminal::{Terminal, sanitize};
 use std::fmt::Display;
 use tim_catalogue::command_line;
-use tim_client::encryption::{DeviceStore, Encryption};
+use tim_client::encryption::Encryption;
 use tim_client::private::{PrivateOptions, inspect, is_invitation};
 use tim_client::{Confirm, Events};
 
@@ -44,7 +44,8 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatAr
         inspect(invitation).map_err(failure)?;
     }
     let (place, encryption, events) = if arguments.network {
-        log_in_as_address(terminal, global, login).await?
+        let session = network::open_address(terminal, global, login, Confirm::ByApplication, true).await?;
+        (session.place, session.encryption, session.login.events)
     } else {
         log_in(terminal, global, login).await?
     };
@@ -77,24 +78,5 @@ async fn log_in(
     // The history is in the device's file, which a second process could not save.
     keys::require_exclusive(is_shared)?;
     files.set_up(terminal, &encryption, is_shared).await?;
-    Ok((place, encryption, session.events))
-}
-
-async fn log_in_as_address(
-    terminal: &Terminal,
-    global: &Global,
-    login: &LoginArguments,
-) -> Outcome<(Place, Encryption, Events)> {
-    let owner = network::Owner::at_any_host(terminal, global, login).await?;
-    owner.require_keys()?;
-    let files = owner.key_files(global, login, owner.address()?);
-    let standby = owner.standby(terminal, global).await?;
-    let store = DeviceStore::open(&files.device).map_err(keys::failure)?;
-    keys::require_exclusive(store.is_shared())?;
-    let (encryption, session) = owner
-        .log_in_as_address(store, standby, Confirm::ByApplication)
-        .await?;
-    let place = owner.close().await;
-    network::set_up_device(terminal, &files, (&encryption, false), None).await?;
     Ok((place, encryption, session.events))
 }

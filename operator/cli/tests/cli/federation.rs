@@ -33,12 +33,17 @@ fn word_after(text: &str, prefix: &str) -> String {
 
 /// Returns the addresses of Alice, on alpha, and of Bob, on beta.
 fn join(place: &Place) -> (String, String) {
-    let joined = run(place, "network join --cluster alpha --as alice", 0);
+    let alone = "network join --cluster alpha --as alice --no-standby";
+    let joined = run(place, alone, 0);
     let alice = word_after(&joined, "Address ");
     let invitation = format!("{alice}, hosted by alpha. Invitation: tim:{alice}?via=");
     assert!(joined.contains(&invitation), "{joined}");
-    assert_eq!(run(place, "network join --cluster alpha --as alice", 0), joined);
-    let bob = run(place, "network join --cluster beta --as bob -o json", 0);
+    assert_eq!(run(place, alone, 0), joined);
+    let bob = run(
+        place,
+        "network join --cluster beta --as bob --no-standby -o json",
+        0,
+    );
     let bob: Value = serde_json::from_str(&bob).unwrap();
     let violations = schema::violations(&schema::committed("network.schema.json"), &bob);
     assert_eq!(violations, Vec::<String>::new());
@@ -139,7 +144,7 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
 /// Alice loses her only host and her only device.
 fn recover(place: &Place, bob: &mut Running, room: &str) {
     run(place, "down gamma", 0);
-    let forced = format!("network join --cluster alpha {KEY} --only --device-file new.json");
+    let forced = format!("network join --cluster alpha {KEY} --only --no-standby --device-file new.json");
     assert!(run(place, &forced, 1).contains("--from-export"));
     let joined = run(place, &format!("{forced} --from-export alice.jsonl"), 0);
     assert_eq!(joined, "Hosts: alpha. Copied 2 of 2 conversations.\n");
@@ -171,6 +176,58 @@ fn recover(place: &Place, bob: &mut Running, room: &str) {
     bob.type_line("welcome back");
     alice.await_output("Bob: welcome back");
     assert_eq!(bob.output().matches("Alice: ").count(), 4, "{}", bob.output());
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
+    ensure_node_program();
+    let place = Place::empty();
+    let port = tim_test_support::free_port().unwrap();
+    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
+    let [alice_address, bob_address] = ["alpha --as alice", "beta --as bob"].map(|login| {
+        let joined = run(&place, &format!("network join --cluster {login}"), 0);
+        assert!(joined.contains("/tim (standby)"), "{joined}");
+        word_after(&joined, "Address ")
+    });
+    let mut bob = chat(&place, &format!("--cluster beta --as bob {alice_address}"));
+    let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
+    alice.type_line("/name Bob");
+    alice.type_line("before the outage");
+    bob.await_output(": before the outage");
+    await_that("the standby has Alice's chats", || {
+        run(&place, "network find --cluster alpha --as alice -o json", 0)
+            .contains("\"standbyState\": \"active\"")
+    });
+    assert!(run(&place, "status --cluster alpha", 0).contains(" active, addresses "));
+
+    run(&place, "down alpha", 0);
+    bob.type_line("alpha is down");
+    alice.await_output("Bob: alpha is down");
+    await_note(&alice, "reconnected to ws://");
+    assert!(alice.finish().success(), "{}", alice.errors());
+    let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
+    await_note(&alice, "using your standby");
+    alice.type_line("after a new start");
+    bob.await_output(": after a new start");
+    assert!(alice.finish().success(), "{}", alice.errors());
+
+    let join = format!("network join --cluster gamma {KEY} --device-file new.json");
+    assert!(run(&place, &join, 1).contains("--replace"));
+    let joined = run(&place, &format!("{join} --replace"), 0);
+    assert!(
+        joined.ends_with("gamma. Copied 1 of 1 conversations.\n"),
+        "{joined}"
+    );
+    let mut alice = chat(
+        &place,
+        "--cluster gamma --as alice --device-file new.json --network Bob",
+    );
+    alice.type_line("/history");
+    alice.await_output("before the outage   (history)");
+    alice.type_line("from gamma");
+    bob.await_output(": from gamma");
+    assert_eq!(bob.output().matches(": before the outage").count(), 1);
 }
 
 #[test]

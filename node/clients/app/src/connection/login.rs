@@ -171,7 +171,10 @@ pub(crate) fn options(config: &crate::Config, options: &crate::Options) -> Resul
     match (options.address.as_ref().map(AddressLogin::new), &options.standby) {
         (None, None) => Ok(messenger),
         (None, Some(_)) => Err(Error::invalid("only an address has a standby; set address too")),
-        (Some(login), None) => Ok(messenger.address(login)),
+        (Some(login), None) => {
+            let trust = server::trust(config).ok().flatten();
+            Ok(messenger.address(trust.into_iter().fold(login, AddressLogin::trusting_partner)))
+        }
         (Some(login), Some(standby)) => {
             let owner = Credentials::password(&standby.name, &standby.password, &config.domain);
             Ok(messenger.address(login.standby(server::at(&standby.server, config)?, owner)))

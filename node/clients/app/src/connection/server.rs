@@ -25,6 +25,11 @@ pub(crate) fn at(urls: &str, config: &Config) -> Result<Server> {
     Ok(server)
 }
 
+/// Returns the TLS configuration for a server whose URL is not known yet.
+pub(crate) fn trust(config: &Config) -> Result<Option<Arc<ClientConfig>>> {
+    Ok(at("wss://partner.invalid:443", config)?.tls)
+}
+
 fn public_trust() -> Result<ClientConfig, rustls::Error> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;

@@ -1,7 +1,7 @@
 //! Addresses in a network of clusters. An address is a second account, with a messenger and a store of its
 //! own.
 
-use tim_client::network::{self, Join};
+use tim_client::network::{self, HostChoice, Join, Replace, StandbyChoice};
 
 use super::Messenger;
 use crate::Result;
@@ -32,6 +32,37 @@ pub enum Hosting {
     Leaving,
 }
 
+/// Whether this device can fail over to an address's standby.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
+pub enum StandbyState {
+    /// It does not have all conversations yet.
+    Copying,
+    /// It can.
+    Active,
+    /// Its quota is used up.
+    Full,
+    /// The partnership has ended. It deletes its copy after 30 days.
+    Ending,
+}
+
+/// The choice of an address's other host in `join_network_with`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
+pub struct Hosts {
+    /// The ID of the partner that becomes the standby, in place of the first one.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub standby: Option<String>,
+    /// Declines a standby, or drops the present one.
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub no_standby: bool,
+    /// The ID of a lost host. The address's other host stays.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub replace: Option<String>,
+}
+
 /// A cluster's view of the network, and of one address in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -55,6 +86,18 @@ pub struct Network {
     pub copied: Option<u32>,
     /// Why files cannot be copied to the other host.
     pub files_obstacle: Option<String>,
+    /// The IDs of the partners that can be the standby. It sees whom the user talks to.
+    #[cfg_attr(feature = "uniffi", uniffi(default = []))]
+    pub partners: Vec<String>,
+    /// The ID of the own address's standby.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub standby: Option<String>,
+    /// Its state.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub standby_state: Option<StandbyState>,
+    /// After `find_address` for a local account: the IDs of the hosts that do not respond.
+    #[cfg_attr(feature = "uniffi", uniffi(default = []))]
+    pub unreachable: Vec<String>,
 }
 
 fn convert(found: network::Network) -> Network {
@@ -75,6 +118,15 @@ fn convert(found: network::Network) -> Network {
         conversations: found.conversations,
         copied: found.copied,
         files_obstacle: found.files_obstacle,
+        partners: found.partners.into_iter().map(|partner| partner.id).collect(),
+        standby: found.standby.map(|standby| standby.id),
+        standby_state: found.standby_state.map(|state| match state {
+            network::StandbyState::Active => StandbyState::Active,
+            network::StandbyState::Full => StandbyState::Full,
+            network::StandbyState::Ending => StandbyState::Ending,
+            _ => StandbyState::Copying,
+        }),
+        unreachable: found.unreachable,
     }
 }
 
@@ -103,6 +155,26 @@ impl Messenger {
         mode: JoinMode,
         known: Option<String>,
     ) -> Result<Network> {
+        self.join_network_with(recovery_key, mode, known, Hosts::default())
+            .await
+    }
+
+    /// Like `join_network`, with a choice of the standby, or of a lost host to replace.
+    pub async fn join_network_with(
+        &self,
+        recovery_key: String,
+        mode: JoinMode,
+        known: Option<String>,
+        hosts: Hosts,
+    ) -> Result<Network> {
+        let standby = match (hosts.standby.as_deref(), hosts.no_standby) {
+            (Some(_), true) => return Err(crate::Error::invalid("set either standby or no_standby")),
+            (Some(id), false) => StandbyChoice::Partner(id),
+            (None, true) => StandbyChoice::None,
+            (None, false) => StandbyChoice::Default,
+        };
+        let replace = hosts.replace.as_deref().map_or(Replace::None, Replace::Host);
+        let choice = HostChoice::default().standby(standby).replace(replace);
         let link = self.core.link()?;
         let key = recovery_key.parse()?;
         let mode = match mode {
@@ -115,7 +187,9 @@ impl Messenger {
             known: known.as_deref(),
             source: None,
         };
-        Ok(convert(link.client().join_network(&key, join).await?))
+        Ok(convert(
+            link.client().join_network_with(&key, join, choice).await?,
+        ))
     }
 
     /// Starts to hand this account's address over to its other host. It is done when `network` has no state.

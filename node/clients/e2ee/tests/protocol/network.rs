@@ -151,6 +151,25 @@ fn only_a_forced_join_outranks_a_record_that_it_has_not_found() {
 }
 
 #[test]
+fn provisional_record_becomes_final_only_by_force() {
+    let key = RecoveryKey::generate();
+    let directory = Directory::new(&key);
+    for (cluster, mode, is_final) in [
+        (1, JoinMode::Add, false),
+        (2, JoinMode::Add, false),
+        (2, JoinMode::Only, true),
+    ] {
+        directory.join(cluster, &key, mode).unwrap();
+        assert_eq!(directory.version() > 1 << 40, is_final, "{cluster} {mode:?}");
+    }
+    let alone = Directory::new(&key);
+    for mode in [JoinMode::Add, JoinMode::Only] {
+        alone.join(1, &key, mode).unwrap();
+    }
+    assert!(alone.version() > 1 << 40);
+}
+
+#[test]
 fn record_with_a_replaced_host_is_refused() {
     let key = RecoveryKey::generate();
     let directory = Directory::new(&key);

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::to_string;
-use tim_e2ee::network::{self, Join, JoinMode};
+use tim_e2ee::network::{self, HostChoice, Join, JoinMode, Replace, StandbyChoice, StandbyLogin};
 use tim_e2ee::private::{self, MailboxHost, Mailboxes};
 use tim_e2ee::{Chat, Content, Decrypted, Host, HostError, Incoming, State};
 use wasm_bindgen::prelude::*;
@@ -98,12 +98,33 @@ struct Arguments {
     mode: JoinMode,
     invitation: Option<String>,
     source: Option<Vec<u8>>,
+    /// A cluster ID, or empty for none.
+    standby: Option<String>,
+    /// A cluster ID, or empty for the host that does not respond.
+    replace: Option<String>,
+    login: Option<StandbyLogin>,
     contact: String,
     text: String,
     reply_to: Option<String>,
     before: Option<String>,
     limit: Option<usize>,
     url: String,
+}
+
+impl Arguments {
+    fn choice(&self) -> HostChoice<'_> {
+        let standby = match self.standby.as_deref() {
+            None => StandbyChoice::Default,
+            Some("") => StandbyChoice::None,
+            Some(id) => StandbyChoice::Partner(id),
+        };
+        let replace = match self.replace.as_deref() {
+            None => Replace::None,
+            Some("") => Replace::Unreachable,
+            Some(id) => Replace::Host(id),
+        };
+        HostChoice::default().standby(standby).replace(replace)
+    }
 }
 
 /// A result of `decrypt`, and the sentence that explains an unreadable one.
@@ -186,9 +207,12 @@ impl Device {
                     known: it.invitation.as_deref(),
                     source: source.as_ref(),
                 };
-                let joined = network::join(device.host(), &it.account, &key()?, options).await?;
+                let joined =
+                    network::join_with(device.host(), &it.account, &key()?, options, it.choice()).await?;
                 return Ok(to_string(&joined)?);
             }
+            ("keepStandbyLogin", _) => device.keep_standby_login(it.login.clone()).await?,
+            ("invalidateAll", _) => device.invalidate_all(),
             ("setUpAddress", _) => device.set_up_address(&key()?, &it.name).await?,
             ("setName", _) => device.set_name(&it.account, &it.name).await?,
             ("create", _) => device.create(&key()?, &it.name).await?,

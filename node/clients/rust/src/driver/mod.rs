@@ -58,6 +58,8 @@ pub(crate) enum Order {
     Confirm(Confirmation),
     /// See [`Session::report_duplicates`].
     ReportDuplicates,
+    /// Announce this rewind epoch, as if the server had.
+    Rewound(i64),
     /// Close the client.
     Close(oneshot::Sender<()>),
 }
@@ -77,7 +79,7 @@ pub(crate) async fn start(
             continue;
         }
         match login.open(&options, address).await {
-            Ok((socket, LoggedIn { node, rewind_epoch })) => {
+            Ok((address, socket, LoggedIn { node, rewind_epoch })) => {
                 connected.store(address, Ordering::Relaxed);
                 let mut driver = Driver::new(options, login, address, orders, events, connected);
                 driver.session.connected(node.clone());
@@ -172,7 +174,7 @@ impl Driver {
             return Err(CloseReason::Lost(reason));
         };
         let addresses = self.options.server.addresses.len();
-        let mut backoff = Backoff::new(policy, addresses, self.address)
+        let mut backoff = Backoff::new(policy, addresses, self.address.min(addresses - 1))
             .draining(draining)
             // A single short-lived connection does not increase the backoff.
             .after_quick_breaks(self.quick_breaks.saturating_sub(1));
@@ -188,8 +190,8 @@ impl Driver {
             attempt.wait = attempt.wait.max(requested.unwrap_or_default());
             self.tell_reconnecting(&attempt, &reason);
             match self.attempt(attempt).await? {
-                Ok((socket, LoggedIn { node, rewind_epoch })) => {
-                    self.address = attempt.address;
+                Ok((address, socket, LoggedIn { node, rewind_epoch })) => {
+                    self.address = address;
                     self.session.connected(node);
                     self.session.observe_rewind_epoch(rewind_epoch, Instant::now());
                     return Ok(socket);
@@ -223,7 +225,7 @@ impl Driver {
     async fn attempt(
         &mut self,
         attempt: Attempt,
-    ) -> Result<Result<(Socket, LoggedIn), ConnectError>, CloseReason> {
+    ) -> Result<Result<(usize, Socket, LoggedIn), ConnectError>, CloseReason> {
         let options = self.options.clone();
         let login = self.login.clone();
         let mut opening = Box::pin(async move {
@@ -259,7 +261,11 @@ impl Driver {
             Order::Call { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
             Order::KeepPush { id, frame } => self.session.rewinds.keep_push(id, frame),
             Order::ReportDuplicates => self.session.report_duplicates(),
-            Order::Frame(_) | Order::WatchStop { .. } | Order::Confirm(_) | Order::Close(_) => {}
+            Order::Rewound(_)
+            | Order::Frame(_)
+            | Order::WatchStop { .. }
+            | Order::Confirm(_)
+            | Order::Close(_) => {}
         }
     }
 

@@ -58,6 +58,15 @@ struct Heartbeat {
 }
 
 impl Heartbeat {
+    /// Makes a silent host fail within 8 s, by default.
+    fn hurry(&mut self) {
+        const INTERVAL: Duration = Duration::from_secs(2);
+        if self.interval > INTERVAL {
+            self.interval = INTERVAL;
+            self.next = self.next.min(Instant::now() + INTERVAL);
+        }
+    }
+
     /// Queues a ping if one is due. Returns whether the connection is still alive.
     fn beat(&mut self, encoding: Encoding, frames: &mut VecDeque<Bytes>) -> bool {
         let now = Instant::now();
@@ -83,6 +92,9 @@ impl Driver {
         let mut alarm = Box::pin(sleep_until(heartbeat.next));
         let mut unflushed = false;
         loop {
+            if self.login.partner().is_some_and(|partner| partner.has_target()) {
+                heartbeat.hurry();
+            }
             self.set_alarm(alarm.as_mut(), heartbeat.next);
             let Output { frames, events, .. } = &mut self.session.output;
             let has_events = !events.is_empty();
@@ -177,6 +189,7 @@ impl Driver {
                 Order::WatchStop { id, is_stopped } => self.session.watch_stop(id, is_stopped),
                 Order::KeepPush { id, frame } => self.session.rewinds.keep_push(id, frame),
                 Order::Confirm(confirmation) => self.session.confirm(confirmation),
+                Order::Rewound(epoch) => self.session.observe_rewind_epoch(epoch, Instant::now()),
                 Order::ReportDuplicates => self.session.report_duplicates(),
                 Order::Close(done) => {
                     self.closing = Some(done);

@@ -7,13 +7,14 @@ use tokio::time::Instant;
 
 use tim_e2ee::private::MailboxHost;
 use tim_e2ee::{Host, HostError};
-use tim_wire::complete::{TimRequest, TimResponse};
+use tim_wire::complete::{TimRequest, TimResponse, op};
 use tim_wire::{Encoding, WireStruct as _};
 use tokio::sync::Mutex;
 
 use super::store::Storage;
 use crate::backoff;
 use crate::messenger::Fetcher;
+use crate::partner::Write;
 use crate::private::Pool;
 use crate::{AccountError, Advice, Client, RequestError};
 
@@ -120,7 +121,16 @@ impl Host for ClientHost {
         } else {
             Retries::within(self.retry_max)
         };
-        to_json(call(&self.client, &self.requests, &request, retries).await)
+        let result = call(&self.client, &self.requests, &request, retries).await;
+        if let Some(partner) = self
+            .client
+            .login
+            .partner()
+            .filter(|_| request.op == op::PUT_GRANTS && result.is_ok())
+        {
+            partner.record(Write::Grants(Box::new(request)));
+        }
+        to_json(result)
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
@@ -162,7 +172,7 @@ fn wall_ms() -> u64 {
 
 impl MailboxHost for ClientHost {
     fn url(&self) -> String {
-        let current = self.client.address().map(|(_, address)| address.clone());
+        let current = self.client.address().map(|(_, address)| address);
         let first = || {
             self.client
                 .servers()

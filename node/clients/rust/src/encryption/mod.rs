@@ -44,6 +44,7 @@ mod receive;
 mod rewinds;
 mod search;
 mod send;
+mod standby;
 mod store;
 
 use std::collections::HashMap;
@@ -156,6 +157,7 @@ impl Encryption {
     ) -> Result<(Self, Events), Error> {
         if !store.is_shared() {
             messenger = messenger.device(store.device_id());
+            messenger.standby_login = store.state().standby_login().cloned();
             store.keep_device_id().await?;
         }
         let confirm = std::mem::replace(&mut options.confirm, Confirm::ByApplication);
@@ -192,6 +194,7 @@ impl Encryption {
             mailboxes,
         }));
         rewinds::follow(&encryption);
+        standby::follow(&encryption);
         Ok(encryption)
     }
 

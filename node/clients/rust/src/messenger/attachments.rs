@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -234,7 +235,7 @@ impl Client {
             loop {
                 let sent = upload.send(&endpoint, start, &piece).await;
                 let Err(error) = sent else { break };
-                let is_first = std::ptr::eq(endpoint.address, first.address);
+                let is_first = endpoint.address == first.address;
                 upload.failures += 1;
                 // Another address may belong to another data centre, which does not know the upload.
                 if upload.failures == ATTEMPTS_MAX || (is_first && !error.may_resume()) {
@@ -242,7 +243,8 @@ impl Client {
                 }
                 sleep(backoff(upload.failures)).await;
                 let current = self.address().filter(|_| is_first && self.host() == host);
-                (endpoint.server, endpoint.address) = current.unwrap_or((first.server, first.address));
+                (endpoint.server, endpoint.address) =
+                    current.unwrap_or_else(|| (Arc::clone(&first.server), first.address.clone()));
             }
             if upload.offset == size {
                 return Ok(());
@@ -403,8 +405,8 @@ fn within(range: &impl RangeBounds<u64>, size: u64) -> Range<u64> {
 /// The signed path of one attachment.
 #[derive(Clone)]
 struct Endpoint<'a> {
-    server: &'a Server,
-    address: &'a Address,
+    server: Arc<Server>,
+    address: Address,
     /// Without the address's prefix.
     path: String,
     progress: &'a (dyn Fn(u64) + Sync),
@@ -419,7 +421,7 @@ impl Endpoint<'_> {
     }
 
     fn request(&self, method: Method) -> Builder {
-        http::builder(self.server, self.address, method, &self.full_path())
+        http::builder(&self.server, &self.address, method, &self.full_path())
     }
 
     fn tus_request(&self, method: Method) -> Builder {
@@ -549,7 +551,7 @@ impl Endpoint<'_> {
         B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static,
     {
         let request = request.body(body).map_err(broken)?;
-        let transport = TokioIo::new(http::open(self.server, self.address).await?);
+        let transport = TokioIo::new(http::open(&self.server, &self.address).await?);
         let (mut sender, connection) = hyper::client::conn::http1::handshake(transport)
             .await
             .map_err(broken)?;

@@ -59,7 +59,7 @@ use tim_wire::structs::message_kind;
 use tim_wire::{ErrorCode, TimMessage};
 
 use crate::login::Login;
-use crate::network::AddressLogin;
+use crate::network::{AddressLogin, StandbyLogin};
 use crate::{Client, ConnectError, Credentials, Events, Options, Rejection, RequestError};
 
 pub use attachments::TransferError;
@@ -203,6 +203,8 @@ pub struct MessengerOptions {
     gaps: bool,
     pub(crate) keeps_udtype: bool,
     address: Option<Box<AddressLogin>>,
+    /// What the device has stored.
+    pub(crate) standby_login: Option<StandbyLogin>,
 }
 
 impl fmt::Debug for MessengerOptions {
@@ -321,6 +323,7 @@ impl Client {
         }
         if let Some(address) = messenger.address {
             let login = Login::for_address(Some(keys), *address, &mut options);
+            login.set_partner(messenger.standby_login.as_ref());
             Self::start(options, login).await
         } else if messenger.failover {
             Self::start_with_failover(options, Some(keys)).await

@@ -8,7 +8,7 @@ use crate::output::{OutputFormat, write_document};
 use crate::terminal::{Terminal, sanitize};
 use schemars::JsonSchema;
 use serde::Serialize;
-use tim_client::network::{Cluster, Network, display_address};
+use tim_client::network::{Cluster, Network, StandbyState, display_address};
 
 const SCHEMA_VERSION: u32 = 1;
 
@@ -30,6 +30,16 @@ pub struct NetworkDocument {
     /// The contacts and rooms whose conversations cannot be used until one of their hosts returns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waiting: Vec<String>,
+    /// The ID of the host that has your address without an account for you.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby: Option<String>,
+    /// Its state: `copying`, `active`, `full` or `ending`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub standby_state: Option<StandbyState>,
+    /// The clusters that can be your standby.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partners: Vec<HostDocument>,
 }
 
 /// A cluster that hosts an address.
@@ -64,15 +74,18 @@ impl NetworkDocument {
             hosts: network.hosts.iter().map(describe).collect(),
             invitation: network.invitation.clone(),
             waiting: network.waiting.clone(),
+            standby: network.standby.as_ref().map(|standby| standby.id.clone()),
+            standby_state: network.standby_state,
+            partners: network.partners.iter().map(describe).collect(),
         }
     }
 
     pub(super) fn host_names(&self) -> String {
-        let names = self
-            .hosts
-            .iter()
-            .map(|host| host.name.as_deref().unwrap_or(&host.id));
-        names.collect::<Vec<_>>().join(", ")
+        let name = |host: &HostDocument| match (&host.name, &host.client_url) {
+            (_, Some(url)) if self.standby.as_ref() == Some(&host.id) => format!("{url} (standby)"),
+            (name, _) => name.as_ref().unwrap_or(&host.id).clone(),
+        };
+        self.hosts.iter().map(name).collect::<Vec<_>>().join(", ")
     }
 
     /// Returns a sentence with a leading space, or nothing if no conversation is waiting.
@@ -106,5 +119,17 @@ impl NetworkDocument {
             OutputFormat::Table | OutputFormat::Wide => terminal.result(sanitize(text)),
         }
         Ok(Exit::Done)
+    }
+}
+
+/// Returns what the user must know about a standby that does not protect them.
+pub(super) fn standby_note(network: &Network) -> Option<&'static str> {
+    match network.standby_state? {
+        StandbyState::Full => Some("Your standby host has no room for your chats. Tell your administrator."),
+        StandbyState::Ending => Some(
+            "Your standby host is no longer a partner, and deletes its copy after 30 days. To keep two hosts, run \
+             tim network join here for another partner, or on another cluster with --replace.",
+        ),
+        _ => None,
     }
 }

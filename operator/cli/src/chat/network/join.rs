@@ -1,5 +1,6 @@
 //! `tim network join`: a first host, a standby, or the only host after a forced move.
 
+use super::document::standby_note;
 use super::membership::Membership;
 use super::{NetworkDocument, Owner, await_transfer, failed, failure, set_up_device};
 use crate::arguments::{Global, JoinArguments};
@@ -10,7 +11,9 @@ use crate::failure::Outcome;
 use crate::terminal::Terminal;
 use tim_client::encryption::{DeviceStore, RecoveryKey};
 use tim_client::messenger::ConversationList;
-use tim_client::network::{Hosting, Join, JoinMode, Network, display_address};
+use tim_client::network::{
+    HostChoice, Hosting, Join, JoinMode, Network, Replace, StandbyChoice, display_address,
+};
 use tim_client::wire::extension::{TimRequest, op};
 use tim_client::{Client, Confirm};
 
@@ -39,10 +42,11 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     }
 
     let is_first_join = owner.network.address.is_none();
+    let had_partner = owner.network.standby.as_ref().map(|standby| standby.id.clone());
     let source = (mode == JoinMode::Only).then(|| store.state());
     let joined = owner
         .client
-        .join_network(&key, Join { mode, known, source })
+        .join_network_with(&key, Join { mode, known, source }, choice(arguments))
         .await;
     owner.network = joined.map_err(|error| match mode {
         JoinMode::Add if error.is_transient() => {
@@ -51,7 +55,15 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         _ => failure(error),
     })?;
     owner.remember()?;
-    let has_standby = owner.network.hosts.len() > 1;
+    // A partner has nothing to copy from, unless it was a host before.
+    let partner = owner.network.standby.as_ref().map(|standby| standby.id.clone());
+    let has_standby = owner.network.hosts.len() > 1 && (partner.is_none() || arguments.replace.is_some());
+    if partner.is_some() && partner != had_partner && arguments.replace.is_none() {
+        terminal.message(
+            "A partner of this cluster becomes your standby host. It cannot read your messages, but sees whom you talk \
+             to. To decline, run this command with --no-standby.",
+        );
+    }
     if is_first_join && mode == JoinMode::Add && !has_standby {
         terminal.message(
             "No other host of this address was found. If it has one that is down, that host takes the address back \
@@ -67,6 +79,13 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         .await?;
     set_up_device(terminal, &files, (&encryption, is_shared), Some(key)).await?;
     await_transfer(terminal, global, &mut owner, active).await?;
+    owner.refresh().await?;
+    if owner.network.standby.is_some() {
+        encryption.prepare_failover().await.map_err(failed)?;
+    }
+    if let Some(note) = standby_note(&owner.network) {
+        terminal.message(note);
+    }
     Membership::forget_other_hosts(global, &owner.network)?;
 
     let document = NetworkDocument::of(global, &owner.network);
@@ -78,6 +97,20 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     encryption.client().clone().close().await;
     owner.close().await;
     document.print(terminal, global.output, &text)
+}
+
+fn choice(arguments: &JoinArguments) -> HostChoice<'_> {
+    let standby = match &arguments.standby {
+        Some(id) => StandbyChoice::Partner(id),
+        None if arguments.no_standby => StandbyChoice::None,
+        None => StandbyChoice::Default,
+    };
+    let replace = match arguments.replace.as_deref() {
+        None => Replace::None,
+        Some("") => Replace::Unreachable,
+        Some(id) => Replace::Host(id),
+    };
+    HostChoice::default().standby(standby).replace(replace)
 }
 
 /// An active host has copied all conversations that it lists, except those that are waiting.
@@ -127,7 +160,7 @@ async fn choose_key(
                 .remedy("check the name, or add --new to create an address"));
         }
         (None, Some(_)) => Some("this account already has an address"),
-        (None, None) if arguments.only || arguments.invitation.is_some() => {
+        (None, None) if arguments.only || arguments.replace.is_some() || arguments.invitation.is_some() => {
             Some("your address changes hosts")
         }
         (None, None) => has_identity(owner)
@@ -160,7 +193,8 @@ async fn check_intent(
 ) -> Outcome<()> {
     let path = KeyFiles::of(&owner.place, &arguments.login).recovery;
     let is_default_key = arguments.login.recovery_file.is_none() && path.exists();
-    let may_be_accident = is_default_key && !arguments.only && owner.network.address.is_none();
+    let may_be_accident =
+        is_default_key && !arguments.only && arguments.replace.is_none() && owner.network.address.is_none();
     let loses_keys = arguments.only && !arguments.without_history && !store.state().has_readers();
     if arguments.only {
         keys::require_exclusive(store.is_shared())?;

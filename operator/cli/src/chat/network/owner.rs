@@ -8,6 +8,7 @@ use crate::chat::keys::{self, DEVICE_NAME, KeyFiles};
 use crate::chat::opening::{self, Login, Password, Purpose};
 use crate::chat::{Place, data_directory, password, place};
 use crate::failure::Outcome;
+use crate::servers;
 use crate::target::parent_directory;
 use crate::terminal::Terminal;
 use std::time::Duration;
@@ -149,25 +150,18 @@ impl Owner {
         name.cloned().unwrap_or_default()
     }
 
-    /// Returns the key files of an address. Its device file serves both hosts, and outlives them.
+    /// Returns the key files of an address.
     pub(in crate::chat) fn key_files(
         &self,
         global: &Global,
         login: &LoginArguments,
         address: &str,
     ) -> KeyFiles {
-        let local = LocalDirectory::of(&parent_directory(global)).root().to_owned();
-        let [local, elsewhere] =
-            [local, data_directory()].map(|root| root.join("addresses.d").join(address).join("device.json"));
-        let is_local = local.exists() || (self.place.accounts.is_some() && !elsewhere.exists());
-        let default = if is_local { local } else { elsewhere };
-        KeyFiles {
-            device: login.device_file.clone().unwrap_or(default),
-            ..KeyFiles::of(&self.place, login)
-        }
+        address_key_files(&self.place, global, login, address)
     }
 
-    /// Returns the address's other host if this machine can log in there, and otherwise reports why not.
+    /// Returns the address's other host if this machine can log in there, and otherwise reports why not. The
+    /// client fails over to a partner by itself.
     pub(in crate::chat) async fn standby(
         &self,
         terminal: &Terminal,
@@ -177,7 +171,7 @@ impl Owner {
             .network
             .hosts
             .iter()
-            .find(|host| host.id != self.network.cluster.id)
+            .find(|host| host.id != self.network.cluster.id && self.network.standby.is_none())
         else {
             return Ok(None);
         };
@@ -239,6 +233,14 @@ impl Owner {
         confirm: Confirm,
     ) -> Outcome<(Encryption, Login)> {
         let (mut options, mut address) = self.address_login(confirm).await?;
+        let has_partner = self.network.standby.is_some();
+        if let Some(tls) = has_partner
+            .then(|| servers::trusting_others(self.login.ca.as_deref()))
+            .transpose()?
+            .flatten()
+        {
+            address = address.trusting_partner(tls);
+        }
         if let Some(standby) = standby {
             options.ping_interval = STANDBY_PING_INTERVAL;
             address = address.standby(standby.server, standby.credentials);
@@ -282,9 +284,27 @@ impl Owner {
     }
 }
 
+/// An address's device file serves both hosts, and outlives them.
+pub(super) fn address_key_files(
+    place: &Place,
+    global: &Global,
+    login: &LoginArguments,
+    address: &str,
+) -> KeyFiles {
+    let local = LocalDirectory::of(&parent_directory(global)).root().to_owned();
+    let [local, elsewhere] =
+        [local, data_directory()].map(|root| root.join("addresses.d").join(address).join("device.json"));
+    let is_local = local.exists() || (place.accounts.is_some() && !elsewhere.exists());
+    let default = if is_local { local } else { elsewhere };
+    KeyFiles {
+        device: login.device_file.clone().unwrap_or(default),
+        ..KeyFiles::of(place, login)
+    }
+}
+
 /// Adds this device to the address unless it is ready. Without `key`, reads or prompts for the recovery key
 /// if needed.
-pub(in crate::chat) async fn set_up_device(
+pub(super) async fn set_up_device(
     terminal: &Terminal,
     files: &KeyFiles,
     (encryption, is_shared): (&Encryption, bool),

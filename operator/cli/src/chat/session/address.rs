@@ -5,12 +5,11 @@ use super::selection::Selection;
 use super::{Session, Start};
 use crate::arguments::{ChatArguments, Global};
 use crate::chat::command::NameLine;
-use crate::chat::keys;
-use crate::chat::network::{self, Owner};
+use crate::chat::network::{self, AddressSession};
 use crate::failure::{Failure, Outcome};
 use crate::terminal::Terminal;
 use tim_client::Confirm;
-use tim_client::encryption::{DeviceStore, Encryption, e2ee};
+use tim_client::encryption::{Encryption, e2ee};
 use tim_client::network::{display_address, is_address, is_meant_as_address, read_address};
 
 /// The additional state of a session that is logged in as an address.
@@ -35,19 +34,13 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
                 .remedy("create a new address with another account"),
         );
     }
-    let owner = Owner::at_any_host(terminal, global, login).await?;
-    owner.require_keys()?;
-    let key_files = owner.key_files(global, login, owner.address()?);
-    let standby = owner.standby(terminal, global).await?;
-    let standby_name = standby.as_ref().map(|standby| standby.name.clone());
-    let hosts = [owner.host_name(), standby_name.unwrap_or_default()];
-    let store = DeviceStore::open(&key_files.device).map_err(keys::failure)?;
-    let is_shared = store.is_shared();
-    let (encryption, session) = owner
-        .log_in_as_address(store, standby, Confirm::OnReceipt)
-        .await?;
-    let place = owner.close().await;
-    network::set_up_device(terminal, &key_files, (&encryption, is_shared), None).await?;
+    let AddressSession {
+        place,
+        key_files,
+        encryption,
+        login: session,
+        hosts,
+    } = network::open_address(terminal, global, login, Confirm::OnReceipt, false).await?;
 
     let mut peer_node = String::new();
     let mut peer_hosts = 0;

@@ -1,0 +1,360 @@
+//! Real `tim-client` devices lose a host whose partner is their standby.
+
+#![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
+
+use crate::support::device::Device;
+use crate::support::federation::users::Owner;
+use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use crate::support::raw::DOMAIN;
+use crate::support::{TestCluster, WAIT_TIMEOUT, eventually};
+use tim_client::encryption::{Content, DeviceStore, Encryption, RecoveryKey};
+use tim_client::messenger::{Chat, ConversationList, MessengerOptions, Update};
+use tim_client::network::{AddressLogin, HostChoice, Hosting, Join, Replace, StandbyState};
+use tim_client::{Client, Credentials, Options};
+use tim_wire::structs::{business, operation};
+
+/// A user, and their only device.
+struct Member {
+    key: RecoveryKey,
+    chat: Chat,
+    options: Options,
+    file: std::path::PathBuf,
+    device: Device,
+}
+
+impl Member {
+    async fn join(
+        net: &Federation,
+        site: usize,
+        name: &str,
+        key: RecoveryKey,
+        choice: HostChoice<'_>,
+    ) -> Self {
+        Owner::register(net, site, name).await.client.close().await;
+        let credentials = Credentials::password(name, "secret", DOMAIN);
+        let mut options = Options::new(net[site].client_url(0).parse().unwrap(), credentials);
+        options.limits.request_timeout = WAIT_TIMEOUT;
+        let (owner, _events) = Client::connect(options.clone()).await.unwrap();
+        sendable(owner.join_network_with(&key, Join::default(), choice))
+            .await
+            .unwrap();
+        loop {
+            let network = owner.network().await.unwrap();
+            if network.state == Some(Hosting::Active) && network.standby_state != Some(StandbyState::Copying)
+            {
+                break;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+        owner.close().await;
+        let file = net[site].directory.path().join(name);
+        let device = Self::connect(&options, &key, &file).await;
+        device
+            .encryption
+            .device()
+            .await
+            .set_up_address(&key, "phone")
+            .await
+            .unwrap();
+        device.encryption.prepare_failover().await.unwrap();
+        Self {
+            chat: Chat::Peer(key.address()),
+            key,
+            options,
+            file,
+            device,
+        }
+    }
+
+    #[tim_macros::boxed]
+    async fn connect(options: &Options, key: &RecoveryKey, file: &std::path::Path) -> Device {
+        let messenger = MessengerOptions::default().address(AddressLogin::new(key.address()));
+        let store = DeviceStore::open(file).unwrap();
+        assert!(!store.is_shared());
+        let (encryption, events) = Encryption::connect(options.clone(), messenger, store)
+            .await
+            .unwrap();
+        encryption.client().request_offline().await.unwrap();
+        Device { encryption, events }
+    }
+
+    #[tim_macros::boxed]
+    async fn befriend(&mut self, other: &mut Self) {
+        let invitation = other.device.client().network().await.unwrap().invitation.unwrap();
+        self.device.client().find_address(&invitation).await.unwrap();
+        self.device
+            .client()
+            .add_friend(&other.key.address(), "")
+            .await
+            .unwrap();
+        let is = |kind| move |message: &tim_wire::TimMessage| message.bn_type == Some(kind);
+        other.device.message_where(is(business::ADD_ROSTER)).await;
+        other
+            .device
+            .client()
+            .add_friend(&self.key.address(), "")
+            .await
+            .unwrap();
+        self.device.message_where(is(business::FRIEND)).await;
+    }
+
+    /// Returns the text of the next message of another user.
+    async fn next_text(&mut self) -> String {
+        let own = self.key.address();
+        let fits = |message: &tim_wire::TimMessage| {
+            message.od_type == operation::NORMAL && message.from_node() != Some(&own)
+        };
+        self.device.message_where(fits).await.data_string.unwrap()
+    }
+
+    /// Returns a conversation's decrypted texts, sorted.
+    #[tim_macros::boxed]
+    async fn history(&self, chat: &Chat) -> Vec<String> {
+        let page = self
+            .device
+            .encryption
+            .history_page(chat, None, 100)
+            .await
+            .unwrap();
+        let mut texts = Vec::from_iter(
+            page.messages
+                .into_iter()
+                .filter_map(|item| item.message.data_string),
+        );
+        texts.sort();
+        texts
+    }
+}
+
+/// Applications spawn the SDK's futures.
+fn sendable<F: Future + Send>(future: F) -> F {
+    future
+}
+
+/// Alice uses alpha, whose partner is beta, and Bob uses gamma. They are friends.
+async fn acquainted() -> (Federation, Member, Member) {
+    let mut net = Federation::default();
+    for _ in [ALPHA, BETA, GAMMA] {
+        net.adopt(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""));
+    }
+    net.pair(ALPHA, BETA);
+    for site in [BETA, GAMMA] {
+        net.configure(site, |settings| settings.bootstrap = vec![ALPHA, BETA]);
+    }
+    net.run_all().await;
+    net.until_partner(ALPHA, BETA, "active").await;
+    let mut alice = Box::pin(Member::join(
+        &net,
+        ALPHA,
+        "alice",
+        RecoveryKey::generate(),
+        HostChoice::default(),
+    ))
+    .await;
+    let mut bob = Box::pin(Member::join(
+        &net,
+        GAMMA,
+        "bob",
+        RecoveryKey::generate(),
+        HostChoice::default(),
+    ))
+    .await;
+    alice.befriend(&mut bob).await;
+    (net, alice, bob)
+}
+
+#[tim_macros::scenario]
+async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
+    let (mut net, mut alice, mut bob) = Box::pin(acquainted()).await;
+    bob.device.send(&alice.chat, "1 from Bob").await;
+    assert_eq!(alice.next_text().await, "1 from Bob");
+    net.until_synced(ALPHA).await;
+    net.nothing_owed().await;
+
+    net.isolate(ALPHA);
+    alice.device.send(&bob.chat, "2 only on alpha").await;
+    let revoked = alice.device.send(&bob.chat, "revoked").await;
+    alice
+        .device
+        .client()
+        .revoke(&bob.key.address(), revoked)
+        .await
+        .unwrap();
+    net.kill(ALPHA);
+    assert_eq!(bob.next_text().await, "2 only on alpha");
+    alice
+        .device
+        .update(|update| matches!(update, Update::Rewind))
+        .await;
+    assert!(alice.device.client().is_on_standby());
+    alice.device.send(&bob.chat, "3 through beta").await;
+    assert_eq!(bob.next_text().await, "3 through beta");
+
+    // A new run starts at the standby.
+    let Member {
+        key,
+        options,
+        file,
+        device,
+        chat,
+    } = alice;
+    device.client().clone().close().await;
+    drop(device);
+    eventually("the key file is free", async || {
+        !DeviceStore::open(&file).unwrap().is_shared()
+    })
+    .await;
+    bob.device.send(&chat, "4 while offline").await;
+    let device = Member::connect(&options, &key, &file).await;
+    let mut alice = Member {
+        key,
+        chat,
+        options,
+        file,
+        device,
+    };
+    assert_eq!(alice.next_text().await, "4 while offline");
+
+    net.reconnect(ALPHA);
+    net.run(ALPHA).await;
+    net.kill(BETA);
+    eventually("Alice is back on alpha", async || {
+        alice.device.client().is_connected() && !alice.device.client().is_on_standby()
+    })
+    .await;
+    alice.device.send(&bob.chat, "5 alpha is back").await;
+    assert_eq!(bob.next_text().await, "5 alpha is back");
+    net.run(BETA).await;
+    let expected = [
+        "1 from Bob",
+        "2 only on alpha",
+        "3 through beta",
+        "4 while offline",
+        "5 alpha is back",
+    ];
+    eventually("both have each message once", async || {
+        alice.history(&bob.chat).await == expected && bob.history(&alice.chat).await == expected
+    })
+    .await;
+}
+
+/// Returns everything that a user has set or can see, as text.
+#[tim_macros::boxed]
+async fn visible(member: &Member, file: (&Chat, i64)) -> Vec<String> {
+    let client = member.device.client();
+    let mut seen = Vec::new();
+    let mut list = ConversationList::including_hidden();
+    client.sync_conversations(&mut list).await.unwrap();
+    for item in list.items() {
+        let chat = Chat::of_item(item).unwrap();
+        seen.push(format!(
+            "{chat:?} {} {} {:?}",
+            item.pinned,
+            item.muted,
+            member.history(&chat).await
+        ));
+    }
+    seen.sort();
+    seen.push(format!("{:?}", member.device.encryption.device().await.names()));
+    let message = member
+        .device
+        .encryption
+        .fetch_message(file.0, file.1)
+        .await
+        .unwrap()
+        .unwrap()
+        .message;
+    let mut content = Vec::new();
+    member
+        .device
+        .encryption
+        .download(file.0, &message, &mut content)
+        .await
+        .unwrap();
+    seen.push(String::from_utf8(content).unwrap());
+    seen
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn recovery_key_restores_everything_after_the_host_and_the_device_are_lost() {
+    let (mut net, mut alice, mut bob) = Box::pin(acquainted()).await;
+    let encryption = alice.device.encryption.clone();
+    let client = encryption.client();
+    client.create_room("plans", true).await.unwrap();
+    let room = alice.device.acknowledged(business::NEW_ROOM).await;
+    let in_room = Chat::Room(room.clone());
+    Box::pin(encryption.enable(&in_room)).await.unwrap();
+    Box::pin(encryption.add_members(&room, &[bob.key.address()]))
+        .await
+        .unwrap();
+    bob.device
+        .message_where(|message| message.bn_type == Some(business::PULL_ROOM))
+        .await;
+    for (chat, answered) in [(&bob.chat.clone(), &alice.chat.clone()), (&in_room, &in_room)] {
+        alice.device.send(chat, "question").await;
+        bob.device.send(answered, "answer").await;
+        assert_eq!(
+            (bob.next_text().await, alice.next_text().await),
+            ("question".into(), "answer".into())
+        );
+    }
+    let upload = Box::pin(encryption.upload(&bob.chat, "notes", "text/plain", 5, &b"notes"[..])).await;
+    let sent = Box::pin(encryption.send_attachment(&bob.chat, &upload.unwrap(), "file")).await;
+    let file = (&bob.chat.clone(), sent.unwrap().sent.mid.unwrap());
+    assert_eq!(bob.next_text().await, "file");
+    Box::pin(encryption.device().await.set_name(&bob.key.address(), "Bobby"))
+        .await
+        .unwrap();
+    client.set_pinned(&in_room, true).await.unwrap();
+    client.set_muted(&bob.chat, true).await.unwrap();
+    let profile = tim_wire::TimUserBean {
+        name: Some("Alice".to_owned()),
+        ..Default::default()
+    };
+    client.change_profile(profile).await.unwrap();
+    let before = visible(&alice, file).await;
+    eventually("the standby has the file", async || {
+        client.network().await.unwrap().files_copied == Some(1)
+    })
+    .await;
+    net.until_synced(ALPHA).await;
+    net.nothing_owed().await;
+
+    client.clone().close().await;
+    net.wipe(ALPHA);
+    let choice = HostChoice::default().replace(Replace::Unreachable);
+    let mut alice = Box::pin(Member::join(&net, GAMMA, "alice", alice.key, choice)).await;
+    let hosts = alice.device.client().network().await.unwrap().hosts;
+    let hosts = Vec::from_iter(hosts.into_iter().map(|host| host.id));
+    assert_eq!(hosts, [net.id(BETA).to_string(), net.id(GAMMA).to_string()]);
+    assert_eq!(visible(&alice, file).await, before);
+    alice
+        .device
+        .client()
+        .request_profiles(&[&alice.key.address()])
+        .await
+        .unwrap();
+    let profiles = alice.device.event(|event| match event {
+        tim_client::Event::Nodes(nodes) => nodes.usermap,
+        _ => None,
+    });
+    assert_eq!(
+        profiles.await[&alice.key.address()].name.as_deref(),
+        Some("Alice")
+    );
+
+    // The new host has adopted the standby.
+    alice.device.encryption.prepare_failover().await.unwrap();
+    let text = Content::text("still friends");
+    Box::pin(alice.device.encryption.send(&bob.chat, text))
+        .await
+        .unwrap();
+    assert_eq!(bob.next_text().await, "still friends");
+    net.until_synced(GAMMA).await;
+    net.kill(GAMMA);
+    eventually("the new device fails over", async || {
+        alice.device.client().is_on_standby()
+    })
+    .await;
+}
