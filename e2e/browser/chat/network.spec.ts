@@ -1,6 +1,6 @@
 import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { LOGIN, openDetails, pick, press, receives, register, reload, requestFriend, say, submit } from "./steps.ts";
+import { isInstalled, LOGIN, openDetails, pick, press, receives, register, reload, requestFriend, say, submit } from "./steps.ts";
 
 test.use({ clusterOptions: { federation: true } });
 
@@ -84,4 +84,55 @@ test("users with one name on two clusters chat by address, and one moves", async
   await alice.shows("#other-chats", "Network chats");
   await say(other, "after the move");
   await receives(moved, "after the move");
+});
+
+test.describe("with partners", () => {
+  test.use({ clusterOptions: { federation: true, partners: true } });
+
+  test("a chat continues at the standby, also after a reload", async ({ open, cluster }) => {
+    const [alice, bob] = [await open(LOGIN), await open(LOGIN, { base: cluster.peerUrl ?? "" })];
+    await alice.page.evaluate(() => sessionStorage.setItem("test.installs", "yes"));
+    await alice.page.reload();
+    await alice.page.getByLabel("Stay logged in").check();
+    await register(alice, "alice");
+    await register(bob, "bob");
+    for (const [tab, name] of [
+      [alice, "Alice"],
+      [bob, "Bob"],
+    ] as const) {
+      await press(tab, "Network chats");
+      await tab.shows("dialog", "It sees whom you talk to.");
+      await tab.saveScreenshot(`standby-${name}`);
+      await join(tab, name);
+    }
+    await press(bob, "Account and settings");
+    await bob.shows("#hosts", "(this server)");
+    const invitation = (await bob.at("#my-invitation").getAttribute("href")) ?? "";
+    await pick(bob, "Close");
+    await requestFriend(alice, invitation);
+    await bob.click("#requests button", "Accept");
+    await bob.click("#conversations a", "Alice");
+    await say(bob, "before the outage");
+    await alice.click("#conversations a", "Bob");
+    await receives(alice, "before the outage");
+    await press(alice, "Account and settings");
+    await alice.shows("#standby-state", "takes over");
+    await pick(alice, "Close");
+    await isInstalled(alice);
+
+    const partner = cluster.peerUrl ?? "";
+    alice.expectedUrls.push(partner, partner.replace("http", "ws"));
+    alice.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
+    await cluster.kill();
+    await say(alice, "through the standby");
+    await receives(bob, "through the standby");
+    await say(bob, "still here");
+    await receives(alice, "still here");
+    await alice.saveScreenshot("standby-in-use");
+    await alice.page.reload();
+    await receives(alice, "before the outage");
+    await say(alice, "after a reload");
+    await receives(bob, "after a reload");
+    await expect(bob.at(".theirs .text")).toHaveCount(2);
+  });
 });

@@ -20,6 +20,8 @@ export interface ClusterOptions {
   secondDataCenter?: boolean;
   /** Starts a network of two one-node clusters instead. Everything but `peerUrl` refers to the first. */
   federation?: boolean;
+  /** Makes those two partners. */
+  partners?: boolean;
   /** Stores attachments of up to 4 MiB in the cluster's directory. */
   attachments?: boolean;
   /** Configures push notifications, with a receiver on loopback in place of the providers. */

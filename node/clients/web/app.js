@@ -160,6 +160,7 @@ function showMessenger(chat, name) {
   signal.addEventListener("abort", () => client.close());
 
   async function logOut() {
+    await address?.logOut();
     // Offline, deleting the credential from the browser has to do.
     const timeoutMs = client.state === "online" ? undefined : 1;
     const [saved, credential] = [savedSignOn(name), currentLogin()?.credential];

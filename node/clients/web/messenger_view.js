@@ -53,7 +53,7 @@ export function messengerView(chat, login, signal, network) {
     const forms = all.forms(chat, Boolean(network));
     details = new all.DetailsView(chat, forms);
     all.callButton(chat, signal);
-    return { ...all, ...forms, showSettings: all.settingsView(chat, login, () => network?.address.leave(), signal) };
+    return { ...all, ...forms, showSettings: all.settingsView(chat, login, network?.address, signal) };
   });
   /** @param {(parts: NonNullable<Awaited<typeof ready>>) => unknown} use */
   const withPanels = (use) => attempt(ready.then((parts) => parts && use(parts)));

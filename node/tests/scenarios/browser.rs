@@ -41,6 +41,8 @@ struct Options {
     second_data_center: bool,
     /// Starts a network of two one-node clusters instead. The URLs and requests refer to the first.
     federation: bool,
+    /// Makes those two partners.
+    partners: bool,
     /// Stores attachments of up to 4 MiB in the cluster's directory.
     attachments: bool,
     /// Points the push providers at a receiver on loopback.
@@ -197,7 +199,17 @@ async fn serve(socket: TcpStream) -> Option<()> {
     let mut network = None;
     let mut peer_url = None;
     let cluster = if options.federation {
-        let network = network.insert(Federation::start(&[1, 1]).await);
+        let network = network.insert(Federation::prepare(&[1, 1]));
+        if options.partners {
+            network.pair(ALPHA, BETA);
+        }
+        network.run_all().await;
+        for (site, partner) in [(ALPHA, BETA), (BETA, ALPHA)]
+            .into_iter()
+            .filter(|_| options.partners)
+        {
+            network.until_partner(site, partner, "active").await;
+        }
         peer_url = Some(format!("http://127.0.0.1:{}/", network[BETA].port(0)));
         &mut network[ALPHA]
     } else if options.second_data_center {

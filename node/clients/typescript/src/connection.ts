@@ -74,6 +74,10 @@ export class Connection {
   rewindEpoch = 0;
   /** Changes whenever a socket is abandoned. */
   generation = 0;
+  /** How an address's device logs in at its standby. Failed attempts then alternate between the two hosts. */
+  standby?: { url: string; credential: string };
+  /** The same while it is in use. */
+  atStandby?: Connection["standby"];
   #options: ConnectionOptions;
   #listener: Listener;
   #failover: Failover;
@@ -107,7 +111,12 @@ export class Connection {
   }
 
   get url(): string {
-    return this.#failover.url;
+    return (this.atStandby ?? this.#failover).url;
+  }
+
+  /** Whether a login is under way. */
+  get isOpening(): boolean {
+    return this.state !== "online" && !this.#isInBackoff;
   }
 
   /** Sets the password for later logins, if this client has one. */
@@ -157,6 +166,8 @@ export class Connection {
 
   reconnect(error: TimError, draining = false): void {
     if (this.state === "closed") return;
+    const isDown = this.state !== "online" && error.code !== Code.Token;
+    this.atStandby = isDown && !this.atStandby ? this.standby : undefined;
     this.#abandon(false);
     this.#isInBackoff = true;
     this.#after(this.#failover.failed(draining, Math.random(), retryTimeMs(error.message)), () => this.#open());
@@ -170,7 +181,7 @@ export class Connection {
   }
 
   async #open(): Promise<void> {
-    const [generation, { url }] = [this.generation, this.#failover];
+    const [generation, { url }] = [this.generation, this];
     const isCurrent = () => generation === this.generation;
     this.#isInBackoff = false;
     this.#after(LOGIN_TIMEOUT_MS, () => this.reconnect(new TimError("timeout", `login at ${url} timed out`)));
@@ -200,15 +211,14 @@ export class Connection {
       "tim.gaps": gaps ? "1" : undefined,
       "tim.store": localStore ? "1" : undefined,
     };
-    if ("credential" in credentials) {
-      return { resource, termtyp, extend: { ...keys, "tim.credential": credentials.credential } };
-    }
+    const used = this.atStandby ?? credentials;
+    if ("credential" in used) return { resource, termtyp, extend: { ...keys, "tim.credential": used.credential } };
     const login = { name, pwd, domain, resource, termtyp, extend: extensions || id !== undefined ? keys : undefined };
-    if (!("token" in credentials)) return login;
-    if (typeof credentials.token !== "function") return { ...login, token: credentials.token };
+    if (!("token" in used)) return login;
+    if (typeof used.token !== "function") return { ...login, token: used.token };
     const previous = this.#token;
     if (previous === undefined || Date.now() >= this.#renewTokenAt) {
-      this.#token = await credentials.token();
+      this.#token = await used.token();
       this.#renewTokenAt = renewalTime(this.#token);
     }
     // An application may return its cached token until the last moment.
@@ -245,11 +255,13 @@ export class Connection {
       this.server = ack.t?.toString();
       this.rewindEpoch = Number(ack.t2 ?? 0);
       this.#keepAlive();
-      this.#findDataCenters();
+      if (!this.atStandby) this.#findDataCenters();
       this.#enter("online");
       return;
     }
     const error = rejection(ack);
+    // Only the first host's refusal is final.
+    if (this.atStandby) return void this.reconnect(error);
     const canRenew = error.code === Code.Token && this.#token !== undefined && !this.#tokenIsNew;
     if (canRenew) this.#token = undefined;
     if (canRenew || error.temporary || (error.code === Code.Limit && this.account)) this.reconnect(error);
@@ -282,7 +294,7 @@ export class Connection {
 
   #closed(closeCode: number, reason: string): void {
     const [, code, info] = /^(\d{4}) (.*)/s.exec(reason) ?? [];
-    const text = info ?? `the connection to ${this.#failover.url} closed with code ${closeCode} ${reason}`.trim();
+    const text = info ?? `the connection to ${this.url} closed with code ${closeCode} ${reason}`.trim();
     if (closeCode === CLOSE_TOO_BIG) {
       this.#listener.oversized(this.#largestFrame, new TimError("rejected", text, { code: Code.Invalid }));
     }

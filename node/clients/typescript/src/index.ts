@@ -52,6 +52,7 @@ export {
 } from "./model.ts";
 export { nameMatcher } from "./names.ts";
 export {
+  type HostChoice,
   isNetworkId,
   type JoinMode,
   type Network,

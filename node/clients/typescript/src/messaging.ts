@@ -47,7 +47,7 @@ import {
   toReactionChange,
   toWire,
 } from "./model.ts";
-import { Network } from "./network.ts";
+import { isNetworkId, Network } from "./network.ts";
 import { abortReason, type Bytes, clock, type Fetch, requireFetch } from "./platform.ts";
 import { Session, type SessionOptions } from "./session.ts";
 import { ShortTokens } from "./short_tokens.ts";
@@ -428,6 +428,12 @@ export class Messaging extends Session {
       } catch (error) {
         if (error instanceof TimError && this.state !== "closed") this.notify(["error", error]);
       }
+    });
+    const off = this.on("state", async () => {
+      if (!isNetworkId(this.account)) return;
+      const { follow } = await import("./standby.ts");
+      off();
+      this.followStandby((session) => follow({ ...session, ...host, client: this, keys, messages, store }));
     });
     this.repairAfterRewinds(() => keys.rewound());
     return { keys, messages, api, network: new Network(keys, host, store) };

@@ -33,6 +33,22 @@ export interface NetworkStatus {
   filesObstacle?: string;
   /** Up to 256 contacts and rooms whose conversations cannot be used until one of their hosts returns. */
   waiting?: string[];
+  /** In a local account's session: the partners that can be its address's standby, the default first. */
+  partners?: NetworkCluster[];
+  /** The host that has the own address without an account for its user. The address's client fails over to it. */
+  standby?: NetworkCluster;
+  /** `full`: it has no room for the address or its newest messages. `ending`: it deletes its copy after 30 days. */
+  standbyState?: "copying" | "active" | "full" | "ending";
+  /** After `find` in a local account's session: the IDs of the hosts that do not respond, if there are two. */
+  unreachable?: string[];
+}
+
+/** The choice of an address's other host. */
+export interface HostChoice {
+  /** The ID of the partner that becomes the standby, in place of the first one. An empty string declines a standby. */
+  standby?: string;
+  /** The ID of a lost host, or an empty string for the one that does not respond. The other host stays. */
+  replace?: string;
 }
 
 /** `new`: the key was just generated. `add`: other hosts stay. `only`: they are dropped without being asked. */
@@ -67,16 +83,34 @@ export class Network {
    * Makes this cluster a host of the key's address. Poll `status` until its state is `active`.
    * If `add` finds no other host, this cluster hosts the address only until an earlier host returns. With the
    * address's own `invitation`, it fails instead.
+   * An address without another host gets a partner of this cluster as its standby, which sees whom the user talks to.
    */
-  async join(recoveryKey: string, mode: JoinMode = "add", invitation?: string): Promise<NetworkStatus> {
+  async join(
+    recoveryKey: string,
+    mode: JoinMode = "add",
+    invitation?: string,
+    choice?: HostChoice,
+  ): Promise<NetworkStatus> {
     const state = mode === "only" ? await this.#store.load(await addressOf(recoveryKey)) : undefined;
-    const fields = { recoveryKey, mode, invitation, account: this.#host.account(), source: state && [...state] };
+    const fields = {
+      ...choice,
+      recoveryKey,
+      mode,
+      invitation,
+      account: this.#host.account(),
+      source: state && [...state],
+    };
     return toStatus(await this.#keys.run("joinNetwork", fields));
   }
 
   /** Hands the address over to its other host. Poll `status` until it has no address. */
   async leave(recoveryKey: string): Promise<NetworkStatus> {
     return toStatus(await this.#keys.run("leaveNetwork", { recoveryKey }));
+  }
+
+  /** Deletes this device's credential for the address's standby. Call it at a logout that keeps the device's keys. */
+  forgetStandby(): Promise<void> {
+    return this.#keys.run("keepStandbyLogin");
   }
 
   /** Returns a single-use token, with which a second client logs in as the address. */

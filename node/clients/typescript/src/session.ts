@@ -9,6 +9,7 @@ import { Inbox, identity } from "./inbox.ts";
 import { type Event, type Events, namesMid, toEvent, toPresence, toStream } from "./model.ts";
 import { Outbox, type Request } from "./outbox.ts";
 import { clock } from "./platform.ts";
+import type { StandbySession } from "./standby.ts";
 import { Command, confirmation, encode, type Frame, type Payload } from "./wire.ts";
 
 const SYNC_RETRY_MS = 2000;
@@ -34,6 +35,8 @@ interface Repair {
 export abstract class Session {
   #handlers = new Map<keyof Events, Set<Handler<never>>>();
   #connection: Connection;
+  /** Sees each call that has succeeded. */
+  #onResult?: (request: Request, result: Payload[]) => void;
   #outbox: Outbox;
   #inbox = new Inbox(
     (event) => this.#dispatch(event),
@@ -50,6 +53,8 @@ export abstract class Session {
   /** The same as the application knows them. They lag while a `rewind` event waits behind earlier deliveries. */
   #announced: { epoch?: number; rewinds: number };
   #repairs: Repair[] = [];
+  /** How often a standby has lacked confirmed messages. It is added to the server's rewind epoch. */
+  #losses = 0;
   /** The messages that this connection is streaming, by ID, and what to call when a reader stops one. */
   protected readonly writers = new Map<string, (account: string) => void>();
 
@@ -172,6 +177,15 @@ export abstract class Session {
     this.#repairs.push({ run: repair });
   }
 
+  /** Passes what a failover needs to `follow`, which returns the observer of the calls. */
+  protected followStandby(follow: (session: StandbySession) => (request: Request, result: Payload[]) => void): void {
+    this.#onResult ??= follow({
+      connection: this.#connection,
+      call: (request) => this.call(request),
+      lost: () => this.#learnEpoch(this.#connection.rewindEpoch + ++this.#losses),
+    });
+  }
+
   protected updatePassword(password: string): void {
     this.#connection.updatePassword(password);
   }
@@ -185,9 +199,11 @@ export abstract class Session {
     const hasMid = request.hasMid || namesMid(request.payload);
     if (hasMid && this.#announced !== this.#latest) return Promise.reject(outdatedMid());
     return new Promise((resolve, reject) => {
-      this.#outbox.add({ ...request, hasMid }, clock(), (result) =>
-        result instanceof TimError ? reject(result) : resolve(result),
-      );
+      this.#outbox.add({ ...request, hasMid }, clock(), (result) => {
+        if (result instanceof TimError) return reject(result);
+        this.#onResult?.(request, result);
+        resolve(result);
+      });
       this.#pump();
     });
   }
@@ -210,7 +226,7 @@ export abstract class Session {
   #stateChanged(change: Events["state"]): void {
     clearTimeout(this.#syncTimer);
     if (change.state === "online") {
-      this.#learnEpoch(this.#connection.rewindEpoch);
+      this.#learnEpoch(this.#connection.rewindEpoch + this.#losses);
       this.post(Command.Offline);
     } else {
       this.#growing.discardAll();

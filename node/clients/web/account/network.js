@@ -8,14 +8,29 @@ import { button, element, setText, toast } from "../shared/dom.js";
 import { createIdentity, RECOVERY_FIELD } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
+import { deviceId } from "../shared/storage.js";
 import { hasPush, subscribe } from "./push.js";
+import { LoginArea } from "./login_area.js";
 import { addressSession, connect, keepWork } from "./session.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { JoinMode, NetworkStatus } from "@timcluster/client" */
+/** @import { HostChoice, JoinMode, NetworkStatus } from "@timcluster/client" */
 
 const POLL_MS = 250;
 const WAIT_MS = 120_000;
+/** A page that starts without its server waits this long before it tries the address's standby. */
+const STANDBY_AFTER_MS = 2000;
+const LOGOUT_WAIT_MS = 2000;
+const PARTNER = t`A partner of this server keeps a copy of your encrypted chats, and takes over if this server fails. It sees whom you talk to.`;
+const STANDBY_STATES = {
+  copying: t`Your standby server is copying your chats.`,
+  active: t`Your standby server takes over if the other one fails.`,
+  full: t`Your standby server has no room for your chats. Tell your administrator.`,
+  ending: t`Your standby server will delete its copy of your chats after 30 days. Add another one.`,
+};
+
+/** @param {number} milliseconds */
+const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
 /** @param {NetworkStatus} status */
 function progressText({ conversations = 0, copied = 0, files = 0, filesCopied = 0, filesObstacle }) {
@@ -29,8 +44,11 @@ export class AddressSession {
   chat;
   #local;
   #ended;
+  #isLoggingOut = false;
   /** @type {Promise<unknown>} */
   #resumed;
+  /** @type {Promise<Chat> | undefined} */
+  #connecting;
   /** The progress of a move, in the open form. */
   #progress = element("p", { className: "hint", role: "status" });
 
@@ -42,10 +60,16 @@ export class AddressSession {
   constructor(local, ended, signal) {
     this.#local = local;
     this.#ended = ended;
-    this.#resumed = local.messenger.online().then(
+    const online = local.messenger.online().then(
       () => this.#resume().catch(console.warn),
       () => {},
     );
+    const atStandby = sleep(STANDBY_AFTER_MS).then(async () => {
+      const isOffline = () => local.client.state === "connecting" || local.client.state === "reconnecting";
+      const isKnown = isOffline() && (await new LoginArea(addressSession(local.me)).read("device")).length > 0;
+      return isKnown && isOffline() ? this.#connect().catch(() => online) : online;
+    });
+    this.#resumed = Promise.race([online, atStandby]);
     signal.addEventListener("abort", () => this.#resumed.then(() => this.chat?.client.close()));
   }
 
@@ -61,6 +85,38 @@ export class AddressSession {
     return this.chat;
   }
 
+  /** Returns a sentence about the standby, and whether this server has one to add. */
+  async describeStandby() {
+    const { hosts = [], standbyState } = (await this.chat?.client.network.status()) ?? {};
+    const lacksOne = hosts.length < 2 || standbyState === "full" || standbyState === "ending";
+    const { client } = this.#local;
+    const { partners = [] } = lacksOne && client.state === "online" ? await client.network.status() : {};
+    const canAdd = partners.some(({ id }) => !hosts.some((host) => host.id === id));
+    return { text: standbyState ? STANDBY_STATES[standbyState] : "", canAdd };
+  }
+
+  addStandby() {
+    const form = { title: t`Add a standby server`, label: t`Add`, content: [element("p", {}, PARTNER)] };
+    return showForm({ ...form, fields: [RECOVERY_FIELD] }, async (value) => {
+      await this.#local.client.network.join(value("key"));
+      // A login gets the credential.
+      this.chat?.client.disconnect();
+      this.chat?.client.reconnectNow();
+      toast(STANDBY_STATES.copying);
+    });
+  }
+
+  /** Keeps this browser from logging in at the standby, which does not check the local account. */
+  async logOut() {
+    const client = this.chat?.client;
+    if (!client) return;
+    this.#isLoggingOut = true;
+    const isAtStandby = client.state === "online" && this.#local.client.state !== "online";
+    if (isAtStandby) await Promise.race([client.removeDevice(deviceId()).catch(() => {}), sleep(LOGOUT_WAIT_MS)]);
+    client.close();
+    await client.network.forgetStandby().catch(console.warn);
+  }
+
   leave() {
     const content = [element("p", {}, t`Your other host keeps your address, contacts and history.`), this.#progress];
     setText(this.#progress, "");
@@ -73,13 +129,22 @@ export class AddressSession {
   }
 
   async #resume() {
-    const { state, hosts } = await this.#local.client.network.status();
-    // A new standby may lack the keys. An only host has no other source for them than this device.
-    if (state === "active" || (state === "copying" && hosts.length === 1)) await this.#connect();
+    const { state, hosts, standbyState } = await this.#local.client.network.status();
+    if (standbyState === "full" || standbyState === "ending") toast(STANDBY_STATES[standbyState]);
+    // A new second host may lack the keys. A first one has no other source for them than this device.
+    const isFirst = hosts.length === 1 || standbyState === "copying";
+    if (state === "active" || (state === "copying" && isFirst)) await this.#connect();
   }
 
   async #connect() {
     if (this.chat) return this.chat;
+    this.#connecting ??= this.#logIn().finally(() => {
+      this.#connecting = undefined;
+    });
+    return this.#connecting;
+  }
+
+  async #logIn() {
     const local = this.#local;
     const credentials = { token: () => local.client.network.token() };
     /** @param {Chat} chat */
@@ -88,7 +153,7 @@ export class AddressSession {
     chat.on.change = () => local.changed();
     if (local.client.state !== "closed") attempt(keepWork(chat));
     chat.client.on("state", ({ state, error }) => {
-      if (state !== "closed") return;
+      if (state !== "closed" || this.#isLoggingOut) return;
       this.chat = undefined;
       if (local.client.state === "closed") return;
       this.#ended();
@@ -103,9 +168,15 @@ export class AddressSession {
     const text = t`Get an address to chat with users of other servers. It comes from your recovery key and moves with you.`;
     /** @type {Node[]} */
     const content = [element("p", {}, text)];
+    const standby = element("input", { type: "checkbox", checked: true });
+    const choice = () => (standby.checked ? {} : { standby: "" });
+    if ((await this.#local.client.network.status()).partners) {
+      content.push(element("label", { className: "switch" }, t`Use a standby server`, standby));
+      content.push(element("p", { className: "hint" }, PARTNER));
+    }
     if ((await this.#local.keys.refresh()) === "notSetUp") {
       const create = button(t`I have no recovery key yet`, async () => {
-        const join = (/** @type {string} */ key) => this.#join(key, "new");
+        const join = (/** @type {string} */ key) => this.#join(key, "new", undefined, choice());
         if (await createIdentity(this.#local, "create", join)) create.closest("dialog")?.close();
       });
       content.push(create);
@@ -120,15 +191,22 @@ export class AddressSession {
     await showForm({ title: t`Join the network`, label: t`Join`, content, fields }, async (value) => {
       const warning = t`Your earlier messages become unreadable, unless this site has your address's keys.`;
       if (value("only") && !(await confirmed(warning, t`Drop them`))) throw new Error(t`Nothing has changed.`);
-      await this.#join(value("key"), value("only") ? "only" : "add", value("invitation") || undefined);
+      const [key, invitation] = [value("key"), value("invitation") || undefined];
+      await this.#join(key, value("only") ? "only" : "add", invitation, choice()).catch(async (error) => {
+        if (error.reason !== "tooManyHosts") throw error;
+        const question = t`Your address has two other hosts. If one of them does not respond, this server can replace it for good.`;
+        if (!(await confirmed(question, t`Replace it`))) throw new Error(t`Nothing has changed.`);
+        await this.#join(key, "add", invitation, { replace: "" });
+      });
     });
   }
 
-  /** @param {string} key @param {JoinMode} mode @param {string} [invitation] */
-  async #join(key, mode, invitation) {
-    const { hosts } = await this.#local.client.network.join(key, mode, invitation);
+  /** @param {string} key @param {JoinMode} mode @param {string | undefined} invitation @param {HostChoice} choice */
+  async #join(key, mode, invitation, choice) {
+    const { hosts, standby } = await this.#local.client.network.join(key, mode, invitation, choice);
+    const isAlone = hosts.length === 1 || (standby && choice.replace === undefined);
     // The key of an account with encryption is normally new to the network.
-    if (mode === "add" && hosts.length === 1 && (await this.#local.keys.refresh()) === "notSetUp") {
+    if (mode === "add" && isAlone && (await this.#local.keys.refresh()) === "notSetUp") {
       toast(t`No other host of your address was found. If one is down, it takes the address back when it returns.`);
     }
     if (mode !== "only") await this.#until(({ state }) => state === "active");
@@ -143,7 +221,7 @@ export class AddressSession {
       const status = await this.#local.client.network.status();
       if (isDone(status)) return;
       setText(this.#progress, progressText(status));
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
     }
     throw new Error(t`Your chats and files are still being copied. This continues in the background.`);
   }

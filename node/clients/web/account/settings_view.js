@@ -16,6 +16,7 @@ import { displayAddress } from "@timcluster/client";
 import { providers } from "../shared/server.js";
 import { playsSound, savedSignOn, savedWork, theme } from "../shared/storage.js";
 
+/** @import { AddressSession } from "./network.js" */
 /** @import { Chat } from "../chat.js" */
 /** @import { EncryptionStatus } from "@timcluster/client" */
 
@@ -31,10 +32,10 @@ const ENCRYPTION = {
  * Returns the function that opens the dialog.
  * @param {Chat} chat
  * @param {{name: string, logOut: () => unknown}} login
- * @param {() => unknown} leaveHost
+ * @param {AddressSession | undefined} address
  * @param {AbortSignal} signal
  */
-export function settingsView(chat, { name, logOut }, leaveHost, signal) {
+export function settingsView(chat, { name, logOut }, address, signal) {
   const { client, me } = chat;
   const dialog = find(document, "#settings", HTMLDialogElement);
   const link = find(dialog, "#my-invitation", HTMLAnchorElement);
@@ -104,13 +105,16 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   }
 
   async function showHosts() {
-    const { hosts, cluster, invitation = me, waiting = [] } = await client.network.status();
+    const { hosts, cluster, standby, invitation = me, waiting = [] } = await client.network.status();
     link.href = `tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
     setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? t`${id} (this server)` : id)).join("\n"));
     // A room's ID is longer than an address, and its topic is in the missing log.
     const chats = waiting.map((id) => (id.length > me.length ? t`Room` : chat.people.name(id))).join(", ");
     setText(byId("waiting-chats"), chats && t`These chats resume when their hosts return: ${chats}`);
-    byId("leave-host").hidden = hosts.length < 2;
+    byId("leave-host").hidden = hosts.length < 2 || Boolean(standby);
+    const { text = "", canAdd } = (await address?.describeStandby()) ?? {};
+    setText(byId("standby-state"), text);
+    byId("add-standby").hidden = !canAdd;
   }
 
   async function refresh() {
@@ -156,7 +160,8 @@ export function settingsView(chat, { name, logOut }, leaveHost, signal) {
   byId("link-login").addEventListener("click", () =>
     loaded(import("./link_forms.js")).then(({ offerLinks }) => offerLinks(byId("link-login"), name), report),
   );
-  byId("leave-host").addEventListener("click", leaveHost);
+  byId("leave-host").addEventListener("click", () => address?.leave());
+  byId("add-standby").addEventListener("click", () => address?.addStandby().then(showHosts).catch(report));
   setText(byId("my-address"), displayAddress(me));
   link.href = invitation("add", me);
   link.addEventListener("click", async (event) => {

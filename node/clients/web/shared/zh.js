@@ -21,6 +21,8 @@ export default {
     "一位联系人的指纹已改变，请在聊天详情中核对。",
   "A limit was reached.": "已达到上限。",
   "A new version of this page is available.": "此页面有新版本。",
+  "A partner of this server keeps a copy of your encrypted chats, and takes over if this server fails. It sees whom you talk to.":
+    "此服务器的合作方会保存你的加密聊天副本，并在此服务器故障时接管。它能看到你与谁聊天。",
   Accept: "接受",
   "Accept the change": "接受变更",
   Account: "账号",
@@ -30,9 +32,12 @@ export default {
   Activities: "活动",
   Add: "添加",
   "Add a friend": "添加好友",
+  "Add a standby server": "添加备用服务器",
+  "Add a standby server…": "添加备用服务器…",
   "Find people and rooms": "查找用户和群聊",
   "Name of a person or room": "用户或群聊的名称",
   People: "用户",
+  "Replace it": "替换",
   "The server is still indexing names, so some may be missing.": "服务器仍在为名称建立索引，结果可能不完整。",
   "Open rooms": "公开群聊",
   "No person found.": "没有找到用户。",
@@ -44,6 +49,7 @@ export default {
   "Choose one of the results.": "请从搜索结果中选择一项。",
   "Anyone can find and join it": "任何人都可以找到并加入",
   Profile: "个人资料",
+  "Use a standby server": "使用备用服务器",
   "View profile": "查看资料",
   "Send a message": "发消息",
   "Accept friend request": "接受好友申请",
@@ -424,6 +430,8 @@ export default {
   "Link a login": "关联登录方式",
   "Confirm your current login, and then log in with {0}. That login will open this account instead of any other.":
     "请先验证当前的登录方式，再使用 {0} 登录。此后该登录方式将进入此账号，而不再进入其他账号。",
+  "Your address has two other hosts. If one of them does not respond, this server can replace it for good.":
+    "你的地址已有两台其他托管服务器。如果其中一台无响应，此服务器可以永久替换它。",
   "Your login with {0} will open the account below instead of this one. The chats of this account do not move.":
     "此后使用 {0} 登录将进入下面的账号，而不再进入当前账号。当前账号的聊天不会迁移。",
   "My account with a password": "我的密码账号",
@@ -595,6 +603,12 @@ export default {
   "Your other sessions end.": "你在其他设备上的登录将失效。",
   "Your request to join a room was declined.": "你的入群申请被拒绝。",
   "Your session has expired. Log in again.": "登录已过期，请重新登录。",
+  "Your standby server has no room for your chats. Tell your administrator.":
+    "备用服务器没有空间保存你的聊天。请告知管理员。",
+  "Your standby server is copying your chats.": "备用服务器正在复制你的聊天。",
+  "Your standby server takes over if the other one fails.": "另一台服务器故障时，备用服务器会接管。",
+  "Your standby server will delete its copy of your chats after 30 days. Add another one.":
+    "备用服务器将在 30 天后删除你的聊天副本。请添加另一台。",
   "Your status is set once you are online.": "状态将在你上线后生效。",
   "Your status is set.": "状态已设置。",
   "Your stream is live. Share its ID, then draw or write.": "直播已开始。分享直播 ID，然后绘画或输入文字。",
