@@ -108,6 +108,15 @@ pub(super) fn connected(observed: &Observed) -> Option<ConditionUpdate> {
     Some(ConditionUpdate::because(CONNECTED, "False", &report))
 }
 
+/// The nodes' causes that depend on other clusters. They show in this module's conditions, and neither make
+/// the cluster unready nor stop a rollout.
+pub(super) const EXTERNAL_CAUSES: [&str; 4] = [
+    DIRECTORY_WITHOUT_PEERS.code,
+    PARTNER_NOT_READY.code,
+    BORDER_UNREACHABLE.code,
+    RELAY_UNAVAILABLE.code,
+];
+
 /// Returns the condition, or `None` for a cluster without partners.
 pub(super) fn partners_ready(observed: &Observed) -> Option<ConditionUpdate> {
     observed.cluster.spec.federation.as_ref()?.partners.first()?;

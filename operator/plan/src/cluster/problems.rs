@@ -486,16 +486,17 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
     if let Some((code, details)) = report.causes.iter().find(is_missing) {
         return Some(Problem::noted(Area::Databases, relayed(code, details)));
     }
-    // An outage of other federated clusters shows only in `FederationConnected`, and a rewind only in
-    // `DataIntact`.
+    // A rewind shows only in `DataIntact`.
     let ignored = [
         node::DRAINING.code,
-        node::DIRECTORY_WITHOUT_PEERS.code,
         storage::REWOUND.code,
         // An administrator may have chosen this, so it is only a warning.
         storage::COMMITS_NOT_FLUSHED.code,
     ];
-    let is_expected = |code: &str| code == node::STARTING.code && facts::is_starting(observed, node);
+    let is_expected = |code: &str| {
+        super::federation::EXTERNAL_CAUSES.contains(&code)
+            || (code == node::STARTING.code && facts::is_starting(observed, node))
+    };
     let (code, details) = report
         .causes
         .iter()

@@ -101,6 +101,7 @@ fields:
   federation.partners[0].cluster: [Other, schema]
   federation.partners[0].id: [chat.example, schema]
   federation.partners[0].relayPort: [80, schema]
+  federation.partners[0].useRelay: [always, schema]
   federation.privateNetworks: [[10.0.0.0/33], operator]
   httpRoute.annotations: [{a: forbidden}, api HTTPRoute, httpRoute]
   httpRoute.hostnames: [["https://chat.example"], schema]

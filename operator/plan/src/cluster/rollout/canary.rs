@@ -1,7 +1,7 @@
 //! Observes the first updated node during its soak time.
 
 use jiff::SignedDuration;
-use tim_catalogue::node::{CLOCK_JUMP, DIRECTORY_WITHOUT_PEERS};
+use tim_catalogue::node::CLOCK_JUMP;
 use tim_catalogue::storage::{ATTACHMENT_BUCKET_NOT_LISTABLE, RANGE_MISSING, REWOUND, SERVER_CHANGED};
 use tim_crds::{
     Time,
@@ -103,16 +103,13 @@ fn new_cause<'a>(canary: &'a Node, outdated: &[&Node]) -> Option<&'a str> {
         tim_catalogue::node::LINK_BROKEN.code,
         tim_catalogue::storage::SLOW_COMMITS.code,
         tim_catalogue::storage::COMMITS_NOT_FLUSHED.code,
-        DIRECTORY_WITHOUT_PEERS.code,
-        tim_catalogue::node::PARTNER_NOT_READY.code,
-        tim_catalogue::node::BORDER_UNREACHABLE.code,
-        tim_catalogue::node::RELAY_UNAVAILABLE.code,
         REWOUND.code,
         RANGE_MISSING.code,
         tim_catalogue::storage::TABLE_NOT_DURABLE.code,
         SERVER_CHANGED.code,
         ATTACHMENT_BUCKET_NOT_LISTABLE.code,
     ];
+    let unrelated = [&unrelated[..], &crate::cluster::federation::EXTERNAL_CAUSES].concat();
     let lacks = |node: &Node, code: &str| {
         let report = node.report.as_ref();
         report.is_some_and(|report| report.causes.iter().all(|(other, _)| other != code))
