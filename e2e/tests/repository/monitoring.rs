@@ -128,6 +128,7 @@ fn message_alert_counts_every_server_error() {
         "address_moving",
         "address_unavailable",
         "node_draining",
+        "remote_storage_full",
         "rewind_unconfirmed",
         "row_too_large",
         "usage_being_counted",

@@ -307,8 +307,10 @@ impl Federation {
     /// Waits until a cluster has passed the accounts of its addresses on to their other hosts.
     pub async fn until_synced(&self, site: usize) {
         let data = self[site].directory.path().join("data");
-        super::eventually("no hosting task is left", async || {
-            super::sqlite::sum(&data, "SELECT COUNT(*) FROM tim_hosting_task") == 0
+        super::eventually("only hourly syncs are left", async || {
+            let soon_ms = tim_environment::clock::unix_time().as_millis() + 600_000;
+            let due = format!("SELECT COUNT(*) FROM tim_hosting_task WHERE kind = 1 AND due_ms < {soon_ms}");
+            super::sqlite::sum(&data, &due) == 0
         })
         .await;
     }

@@ -21,8 +21,8 @@ impl Accounts {
         }
     }
 
-    /// Returns whether an address may have sessions here: its owner exists and is not blocked. For a guest, the
-    /// host that has issued the credentials must still be in its record.
+    /// Returns whether an address may have sessions here: its owner exists and is not blocked. For a guest,
+    /// the host that has issued the credentials must still be in its record.
     #[crate::boxed]
     pub(super) async fn has_valid_owner(&self, account: &AccountId) -> Result<bool, Report> {
         let databases = &self.runtime.databases;

@@ -6,7 +6,7 @@ use crate::support::device::Device;
 use crate::support::federation::users::Owner;
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::raw::DOMAIN;
-use crate::support::{TestCluster, WAIT_TIMEOUT, eventually};
+use crate::support::{TestCluster, WAIT_TIMEOUT, Wait, eventually};
 use tim_client::encryption::{Content, DeviceStore, Encryption, RecoveryKey};
 use tim_client::messenger::{Chat, ConversationList, MessengerOptions, Update};
 use tim_client::network::{AddressLogin, HostChoice, Hosting, Join, Replace, StandbyState};
@@ -76,6 +76,18 @@ impl Member {
             .unwrap();
         encryption.client().request_offline().await.unwrap();
         Device { encryption, events }
+    }
+
+    async fn restart(self, meanwhile: impl Future) -> Self {
+        self.device.client().clone().close().await;
+        drop(self.device);
+        eventually("the key file is free", async || {
+            !DeviceStore::open(&self.file).unwrap().is_shared()
+        })
+        .await;
+        meanwhile.await;
+        let device = Self::connect(&self.options, &self.key, &self.file).await;
+        Self { device, ..self }
     }
 
     #[tim_macros::boxed]
@@ -191,28 +203,8 @@ async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
     assert_eq!(bob.next_text().await, "3 through beta");
 
     // A new run starts at the standby.
-    let Member {
-        key,
-        options,
-        file,
-        device,
-        chat,
-    } = alice;
-    device.client().clone().close().await;
-    drop(device);
-    eventually("the key file is free", async || {
-        !DeviceStore::open(&file).unwrap().is_shared()
-    })
-    .await;
-    bob.device.send(&chat, "4 while offline").await;
-    let device = Member::connect(&options, &key, &file).await;
-    let mut alice = Member {
-        key,
-        chat,
-        options,
-        file,
-        device,
-    };
+    let address = alice.chat.clone();
+    let mut alice = Box::pin(alice.restart(bob.device.send(&address, "4 while offline"))).await;
     assert_eq!(alice.next_text().await, "4 while offline");
 
     net.reconnect(ALPHA);
@@ -232,10 +224,20 @@ async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
         "4 while offline",
         "5 alpha is back",
     ];
-    eventually("both have each message once", async || {
-        alice.history(&bob.chat).await == expected && bob.history(&alice.chat).await == expected
-    })
-    .await;
+    net.nothing_owed().await;
+    // The restored message has its first `mid` again, which a device that has read the other takes for a
+    // replay until it restarts.
+    let alice = Box::pin(alice.restart(async {})).await;
+    let bob = Box::pin(bob.restart(async {})).await;
+    let mut wait = Wait::start();
+    loop {
+        let histories = [alice.history(&bob.chat).await, bob.history(&alice.chat).await];
+        if histories == [expected; 2] {
+            break;
+        }
+        assert!(wait.continues(), "{histories:?}");
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
 }
 
 /// Returns everything that a user has set or can see, as text.

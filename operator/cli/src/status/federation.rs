@@ -104,7 +104,8 @@ pub(super) fn lines(row: &FederationRow) -> Vec<String> {
     ];
     for partner in &row.partners {
         let PartnerRow { id, state, .. } = partner;
-        let (addresses, guests) = (count(partner.addresses), count(partner.guests));
+        let addresses = count(partner.addresses);
+        let guests = count(partner.guests);
         lines.push(format!(
             "  partner    {id} {state}, addresses {addresses}, guests {guests}"
         ));
