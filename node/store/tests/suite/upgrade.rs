@@ -9,6 +9,7 @@ mod level_3;
 mod levels;
 mod mailbox;
 mod messenger;
+mod partners;
 mod privacy;
 mod push;
 mod replicated;

@@ -50,6 +50,9 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
             vote::is_as_filled(&database).await;
             crate::names::is_as_filled(&fresh).await;
         }
+        if level >= FeatureLevel(6) {
+            partners::is_as_filled(&database).await;
+        }
         let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
             .await
             .unwrap();
@@ -76,6 +79,7 @@ async fn fill_a_database_of_each_new_level() {
         crate::lists::fill(&database).await;
         vote::fill(&database).await;
         crate::names::fill(&fresh).await;
+        partners::fill(&database).await;
         fill(&database, schema).await;
         let mut text = format!("-- schema {schema}\n");
         for table in TABLES {
