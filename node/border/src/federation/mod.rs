@@ -7,6 +7,7 @@ mod access;
 mod accounts;
 mod attachments;
 mod hosting;
+mod presence;
 mod receiving;
 mod records;
 mod server;
@@ -30,6 +31,7 @@ pub struct Federation {
     pub runtime: Arc<Runtime>,
     pub service: Arc<Service>,
     pub network: Arc<Network>,
+    online: Arc<presence::Online>,
 }
 
 impl Federation {
@@ -39,6 +41,7 @@ impl Federation {
             network: service.network.clone()?,
             runtime: Arc::clone(&service.runtime),
             service: Arc::clone(service),
+            online: Arc::default(),
         })
     }
 

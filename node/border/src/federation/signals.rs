@@ -41,12 +41,14 @@ impl Signals for Handler {
         let hosts = federation.runtime.databases.hosts(&senders).await;
         let hosts = hosts.map_err(|_| Status::unavailable("a database is unavailable"))?;
         for (signal, host) in signals.into_iter().zip(hosts) {
-            if !host.is_some_and(|host| host.record.hosts.contains(&peer)) {
+            let Some(host) = host.filter(|host| host.record.hosts.contains(&peer)) else {
                 tracing::debug!(%peer, "a signal is ignored, because the peer does not host its sender");
                 continue;
-            }
+            };
             let shown = tokio::time::timeout(TIMEOUT, federation.service.receive_signal(signal)).await;
-            if !matches!(shown, Ok(Ok(()))) {
+            if matches!(shown, Ok(Ok(()))) {
+                federation.online.observe(signal, &host.record.hosts);
+            } else {
                 tracing::debug!(%peer, "a signal is ignored, because its sender may not write or a lookup failed");
             }
         }

@@ -1,7 +1,7 @@
 //! The background tasks of replication between federated clusters.
 
 use super::receiving::storage;
-use super::{Federation, attachments, hosting, shipping, sweep};
+use super::{Federation, attachments, hosting, presence, shipping, sweep};
 use tim_node_runtime::jobs::Kind;
 
 type Task = tim_node_runtime::task::Task<Federation>;
@@ -29,6 +29,12 @@ pub fn list() -> Vec<Task> {
         Task::periodic("federation rooms", "Compares the rooms of online addresses")
             .after(|federation| federation.network.until_active())
             .runs(|federation| sweep::compare_rooms(federation)),
+        Task::periodic(
+            "federation presence",
+            "Expires the presence of failed hosts' users",
+        )
+        .after(|federation| federation.network.until_active())
+        .runs(|federation| presence::run(federation)),
         // The node or a task above starts these.
         Task::driver("federation listener", "Serves other clusters"),
         Task::periodic("federation shedding", "Disconnects clusters from a cut-off node"),

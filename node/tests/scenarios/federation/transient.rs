@@ -74,7 +74,7 @@ async fn typing_presence_and_attachments_reach_a_friend_on_another_cluster() {
     net.adopt(TestCluster::prepare(1, &["d0"]).with_attachments(""));
     net.add(1);
     net.run_all().await;
-    let (_alice, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (mut owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
     let (_bob, mut bob) = join(&net, BETA, "bob", Master(2)).await;
     befriend(&mut alice, &mut bob).await;
     Box::pin(check_attachment(&net, &mut alice, &mut bob)).await;
@@ -110,4 +110,13 @@ async fn typing_presence_and_attachments_reach_a_friend_on_another_cluster() {
         (seen.from_tid.unwrap().node, seen.offline),
         (alice.id, Some(true))
     );
+
+    let mut alice = owner.open("phone").await;
+    alice
+        .client
+        .send_struct(Command::BroadcastPresence, &online)
+        .await;
+    while bob.client.presence().await.show.is_none() {}
+    net.kill(ALPHA);
+    assert_eq!(bob.client.presence().await.offline, Some(true));
 }
