@@ -157,7 +157,13 @@ impl World {
     fn own_registers(&self, host: usize, chat: Chat, user: Address) -> Vec<Vec<Write>> {
         let log = &self.replica(host, chat).log;
         let scope = scope(chat, user);
-        let members = self.users[1..].iter().map(|member| {
+        // With few users, a ban can name one that was never added.
+        let users = if self.users.len() > ACCOMPLICE + 1 {
+            self.participants(chat)
+        } else {
+            self.users.clone()
+        };
+        let members = users.iter().filter(|member| **member != user).map(|member| {
             let row = log.members.get(&member.account());
             Restate::Member(*member).writes(user, scope, &log.state, row)
         });

@@ -3,8 +3,9 @@
 //! Admission and the rings are those of `tim-federation`, and the merge is that of `tim-core`. Links, the
 //! directory, the comparison of heads and the signature scheme are models. Users chat, add standby hosts and
 //! move, while clusters go down, links lose messages, the directory delays, fails and returns outdated
-//! records, and one cluster lies. [`rings`] measures a large room.
+//! records, and one cluster lies. [`rings`] measures a large room, and [`attrition`] destroys hosts.
 
+pub mod attrition;
 mod checker;
 mod cluster;
 mod hosting;

@@ -95,7 +95,8 @@ impl World {
 
     /// Passes a new event to the neighbours on the rings.
     fn push(&mut self, from: usize, chat: Chat, event: &Event, expected: Expected) {
-        let holders: Vec<_> = (0..=LIAR).filter(|to| self.may_send(from, *to, chat)).collect();
+        let mut holders = self.possible_holders(chat);
+        holders.retain(|to| self.may_send(from, *to, chat));
         let ids: Vec<_> = holders.iter().map(|to| self.clusters[*to].id).collect();
         let is_up = |id: &ClusterId| {
             self.clusters

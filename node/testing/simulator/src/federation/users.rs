@@ -28,11 +28,11 @@ pub(super) fn member_list() -> Bytes {
     MemberList { version: 1, list }.to_body()
 }
 
-struct Request {
-    sender: Address,
-    peer: Address,
-    operation: Operation,
-    body: Bytes,
+pub(super) struct Request {
+    pub(super) sender: Address,
+    pub(super) peer: Address,
+    pub(super) operation: Operation,
+    pub(super) body: Bytes,
 }
 
 impl World {
@@ -154,7 +154,13 @@ impl World {
     }
 
     /// Lets the node's commit decide and sign the request.
-    fn submit(&mut self, host: usize, chat: Chat, request: &Request, client_id: i64) -> Option<Event> {
+    pub(super) fn submit(
+        &mut self,
+        host: usize,
+        chat: Chat,
+        request: &Request,
+        client_id: i64,
+    ) -> Option<Event> {
         let key = MessageKey(self.random.random());
         let origin = self.clusters[host].id;
         let replica = self.replica(host, chat);

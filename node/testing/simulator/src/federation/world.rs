@@ -46,6 +46,24 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(seed: u64, skipped: Option<Check>) -> Self {
+        let mut world = Self::without_chats(seed, skipped, (LIAR + 1, ACCOMPLICE + 1));
+        let users = &world.users;
+        let room = Conversation::Room(RoomName {
+            founder: users[0],
+            suffix: world.random.random(),
+        });
+        let direct = [(0, 1), (2, 3), (1, ACCOMPLICE)]
+            .map(|(one, other)| Conversation::Direct(users[one], users[other]));
+        world.chats = direct.into_iter().chain([room]).map(Chat::new).collect();
+        world.join_network();
+        world
+    }
+
+    pub(super) fn without_chats(
+        seed: u64,
+        skipped: Option<Check>,
+        (clusters, users): (usize, usize),
+    ) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let rules = Rules::new(NETWORK, |_, body| body.first() == Some(&CIPHERTEXT));
         #[cfg(debug_assertions)]
@@ -54,7 +72,7 @@ impl World {
             cfg!(debug_assertions) || skipped.is_none(),
             "planted bugs need debug assertions"
         );
-        let clusters = (0..=LIAR).map(|_| Cluster {
+        let clusters = (0..clusters).map(|_| Cluster {
             id: ClusterId(random.random()),
             is_up: true,
             clock_offset_ns: random.random_range(-2_000_000_000..2_000_000_000),
@@ -63,20 +81,14 @@ impl World {
             copied: BTreeSet::new(),
         });
         let clusters = clusters.collect();
-        let users: Vec<_> = (0..=ACCOMPLICE).map(|_| Address(random.random())).collect();
-        let room = Conversation::Room(RoomName {
-            founder: users[0],
-            suffix: random.random(),
-        });
-        let direct = [(0, 1), (2, 3), (1, ACCOMPLICE)]
-            .map(|(one, other)| Conversation::Direct(users[one], users[other]));
-        let mut world = Self {
+        let users = (0..users).map(|_| Address(random.random())).collect();
+        Self {
             random,
             now_us: 0,
             rules,
             clusters,
             users,
-            chats: direct.into_iter().chain([room]).map(Chat::new).collect(),
+            chats: Vec::new(),
             published: BTreeMap::new(),
             invited: BTreeSet::new(),
             dropped: BTreeSet::new(),
@@ -84,9 +96,7 @@ impl World {
             checker: Checker::default(),
             report: Report::default(),
             empty: Replica::default(),
-        };
-        world.join_network();
-        world
+        }
     }
 
     pub(super) fn run(mut self) -> Report {
@@ -101,7 +111,7 @@ impl World {
         self.report
     }
 
-    fn drain(&mut self) {
+    pub(super) fn drain(&mut self) {
         while let Some((at, message)) = self.queue.pop().filter(|_| self.report.violations.is_empty()) {
             self.now_us = at;
             match message {
@@ -216,13 +226,27 @@ impl World {
         match chat.conversation {
             Conversation::Direct(one, other) => vec![one, other],
             Conversation::Room(name) => {
-                let invited = self.invited.iter().filter(|(room, _)| *room == chat.id);
+                let invited = self
+                    .invited
+                    .range((chat.id, Address([0; 32]))..=(chat.id, Address([0xff; 32])));
                 [name.founder]
                     .into_iter()
                     .chain(invited.map(|(_, user)| *user))
                     .collect()
             }
         }
+    }
+
+    /// Returns the clusters that have ever hosted a participant, or all of them if there are few.
+    pub(super) fn possible_holders(&self, chat: Chat) -> Vec<usize> {
+        let mut all = Vec::from_iter(0..self.clusters.len());
+        if all.len() > LIAR + 1 {
+            let participants = self.participants(chat);
+            let records = participants.iter().flat_map(|user| &self.published[user]);
+            let hosts: BTreeSet<_> = records.flat_map(|record| &record.hosts).collect();
+            all.retain(|index| hosts.contains(&self.clusters[*index].id));
+        }
+        all
     }
 
     pub(super) fn count(&mut self, situation: &'static str) {

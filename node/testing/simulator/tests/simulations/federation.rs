@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use tim_simulator::federation::{rings, run};
+use tim_simulator::federation::{attrition, rings, run};
 
 #[allow(clippy::print_stdout, reason = "shows the coverage")]
 fn assert_invariants(seeds: RangeInclusive<u64>) {
@@ -65,4 +65,31 @@ fn room_on_200_clusters_meets_its_target_with_a_tenth_dropping() {
     let spread = rings::measure(5, 10);
     println!("{spread:?}");
     assert!(spread.p99_ms <= 1_000 && spread.max_ms <= 120_000 && spread.max_neighbours <= 6);
+}
+
+#[allow(clippy::print_stdout, reason = "shows the coverage")]
+fn assert_nothing_is_lost(seed: u64, hosts: usize) {
+    let report = attrition::run(seed, hosts, true);
+    println!("{:?}", report.coverage);
+    assert_eq!(report.violations.first(), None, "seed {seed}");
+    for situation in [
+        "restored messages",
+        "replaced hosts",
+        "members added after a loss",
+    ] {
+        assert!(report.coverage.contains_key(situation), "no {situation}");
+    }
+}
+
+#[test]
+fn users_with_partners_lose_nothing_when_hosts_are_destroyed() {
+    assert_nothing_is_lost(1, 20);
+}
+
+#[test]
+#[ignore = "slow"]
+fn full_users_of_200_hosts_lose_nothing_unless_devices_do_not_resend() {
+    (1..=5).for_each(|seed| assert_nothing_is_lost(seed, 200));
+    let without = attrition::run(1, 200, false).violations;
+    assert!(without.iter().any(|one| one.what.contains("has lost part")));
 }
