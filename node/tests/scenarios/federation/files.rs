@@ -175,3 +175,74 @@ async fn move_to_a_host_without_a_store_says_so_and_can_be_forced() {
     old.until_state(None).await;
     net[ALPHA].until_files(0).await;
 }
+
+/// Starts three clusters. Alpha relays for those in `behind_nat`.
+async fn with_relays(behind_nat: &[usize]) -> Federation {
+    let mut net = Federation::default();
+    for site in [ALPHA, BETA, GAMMA] {
+        net.adopt(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""));
+        net.configure(site, |settings| {
+            settings.uses_proxy = false;
+            settings.is_behind_nat = behind_nat.contains(&site);
+            settings.limits = "bytes_per_second = 1_000_000_000".to_owned();
+        });
+    }
+    let mut relays = Vec::new();
+    for &site in behind_nat {
+        let port = tim_test_support::free_port().unwrap();
+        net.list_partner(ALPHA, site, &format!("relay_port = {port}"));
+        net.list_partner(site, ALPHA, "use_relay = true\naddresses_max = 0");
+        relays.push((site, format!("127.0.0.1:{port}")));
+    }
+    for site in [ALPHA, BETA, GAMMA] {
+        net.run(site).await;
+    }
+    for (site, relay) in relays {
+        net.until(site, "reachable through the relay", |status| {
+            status["relay"] == relay && status["reachable"] == true
+        })
+        .await;
+    }
+    net
+}
+
+/// Makes a new user of `site` send a file of 20 MB. Returns that user's address too.
+async fn receive_20_mb(net: &Federation, site: usize, recipient: &mut User) -> (String, Sent) {
+    let (_, mut sender) = join(net, site, "sender", Master(10 + site as u16)).await;
+    befriend(&mut sender, recipient).await;
+    let file = send(&net[site], &mut sender, &recipient.id, vec![7; 20_000_000]).await;
+    recipient.receive().await;
+    (sender.id, file)
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn file_of_20_mb_passes_between_two_hosts_behind_nat() {
+    let net = Box::pin(with_relays(&[BETA, GAMMA])).await;
+    let (_, mut bob) = join(&net, GAMMA, "bob", Master(2)).await;
+    let (sender, file) = Box::pin(receive_20_mb(&net, BETA, &mut bob)).await;
+    assert_downloads(&net[GAMMA], &mut bob, &sender, &file).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a benchmark"]
+#[allow(clippy::print_stdout, reason = "shows the results")]
+async fn full_throughput_of_a_relay() {
+    let net = Box::pin(with_relays(&[BETA])).await;
+    let (_, mut bob) = join(&net, GAMMA, "bob", Master(2)).await;
+    let direct = Box::pin(receive_20_mb(&net, ALPHA, &mut bob)).await;
+    let relayed = Box::pin(receive_20_mb(&net, BETA, &mut bob)).await;
+    for _ in 0..7 {
+        let mut rates = Vec::new();
+        for (sender, file) in [&direct, &relayed] {
+            let start = std::time::Instant::now();
+            assert_downloads(&net[GAMMA], &mut bob, sender, file).await;
+            rates.push(20.0 / start.elapsed().as_secs_f64());
+        }
+        let resident = net[ALPHA].status(0).await["residentBytes"].clone();
+        println!(
+            "MB/s, direct and relayed: {rates:.1?}; ratio {:.2}; relay's resident bytes: {resident}",
+            rates[1] / rates[0]
+        );
+    }
+}
