@@ -91,7 +91,7 @@ impl FromStr for ClusterId {
 pub struct RoomName {
     /// The only account that administers the room.
     pub founder: Address,
-    /// Random.
+    /// Random. A room shares it with its continuations.
     pub suffix: [u8; 5],
 }
 
@@ -101,6 +101,12 @@ impl RoomName {
     #[expect(clippy::expect_used, reason = "64 bytes are a valid name")]
     pub fn id(&self) -> RoomId {
         RoomId::new(format!("{}{}", self.founder, base32::encode(&self.suffix))).expect("a valid name")
+    }
+
+    /// Returns whether either room continues the other, or both continue a third.
+    #[must_use]
+    pub fn is_related_to(&self, other: &Self) -> bool {
+        self.suffix == other.suffix && self.founder != other.founder
     }
 
     /// Parses a room ID as a federated room's name. Returns `None` for a local room.

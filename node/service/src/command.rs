@@ -43,6 +43,8 @@ pub enum Command {
     CreateRoom {
         topic: String,
         private: bool,
+        /// The room across clusters that the new one continues. Its profile replaces `topic`.
+        earlier: Option<RoomId>,
     },
     /// Changes the membership of `target`, or of the principal if there is none.
     Membership {

@@ -116,7 +116,14 @@ pub(crate) async fn create(
 ) -> Result<RoomId, Problem> {
     match service
         .send_path
-        .submit(&founder, Command::CreateRoom { topic, private })
+        .submit(
+            &founder,
+            Command::CreateRoom {
+                topic,
+                private,
+                earlier: None,
+            },
+        )
         .await?
     {
         Outcome::Stored { room: Some(room), .. } => Ok(room),

@@ -10,7 +10,7 @@ use std::fmt::Display;
 use tim_core::border::shipping::Answer;
 use tim_core::conversation::{ConversationState, Relation, Side, Standing};
 use tim_core::id::{ConversationId, Mid};
-use tim_federation::{Address, ClusterId, Conversation, Error};
+use tim_federation::{Address, ClusterId, Conversation, Error, RoomName};
 use tim_node_network::Hosts;
 use tim_store::Host;
 
@@ -119,7 +119,7 @@ impl Access {
             for invitee in evidence.invitees {
                 if local.is_none()
                     && is_local(invitee)
-                    && (is_remote(invitee) || has_added(federation, invitee, &name.founder).await?)
+                    && (is_remote(invitee) || consents(federation, invitee, name).await?)
                 {
                     local = Some(*invitee);
                     guests.push(*invitee);
@@ -243,16 +243,22 @@ pub(super) fn is_hosted_here(federation: &Federation, host: Option<&Host>) -> bo
     host.is_some_and(|host| federation.service.addresses.hosting_state(host).is_some())
 }
 
-/// Returns whether a user has added a founder as a friend, and thereby consents to the founder's rooms.
-pub(super) async fn has_added(
+/// Returns whether a user consents to being added to a room: it has added the founder as a friend, or the
+/// room continues one of its own.
+pub(super) async fn consents(
     federation: &Federation,
     user: &Address,
-    founder: &Address,
+    room: RoomName,
 ) -> Result<bool, Answer> {
-    let id = Conversation::Direct(*user, *founder).id();
+    let founder = room.founder;
+    let id = Conversation::Direct(*user, founder).id();
     let state = federation.runtime.databases.conversation_state(&id).await;
     let side = Side::of(&user.account(), &founder.account());
-    Ok(state.map_err(unavailable)?.relations.get(side) == Relation::Added)
+    if state.map_err(unavailable)?.relations.get(side) == Relation::Added {
+        return Ok(true);
+    }
+    let addresses = &federation.service.addresses;
+    addresses.follows_into(room, *user).await.map_err(unavailable)
 }
 
 /// Updates `hosts` with the presented records of the sorted addresses `concerned`. Returns those that it has

@@ -128,7 +128,8 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "not_allowed",
             "the account's role or the room's state does not allow this operation",
             "ask a manager or the founder; command 42 with ntype 5 lists them. A founder must \
-             transfer ownership before leaving, and can cancel a room only as its last member. Only an administrator can undo an \
+             transfer ownership before leaving, and can cancel a room only as its last member; across clusters, \
+             a member continues the room instead. Only an administrator can undo an \
              administrator's mute or setting",
         ),
         Refusal::AlreadyMember => rule(
@@ -221,7 +222,7 @@ fn of_conversation(refusal: Refusal) -> Explanation {
         Refusal::FounderOnly => rule(
             "founder_only",
             "only the founder can encrypt a room, add members to it or sign its member list, and it cannot be handed over",
-            "ask the founder, or create a new encrypted room",
+            "ask the founder, or create a new encrypted room; across clusters, `continueRoom` does that for any member",
         ),
         Refusal::InvalidKeys => rule(
             "invalid_keys",

@@ -1,6 +1,7 @@
 //! The operations on addresses and their hosts. [`crate::network`] implements them.
 
 use super::operation::{Declaration, Handler, Reply, declare};
+use crate::command::Command;
 use crate::error::Error;
 use crate::fields::{invalid, required};
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
@@ -30,6 +31,7 @@ pub(super) enum Request {
     },
     Token,
     StandbyCredential,
+    ContinueRoom(RoomId),
 }
 
 impl Handler for Request {
@@ -59,6 +61,8 @@ impl Handler for Request {
             .guarded(require_owner, |_| Ok(Self::Token)),
         declare(op::STANDBY_CREDENTIAL, Exclusive, NoBots, NoFetch, NoSuchRoom)
             .guarded(require_network, |_| Ok(Self::StandbyCredential)),
+        declare(op::CONTINUE_ROOM, Exclusive, NoBots, NoFetch, NoSuchRoom)
+            .guarded(require_network, |fields| fields.room().map(Self::ContinueRoom)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
@@ -90,9 +94,30 @@ impl Handler for Request {
                 response.token = service.addresses.standby_credential(principal).await?;
                 response.network = Some(service.addresses.network_status(account).await?);
             }
+            Self::ContinueRoom(earlier) => {
+                response.room = Some(continue_room(service, principal, earlier).await?.to_string());
+            }
         }
         Ok(response)
     }
+}
+
+/// Returns the caller's continuation of a room, which it creates unless it exists.
+#[crate::boxed]
+async fn continue_room(service: &Service, principal: &Principal, earlier: RoomId) -> Result<RoomId, Error> {
+    let (room, _) = service
+        .addresses
+        .continuation(&principal.account, &earlier)
+        .await?;
+    if service.runtime.databases.room(&room).await?.is_none() {
+        let create = Command::CreateRoom {
+            topic: String::new(),
+            private: true,
+            earlier: Some(earlier),
+        };
+        service.send_path.submit(principal, create).await?;
+    }
+    Ok(room)
 }
 
 fn require_network(service: &Service, _: &Principal) -> Result<(), Error> {

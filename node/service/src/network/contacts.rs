@@ -2,8 +2,7 @@
 
 use super::{Addresses, Part};
 use crate::error::{Error, NetworkError};
-use tim_core::conversation::{Operation, Refusal};
-use tim_core::id::AccountId;
+use tim_core::conversation::Operation;
 use tim_federation::Address;
 
 impl Addresses {
@@ -19,18 +18,5 @@ impl Addresses {
             self.refresh(&[contact.account()], Part::KeyRecord).await?;
         }
         Ok(())
-    }
-
-    /// Fails unless a founder's invitee is a friend. The friendship is the invitee's consent, and its host
-    /// checks it too.
-    pub(crate) async fn require_consent(
-        &self,
-        founder: &AccountId,
-        invitee: &AccountId,
-    ) -> Result<(), Error> {
-        if founder == invitee || self.accounts.are_friends(founder, invitee).await? {
-            return Ok(());
-        }
-        Err(Refusal::NotFriends.into())
     }
 }

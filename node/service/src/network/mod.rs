@@ -9,6 +9,7 @@ mod foreign;
 pub mod hosting;
 mod join;
 mod rekey;
+mod rooms;
 mod rules;
 mod signal_queue;
 mod signals;

@@ -54,11 +54,27 @@ impl SendPath {
         topic: String,
         private: bool,
     ) -> Result<Draft, Error> {
-        self.accounts.refuse_room_changes(&from.account)?;
         let profile = RoomProfile {
             topic: Some(topic),
             ..RoomProfile::default()
         };
+        self.create_room_with_profile(from, room, profile, private).await
+    }
+
+    #[crate::boxed]
+    pub(super) async fn continue_room(&self, from: &Principal, earlier: &RoomId) -> Result<Draft, Error> {
+        let (room, profile) = self.addresses.continuation(&from.account, earlier).await?;
+        self.create_room_with_profile(from, room, profile, true).await
+    }
+
+    async fn create_room_with_profile(
+        &self,
+        from: &Principal,
+        room: RoomId,
+        profile: RoomProfile,
+        private: bool,
+    ) -> Result<Draft, Error> {
+        self.accounts.refuse_room_changes(&from.account)?;
         let body = RoomCreation {
             id: room.clone(),
             private,
@@ -125,10 +141,10 @@ impl SendPath {
         let target = target.unwrap_or_else(|| from.account.clone());
         if operation == Pull && self.accounts.is_address(&target) {
             // A room in the conversation list counts as an invitation, so only the founder may put it there.
-            if RoomName::of(&room).is_none_or(|name| name.founder.account() != from.account) {
-                return Err(Refusal::FounderOnly.into());
-            }
-            self.addresses.require_consent(&from.account, &target).await?;
+            let name = RoomName::of(&room).filter(|name| name.founder.account() == from.account);
+            self.addresses
+                .require_consent(name.ok_or(Refusal::FounderOnly)?, &target)
+                .await?;
         }
         let mut invites = false;
         if matches!(operation, Join | Block | Pull | Ban)

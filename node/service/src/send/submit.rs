@@ -103,7 +103,11 @@ impl SendPath {
                 operation,
                 text,
             } => self.change_roster(principal, peer, operation, text).await?,
-            Command::CreateRoom { topic, private } => self.create_room(principal, topic, private).await?,
+            Command::CreateRoom {
+                earlier: Some(earlier),
+                ..
+            } => self.continue_room(principal, &earlier).await?,
+            Command::CreateRoom { topic, private, .. } => self.create_room(principal, topic, private).await?,
             Command::Membership {
                 room,
                 operation,

@@ -78,7 +78,10 @@ impl SendPath {
 
     /// Returns whether adding `invitee` to a room must be an invitation.
     pub(super) async fn needs_consent(&self, sender: &AccountId, invitee: &AccountId) -> Result<bool, Error> {
-        let is_required = self.runtime.config.rooms.invitations_need_consent && sender != invitee;
+        // An address has consented before it can be added.
+        let is_required = self.runtime.config.rooms.invitations_need_consent
+            && sender != invitee
+            && !self.accounts.is_address(invitee);
         if !is_required || self.accounts.are_friends(invitee, sender).await? {
             return Ok(false);
         }

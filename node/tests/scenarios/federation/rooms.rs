@@ -3,8 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
 use crate::support::eventually;
-use crate::support::federation::users::{Master, User, befriend, ciphertext, in_chat, join};
+use crate::support::federation::users::{Master, User, assert_error, befriend, ciphertext, in_chat, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use tim_wire::TimError;
 use tim_wire::complete::{TimRequest, event, op};
 use tim_wire::structs::business;
 
@@ -93,4 +94,45 @@ async fn remove_member(net: &Federation, room: &str, [alice, bob, carol]: [&mut 
     assert!(was_sent(net, [ALPHA, BETA], "without-carol"));
     assert!(!was_sent(net, [ALPHA, GAMMA], "without-carol"));
     assert!(!was_sent(net, [BETA, GAMMA], "without-carol"));
+}
+
+async fn continuation(user: &mut User, room: &str) -> Result<String, TimError> {
+    let response = user.client.try_call(in_chat(op::CONTINUE_ROOM, room)).await;
+    response.room.ok_or_else(|| response.error.unwrap())
+}
+
+#[tim_macros::scenario]
+async fn member_continues_a_room_with_its_members_only() {
+    let mut net = Federation::start(&[1, 1, 1]).await;
+    let (_, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    let (_, mut carol) = join(&net, GAMMA, "carol", Master(3)).await;
+    let (_, mut dave) = join(&net, BETA, "dave", Master(4)).await;
+    let (_, mut erin) = join(&net, BETA, "erin", Master(5)).await;
+    let room = alice.create_room().await;
+    for member in [&mut bob, &mut carol, &mut dave, &mut erin] {
+        befriend(&mut alice, member).await;
+        alice.pull(&room, member).await;
+    }
+    let ack = dave.business(business::LEAVE_ROOM, &room, None).await;
+    assert!(ack.ok);
+    assert!(erin.business(business::BLOCK_ROSTER, &bob.id, None).await.ok);
+    alice.send(&room, "last").await;
+    expect(&mut bob, &["last"]).await;
+    expect(&mut carol, &["last"]).await;
+    net.wipe(ALPHA);
+
+    assert_error(continuation(&mut dave, &room).await.err(), "not in the room");
+    let unrelated = bob.create_room().await;
+    let continued = continuation(&mut bob, &room).await.unwrap();
+    assert!(continued.starts_with(&bob.id));
+    assert_eq!(continuation(&mut bob, &room).await.unwrap(), continued);
+    for (room, outsider) in [(&unrelated, &carol), (&continued, &dave), (&continued, &erin)] {
+        let ack = bob.business(business::PULL_ROOM, room, Some(&outsider.id)).await;
+        assert_error(ack.error, "friend");
+    }
+    bob.pull(&continued, &mut carol).await;
+    bob.send(&continued, "we go on").await;
+    expect(&mut carol, &["we go on"]).await;
+    assert_eq!(carol.history(&room).await, ["last"]);
 }

@@ -129,6 +129,7 @@ async fn roster(service: &Service, from: &Principal, peer: &Principal, operation
 
 async fn create_room(service: &Service, founder: &Principal) -> RoomId {
     let command = Command::CreateRoom {
+        earlier: None,
         topic: "topic".to_owned(),
         private: false,
     };

@@ -6,10 +6,10 @@ const HISTORY_DEFAULT: u32 = 10;
 pub(super) const HISTORY_MAX: u32 = 100;
 
 const ROOM_USAGE: &str =
-    "/room new [--encrypt] TOPIC, join ID, decline ID, add ACCOUNT, remove ACCOUNT, leave, or list";
+    "/room new [--encrypt] TOPIC, join ID, decline ID, add ACCOUNT, remove ACCOUNT, continue, leave, or list";
 
 /// The lines of `/help`.
-pub(super) const HELP: [&str; 28] = [
+pub(super) const HELP: [&str; 29] = [
     "/back [NUMBER]        revoke one of your messages (default: the last one)",
     "/burn NUMBER          erase a message on both sides",
     "/history [COUNT]      show recent messages in this conversation (default: 10)",
@@ -28,6 +28,7 @@ pub(super) const HELP: [&str; 28] = [
     "/room decline ID      decline an invitation to a room; /room join ID accepts it",
     "/room add ACCOUNT     add an account to the current room",
     "/room remove ACCOUNT  remove an account from the current room",
+    "/room continue        found a new room with the members of the current one, which spans clusters",
     "/room leave | list    leave the current room, or list your rooms",
     "/verify [ACCOUNT]     show your fingerprint and the contact's",
     "/verified [ACCOUNT]   record that you have compared the fingerprints",
@@ -88,7 +89,10 @@ impl Line {
     /// Returns whether the line sends to or changes the current room or peer.
     pub(super) fn acts_on_conversation(&self) -> bool {
         match self {
-            Self::Room(line) => matches!(line, RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Leave),
+            Self::Room(line) => matches!(
+                line,
+                RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Continue | RoomLine::Leave
+            ),
             Self::History(_) => false,
             _ => self.needs_peer(false),
         }
@@ -146,6 +150,8 @@ pub(super) enum RoomLine {
     Decline(String),
     /// Add this account.
     Add(String),
+    /// Continue the current room in a new one, and switch to it.
+    Continue,
     /// Leave the current room.
     Leave,
     /// List the user's rooms.
@@ -233,6 +239,7 @@ fn room(rest: &str) -> Line {
         ("join", false) => Line::Room(RoomLine::Join(what)),
         ("decline", false) => Line::Room(RoomLine::Decline(what)),
         ("add", false) => Line::Room(RoomLine::Add(what)),
+        ("continue", true) => Line::Room(RoomLine::Continue),
         ("leave", true) => Line::Room(RoomLine::Leave),
         ("list", true) => Line::Room(RoomLine::List),
         _ => Line::Wrong(ROOM_USAGE.to_owned()),

@@ -228,6 +228,21 @@ fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
     alice.type_line("from gamma");
     bob.await_output(": from gamma");
     assert_eq!(bob.output().matches(": before the outage").count(), 1);
+
+    alice.type_line("/room new plans");
+    await_note(&alice, "(encrypted)");
+    let room = word_after(&alice.errors(), "now chatting in room ");
+    alice.type_line("/room add Bob");
+    await_note(&bob, &format!("you joined room {room}"));
+    for line in [&format!("/room join {room}"), "/room continue", "in my room"] {
+        bob.type_line(line);
+    }
+    alice.await_output(": in my room");
+    assert!(
+        !alice.output().contains(&format!("[{room}]")),
+        "{}",
+        alice.output()
+    );
 }
 
 #[test]

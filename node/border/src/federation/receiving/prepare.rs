@@ -2,7 +2,7 @@
 
 use super::{Shared, storage};
 use crate::federation::Federation;
-use crate::federation::access::{Access, Evidence, has_added, is_hosted_here, refused, unavailable};
+use crate::federation::access::{Access, Evidence, consents, is_hosted_here, refused, unavailable};
 use crate::shared::answers::Awaited;
 use bytes::Bytes;
 use tim_core::border::shipping::Answer;
@@ -291,7 +291,7 @@ fn admitted_by(events: &[Event], name: RoomName) -> Vec<Address> {
     admitted
 }
 
-/// A room stays out of the list of a local user who has not added its founder.
+/// A room stays out of the list of a local user who has not consented to it.
 async fn room_entries(
     federation: &Federation,
     access: &Access,
@@ -302,7 +302,7 @@ async fn room_entries(
     for member in admitted {
         if member == name.founder
             || !is_hosted_here(federation, access.host(&member))
-            || has_added(federation, &member, &name.founder).await?
+            || consents(federation, &member, name).await?
         {
             entries.push((member, Listed::Room(name.id())));
         }

@@ -167,6 +167,31 @@ impl Messenger {
         response.await.map(drop)
     }
 
+    /// Founds a new room with the profile and members of a room across clusters, whose founder may be gone,
+    /// and returns its ID. Members that cannot be added now are skipped; a repeated call adds them.
+    pub async fn continue_room(&self, room: String) -> Result<String> {
+        let link = self.core.link()?;
+        let continuation = link.encryption.found_continuation(&room).await?;
+        let room = continuation.room.clone();
+        let accounts = continuation.admitted;
+        // Locked and released as in `add_member`.
+        let mut device = link.encryption.device().await;
+        device.admit(&room, &accounts).await?;
+        let pull = |client: Client| async move {
+            for account in &accounts {
+                client.pull_into_room(&room, account).await?;
+            }
+            Ok(())
+        };
+        let response = link.send_exchange(pull).await?;
+        drop(device);
+        if let Err(error) = response.await {
+            tracing::debug!(%error, "a member of the earlier room is skipped");
+        }
+        self.core.shared.list_stale.notify_one();
+        Ok(continuation.room)
+    }
+
     /// Removes an account from a room.
     pub async fn remove_member(&self, room: String, account: String) -> Result<()> {
         let name = room.clone();

@@ -35,6 +35,7 @@
 //! # }
 //! ```
 
+mod continuation;
 mod events;
 mod files;
 mod forward;
@@ -60,6 +61,7 @@ use crate::messenger::{Chat, ForwardError, MessengerOptions, TransferError};
 use crate::private::Pool;
 use crate::{Client, Confirm, ConnectError, Events, Options, Rejection, RequestError, SendError};
 
+pub use continuation::Continuation;
 pub use files::UploadedFile;
 pub use host::ClientHost;
 pub use message::Protection;

@@ -55,7 +55,11 @@ fn command(ids: &IdScheme, operation: RoomOperation, request: TimReq) -> Result<
             return Err(Error::Invalid(detail.to_owned()));
         };
         let private = kind == i64::from(tim::PRIVATE_ROOM);
-        return Ok(service::Command::CreateRoom { topic, private });
+        return Ok(service::Command::CreateRoom {
+            topic,
+            private,
+            earlier: None,
+        });
     }
     let room = tim::room(ids, request.node.as_deref(), "request.node", Error::Invalid)?;
     // Only administrators give a reason for a rejection.

@@ -99,7 +99,12 @@ pub(super) fn of_command(command: &Command) -> Vec<Named> {
             operation: _,
             text: _,
         } => named.push(named_account(peer)),
-        Command::CreateRoom { topic: _, private: _ } => {}
+        // Only federation uses `earlier`.
+        Command::CreateRoom {
+            topic: _,
+            private: _,
+            earlier: _,
+        } => {}
         Command::Membership {
             room,
             operation,

@@ -299,6 +299,9 @@ pub mod op {
         /// Returns the `network` and, if the caller's address has a standby, a `token` with which the
         /// caller's named device can log in there.
         STANDBY_CREDENTIAL = "standbyCredential";
+        /// Creates the caller's continuation of a `room` across clusters, and returns it as `room`. The
+        /// caller can add the earlier room's members to it without friendship.
+        CONTINUE_ROOM = "continueRoom";
     }
 }
 

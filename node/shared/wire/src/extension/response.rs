@@ -61,7 +61,7 @@ wire_struct! {
         optional 22 "unavailable" unavailable: Vec<String>,
         /// `findAccount`: the account's ID.
         optional 23 "account" account: String,
-        /// `joinByLink`: the room.
+        /// `joinByLink`, `continueRoom`: the room.
         optional 24 "room" room: String,
         /// `createLink`, `deviceCredential`, `iceServers`: when the credential expires, in Unix nanoseconds.
         optional 25 "expiresAt" expires_at: i64,

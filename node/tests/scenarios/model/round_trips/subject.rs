@@ -332,6 +332,23 @@ impl<'a> Subject<'a> {
         let credential = address.call(request(op::STANDBY_CREDENTIAL));
         self.measure(page::operation(op::STANDBY_CREDENTIAL), credential)
             .await;
+        address
+            .send_struct(
+                Command::Business,
+                &tim_wire::TimReq {
+                    rtype: Some(tim_wire::structs::business::NEW_ROOM),
+                    node: Some("topic".to_owned()),
+                    req_int: Some(1),
+                    ..tim_wire::TimReq::default()
+                },
+            )
+            .await;
+        let continuation = TimRequest {
+            room: address.ack(Command::Business).await.n,
+            ..request(op::CONTINUE_ROOM)
+        };
+        self.measure(page::operation(op::CONTINUE_ROOM), address.call(continuation))
+            .await;
         address.close().await;
         for request in [
             join(2, &[own, other]),

@@ -156,6 +156,28 @@ impl Session<'_> {
         }
     }
 
+    /// Founds the continuation of a room, and switches to it.
+    pub(super) async fn continue_room(&mut self, earlier: &str) {
+        let Some(keys) = self.keys.as_ref().filter(|_| self.address.is_some()) else {
+            return self.note("only a room across clusters can be continued; start the chat with --network");
+        };
+        match keys.encryption.continue_room(earlier).await {
+            Ok(continuation) => {
+                for account in &continuation.left_out {
+                    let name = self.accounts.of(account);
+                    self.note(&format!(
+                        "{name} has no usable keys and was left out; try /room add later"
+                    ));
+                }
+                self.enter_room(&continuation.room).await;
+            }
+            Err(error) => {
+                self.selection = Selection::Failed;
+                self.note(&format!("cannot continue the room: {error}"));
+            }
+        }
+    }
+
     /// Records a room and its members in the vault, from which a forced move restores it.
     pub(super) async fn pin_room(&self, room: &str) -> Result<(), e2ee::Error> {
         if let Some(keys) = &self.keys {

@@ -105,13 +105,14 @@ impl Session<'_> {
             }
             (RoomLine::Decline(room), _) => return self.decline_invitation(&room).await,
             (RoomLine::List, _) => self.client.request_rooms().await,
-            (RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Leave, None) => {
+            (RoomLine::Add(_) | RoomLine::Remove(_) | RoomLine::Continue | RoomLine::Leave, None) => {
                 return self.note("no room is selected; create one with /room new TOPIC");
             }
             (RoomLine::Add(account), Some(room)) => return self.change_member(&room, &account, true).await,
             (RoomLine::Remove(account), Some(room)) => {
                 return self.change_member(&room, &account, false).await;
             }
+            (RoomLine::Continue, Some(room)) => return self.continue_room(&room).await,
             (RoomLine::Leave, Some(room)) => self.client.leave_room(&room).await,
             (RoomLine::Back, _) => {
                 self.select(None);
