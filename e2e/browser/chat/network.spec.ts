@@ -1,6 +1,19 @@
 import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { isInstalled, LOGIN, openDetails, pick, press, receives, register, reload, requestFriend, say, submit } from "./steps.ts";
+import {
+  isInstalled,
+  LOGIN,
+  openDetails,
+  pick,
+  press,
+  receives,
+  register,
+  reload,
+  requestFriend,
+  say,
+  startNew,
+  submit,
+} from "./steps.ts";
 
 test.use({ clusterOptions: { federation: true } });
 
@@ -12,23 +25,25 @@ async function join(tab: Tab, name: string): Promise<string> {
   await pick(tab, "Set up");
   await tab.page.getByLabel("Display name").fill(name);
   await pick(tab, "Save");
-  await tab.shows("#chats-title", "Network chats");
+  await tab.shows("#other-chats", "Switch to your local account");
   return key;
 }
+
+const invitationOf = (tab: Tab) => tab.at("#my-invitation").evaluate((link: HTMLAnchorElement) => link.href);
 
 test("users with one name on two clusters chat by address, and one moves", async ({ open, cluster }) => {
   const [alice, other] = [await open(LOGIN), await open(LOGIN, { base: cluster.peerUrl ?? "" })];
   for (const tab of [alice, other]) await register(tab, "alice");
 
-  await press(other, "Network chats");
+  await press(other, "Join the network");
   expect(await other.accessibilityViolations()).toEqual([]);
   await join(other, "Alice of beta");
   await press(other, "Account and settings");
   await other.shows("#hosts", "(this server)");
-  const invitation = (await other.at("#my-invitation").getAttribute("href")) ?? "";
-  expect(invitation).toContain(`tim:${await other.text("#my-address")}?via=`);
+  const invitation = await invitationOf(other);
+  expect(invitation).toContain(`/chat#add=tim:${await other.text("#my-address")}?via=`);
   await pick(other, "Close");
-  await press(other, "Local chats");
+  await press(other, "Switch to your local account");
 
   // An invitation in the local account's form leads to joining.
   await requestFriend(
@@ -39,7 +54,7 @@ test("users with one name on two clusters chat by address, and one moves", async
   await submit(alice, invitation);
   const key = await join(alice, "Alice of alpha");
   await pick(alice, "Send request");
-  await press(other, "Network chats (1)");
+  // The local account's list has the address's requests and chats too.
   await other.shows("#requests", "Alice of alpha");
   await other.click("#requests button", "Accept");
   await other.click("#conversations a", "Alice of alpha");
@@ -60,7 +75,7 @@ test("users with one name on two clusters chat by address, and one moves", async
 
   const moved = await open(LOGIN, { base: cluster.peerUrl ?? "" });
   await register(moved, "newcomer");
-  await press(moved, "Network chats");
+  await press(moved, "Join the network");
   await moved.page.getByLabel("Recovery key").fill(key);
   await moved.page.getByLabel("Drop my other hosts").check();
   await pick(moved, "Join");
@@ -72,7 +87,7 @@ test("users with one name on two clusters chat by address, and one moves", async
   await moved.shows("dialog .error", "recovery key");
   await press(alice, "Account and settings");
   await alice.shows("#hosts", "(this server)");
-  const own = (await alice.at("#my-invitation").getAttribute("href")) ?? "";
+  const own = await invitationOf(alice);
   await pick(alice, "Close");
   await moved.page.getByLabel("My invitation link").fill(own);
   await pick(moved, "Join");
@@ -81,9 +96,59 @@ test("users with one name on two clusters chat by address, and one moves", async
   await press(alice, "Account and settings");
   await pick(alice, "Leave this host…");
   await submit(alice, key);
-  await alice.shows("#other-chats", "Network chats");
+  await alice.shows("#other-chats", "Join the network");
   await say(other, "after the move");
   await receives(moved, "after the move");
+});
+
+test("a link invites a new user, and a member continues a room with a non-friend", async ({ open, cluster }) => {
+  const base = cluster.peerUrl ?? "";
+  const [alice, bob] = [await open(LOGIN), await open(LOGIN, { base })];
+  await register(alice, "alice");
+  await press(alice, "Join the network");
+  await join(alice, "Alice");
+  await press(alice, "Account and settings");
+  await alice.shows("#hosts", "(this server)");
+  const invitation = await invitationOf(alice);
+  await pick(alice, "Close");
+
+  const carol = await open(`chat${new URL(invitation).hash}`);
+  await carol.shows("#view", "paste this link");
+  await register(carol, "carol");
+  await join(carol, "Carol");
+  await pick(carol, "Send request");
+  await alice.click("#requests button", "Accept");
+  await register(bob, "bob");
+  await requestFriend(bob, invitation);
+  await join(bob, "Bob");
+  await pick(bob, "Send request");
+  await alice.shows("#requests", "Bob");
+  await alice.click("#requests button", "Accept");
+  await alice.shows("#conversations", "Bob");
+
+  await startNew(alice, "Create a room");
+  await alice.page.getByLabel("Room name").fill("Plans");
+  for (const name of ["Bob", "Carol"]) await alice.page.getByRole("checkbox", { name }).check();
+  await pick(alice, "Create");
+  await alice.shows("#peer", "Plans");
+  await say(alice, "in the first room");
+  await bob.click("#conversations a", "Plans");
+  await receives(bob, "in the first room");
+  await openDetails(bob);
+  await bob.click("#actions button", "Continue in a new room");
+  await pick(bob, "Continue");
+  await expect(bob.at("#conversations a").filter({ hasText: "Plans" })).toHaveCount(2);
+  await expect(bob.at(".theirs .text")).toHaveCount(0);
+  await say(bob, "in the second room");
+
+  await press(carol, "Switch to your local account");
+  await carol.click("#conversations a", "in the second room");
+  await receives(carol, "in the second room");
+  await openDetails(carol);
+  await carol.shows("#actions", "Open Alice’s part of this room");
+  await carol.review("continued-room");
+  await carol.click("#actions button", "Open Alice’s part of this room");
+  await receives(carol, "in the first room");
 });
 
 test.describe("with partners", () => {
@@ -100,14 +165,14 @@ test.describe("with partners", () => {
       [alice, "Alice"],
       [bob, "Bob"],
     ] as const) {
-      await press(tab, "Network chats");
+      await press(tab, "Join the network");
       await tab.shows("dialog", "It sees whom you talk to.");
       await tab.saveScreenshot(`standby-${name}`);
       await join(tab, name);
     }
     await press(bob, "Account and settings");
     await bob.shows("#hosts", "(this server)");
-    const invitation = (await bob.at("#my-invitation").getAttribute("href")) ?? "";
+    const invitation = await invitationOf(bob);
     await pick(bob, "Close");
     await requestFriend(alice, invitation);
     await bob.click("#requests button", "Accept");

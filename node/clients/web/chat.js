@@ -9,7 +9,7 @@ import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./contacts/people.js";
 import { isNetworkId, mentionsAccount } from "@timcluster/client";
-import { contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
+import { byRecency, contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
 import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
@@ -155,7 +155,7 @@ export class Chat {
       ({ conversation: { account }, unlisted }) => !isLocal(account) && !(unlisted && account === this.me),
     );
     const listed = [...remote, ...(this.private?.summaries ?? [])];
-    if (this.private) listed.sort((one, other) => +other.pinned - +one.pinned || other.timestamp - one.timestamp);
+    if (this.private) listed.sort(byRecency);
     const hasNotes = listed.some(({ conversation }) => conversation.account === this.me);
     const notes = hasNotes || this.isAddress ? [] : [unlisted({ account: this.me }, { contact: "self" })];
     const system = entries.find(({ conversation }) => conversation.account === SYSTEM);

@@ -2,7 +2,6 @@
 
 import { isLocal, isPrivate, keyOf, SYSTEM } from "./conversations/summaries.js";
 import { contactText } from "./contacts/contact_text.js";
-import { showMenu } from "./shared/dialogs.js";
 import { announce, byId, drawAvatar, element, find, input, keepFocus, setText, template, toast } from "./shared/dom.js";
 import { attempt } from "./shared/errors.js";
 import { excerpt } from "./shared/format.js";
@@ -38,10 +37,12 @@ function stateText(chat, { conversation, members }) {
  * @param {{address: AddressSession, other: () => Chat | undefined, show: (chat: Chat) => void}} [network] The user's two sessions.
  */
 export function messengerView(chat, login, signal, network) {
+  // Opening a chat of the other session builds the view again.
+  const scrolled = document.getElementById("lists")?.scrollTop ?? 0;
   byId("view").replaceChildren(template("messenger"));
   const logo = find(byId("masthead"), "img", HTMLElement).cloneNode();
   byId("brand").append(logo, element("span", { className: "name" }, pageName()));
-  const drawList = listView(chat);
+  const drawList = listView(chat, network?.other);
   /** @type {{conversation: Conversation, view: ThreadView, wasListed?: boolean} | undefined} */
   let open;
   /** @type {DetailsView | undefined} */
@@ -132,10 +133,10 @@ export function messengerView(chat, login, signal, network) {
     details?.draw();
     open?.view.draw();
     drawList();
-    const otherNews = network?.other()?.news ?? 0;
-    const otherChats = chat.isAddress ? t`Local chats` : t`Network chats`;
-    setText(byId("other-chats"), otherNews ? `${otherChats} (${otherNews})` : otherChats);
-    const news = chat.news + otherNews;
+    const other = network?.other();
+    const toAddress = other ? t`Switch to your address` : t`Join the network`;
+    setText(byId("other-chats"), chat.isAddress ? t`Switch to your local account` : toAddress);
+    const news = chat.news + (other?.news ?? 0);
     document.title = news > 0 ? `(${news}) ${pageName()}` : pageName();
   }
 
@@ -152,27 +153,7 @@ export function messengerView(chat, login, signal, network) {
 
   /** @param {string} id @param {Parameters<typeof withPanels>[0]} use */
   const onClick = (id, use) => byId(id).addEventListener("click", () => withPanels(use));
-  onClick("new", (parts) =>
-    showMenu(
-      byId("new"),
-      [
-        ...(chat.directory?.enabled ? [{ label: t`Find people and rooms`, run: () => parts.showDirectory(chat) }] : []),
-        { label: t`Add a friend`, run: () => parts.addFriend() },
-        { label: t`Create a room`, run: () => parts.createRoom() },
-        { label: t`Hidden chats`, run: () => attempt(parts.showHidden(chat)) },
-        { label: t`Join a room`, run: () => parts.joinRoom() },
-        {
-          label: t`Invite a private contact`,
-          run: () => attempt(privateForms().then((all) => all.invitePrivately(chat))),
-        },
-        {
-          label: t`Accept a private invitation`,
-          run: () => attempt(privateForms().then((all) => all.acceptPrivately(chat))),
-        },
-        { label: t`Live drawing`, run: () => attempt(drawLive()) },
-      ].slice(0, chat.isAddress ? 3 : undefined),
-    ),
-  );
+  onClick("new", (parts) => parts.showNewChatMenu(chat, parts, () => attempt(drawLive())));
   onClick("account", ({ showSettings }) => showSettings());
   onClick("find", ({ showDirectory }) => showDirectory(chat, input("filter").value.trim()));
   onClick("search-all", ({ showSearch }) => showSearch(chat, undefined, input("filter").value.trim()));
@@ -183,7 +164,6 @@ export function messengerView(chat, login, signal, network) {
     open?.view.jumpTo(chat.thread(open.conversation).snapshot.pins[0]?.mid ?? 0),
   );
   byId("other-chats").hidden = !network;
-  if (chat.isAddress) setText(byId("chats-title"), t`Network chats`);
   byId("other-chats").addEventListener("click", () => {
     clearHash();
     attempt(switchSession());
@@ -213,6 +193,7 @@ export function messengerView(chat, login, signal, network) {
   });
   chat.on = { change: () => keepFocus(draw), notice: toast, message: announce };
   navigate();
+  byId("lists").scrollTop = scrolled;
 }
 
 /** @type {(chat: Chat, summary: ConversationSummary, hasDetails: boolean) => void} */

@@ -14,3 +14,4 @@ export { shareLogin } from "./account/push_login.js";
 export { settingsView } from "./account/settings_view.js";
 // biome-ignore lint/style/noRestrictedImports: only lazy_forward.ts uses it, for the SDK itself
 export { forwardedContent } from "../typescript/src/forward.ts";
+export { showNewChatMenu } from "./conversations/new_chat_menu.ts";

@@ -10,6 +10,8 @@ const BECH32M = 0x2bc830a3;
 const PREFIX_DIGITS = [3, 3, 3, 3, 0, 20, 9, 13, 3];
 /** The last character holds one bit of the key and four zeros. */
 const ID = /^tim1[a-z2-7]{51}[aq]$/;
+/** An invitation may be the fragment of a chat page's link. */
+const SCHEME = /^(https?:\/\/[^#]*#add=)?tim:/;
 const CHECKSUMMED = /^timc1/i;
 /** A shorter text with an address's prefix is taken for a name. */
 const MISTYPED_LENGTH_MIN = 48;
@@ -35,7 +37,7 @@ export function readAddress(text: string): string {
 
 /** Whether a text is meant as an address or invitation, even if it is mistyped. */
 export function isMeantAsAddress(text: string): boolean {
-  const address = text.trim().replace(/^tim:/, "");
+  const address = text.trim().replace(SCHEME, "");
   const isInvitation = address !== text.trim();
   const hasPrefix = address.startsWith("tim1") || CHECKSUMMED.test(address);
   return hasPrefix && (isInvitation || address.length >= MISTYPED_LENGTH_MIN);
@@ -52,7 +54,7 @@ export function displayAddress(text: string): string {
 }
 
 function split(text: string): { address: string; route: string } {
-  const rest = text.trim().replace(/^tim:/, "");
+  const rest = text.trim().replace(SCHEME, "");
   const end = rest.includes("?") ? rest.indexOf("?") : rest.length;
   return { address: rest.slice(0, end), route: rest.slice(end) };
 }

@@ -283,7 +283,7 @@ export class Client extends Management {
   /** Sends a friend request, or accepts one. An address may pass an invitation, and its greeting is not delivered. */
   async addFriend(account: string, greeting = ""): Promise<void> {
     const node = isMeantAsAddress(account) ? readAddress(account) : account;
-    if (node !== account && account.startsWith("tim:")) await this.network.find(account);
+    if (node !== account && account.includes("tim:")) await this.network.find(account);
     await this.#business("silentWrite", Business.AddFriend, { node, reqStr: greeting });
   }
 
@@ -324,6 +324,20 @@ export class Client extends Management {
     const room = ack?.n ?? "";
     if (isNetworkId(room)) await this.encryption.enable({ room });
     return room;
+  }
+
+  /**
+   * Founds a new room with the profile and members of a room across clusters, whose founder may be gone. They need not
+   * be friends. `leftOut` names those that cannot be added now; a repeated call adds the missing ones.
+   */
+  async continueRoom(earlier: string): Promise<{ room: string; leftOut: string[] }> {
+    const { room = "" } = await this.request("continueRoom", { room: earlier });
+    const { admitted, leftOut } = await (await import("./continuation.ts")).earlierMembers(this, earlier, room);
+    await this.#changeMembers(room, async () => {
+      await this.encryption.admit(room, admitted);
+      for (const each of admitted) await this.#change(Business.AddMember, room, each).catch(() => leftOut.push(each));
+    });
+    return { room, leftOut };
   }
 
   /** Joins an open room, or requests to join a private one. The notice `joined` reports the membership. */

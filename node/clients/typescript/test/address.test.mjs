@@ -10,6 +10,7 @@ test("both forms of an address name the same account", () => {
   for (const form of [ID, CHECKSUMMED, CHECKSUMMED.toUpperCase()]) {
     assert.deepEqual([readAddress(` ${form}\n`), toAccount(form), displayAddress(form)], [ID, ID, CHECKSUMMED]);
     assert.equal(displayAddress(`tim:${form}?via=ID@host:1`), `tim:${CHECKSUMMED}?via=ID@host:1`);
+    assert.equal(displayAddress(`https://a.example/chat?b#add=tim:${form}?via=c`), `tim:${CHECKSUMMED}?via=c`);
     assert.ok(isMeantAsAddress(form));
   }
   for (const name of ["alice", "tim1", "timc1"]) {

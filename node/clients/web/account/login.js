@@ -47,6 +47,9 @@ async function logIn(account, stays) {
 /** Describes the invitation in the page's URL. The server reveals a room and its inviter only after a login. */
 function invitationText() {
   if (parameter("link") ?? parameter("join")) return t`You are invited to a room. Log in to see the invitation.`;
+  if (parameter("add")?.startsWith("tim:")) {
+    return t`You are invited to a chat. Log in here, or paste this link into “Add a friend” on your own server.`;
+  }
   return (parameter("add") ?? parameter("private")) ? t`You are invited to a chat. Log in to see the invitation.` : "";
 }
 

@@ -160,6 +160,7 @@ export class AddressSession {
       if (error) toast(t`Your network chats are disconnected. This server may no longer host your address.`);
     });
     this.chat = chat;
+    local.changed();
     if (hasPush(local.client)) attempt(subscribe(chat.client));
     return chat;
   }

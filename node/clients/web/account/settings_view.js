@@ -106,7 +106,8 @@ export function settingsView(chat, { name, logOut }, address, signal) {
 
   async function showHosts() {
     const { hosts, cluster, standby, invitation = me, waiting = [] } = await client.network.status();
-    link.href = `tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
+    // It is not percent-encoded, so that every client finds the invitation in it.
+    link.href = `#add=tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
     setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? t`${id} (this server)` : id)).join("\n"));
     // A room's ID is longer than an address, and its topic is in the missing log.
     const chats = waiting.map((id) => (id.length > me.length ? t`Room` : chat.people.name(id))).join(", ");

@@ -16,6 +16,7 @@ import {
   toast,
 } from "../shared/dom.js";
 import { compareFingerprints, encryptChat } from "../encryption/encryption_forms.js";
+import { continuationActions } from "./continuation.ts";
 import { contactActions, showPerson, toButton } from "../contacts/person_card.js";
 import { attempt } from "../shared/errors.js";
 import { report } from "../on_demand.js";
@@ -258,6 +259,7 @@ export class DetailsView {
     }
     if (moderator) actions.push({ label: t`Name and picture`, run: () => this.#forms.editRoom(room) });
     if (founder === undefined) return actions;
+    if (isAddress) actions.push(...continuationActions(this.#chat, room));
     const leave = { question: t`Leave this room?`, done: t`You have left the room.` };
     const dissolve = { question: t`Delete this room and its history?`, done: t`The room was deleted.` };
     const remedy = encrypted

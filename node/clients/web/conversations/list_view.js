@@ -1,7 +1,7 @@
 // The sidebar: friend requests, invitations and conversations.
 
 import { nameFilter } from "./name_filter.js";
-import { isPrivate, keyOf } from "./summaries.js";
+import { byRecency, isPrivate, keyOf } from "./summaries.js";
 import {
   arrowKeys,
   button,
@@ -30,12 +30,19 @@ const UNREAD_MAX = 99;
 /** @param {ConversationSummary} summary */
 const isRequest = ({ contact, invited }) => contact === "incoming" || invited;
 
-/** Returns the function that draws it. @param {Chat} chat */
-export function listView(chat) {
+/**
+ * Returns the function that draws it.
+ * @param {Chat} chat
+ * @param {() => Chat | undefined} [other] The user's other session, whose chats share the list.
+ */
+export function listView(chat, other) {
   /** @param {ConversationSummary} summary */
   const key = ({ conversation }) => keyOf(conversation);
-  const drawRequests = keyedList(byId("requests"), key, (summary) => requestRow(chat, summary));
-  const drawConversations = keyedList(byId("conversations"), key, (summary) => conversationRow(chat, summary));
+  let ofOther = new Set();
+  /** @param {ConversationSummary} summary */
+  const chatOf = (summary) => (ofOther.has(summary) && other?.()) || chat;
+  const drawRequests = keyedList(byId("requests"), key, (each) => requestRow(chatOf(each), each));
+  const drawConversations = keyedList(byId("conversations"), key, (each) => conversationRow(chatOf(each), each));
   let rows = ROWS_PER_PAGE;
   arrowKeys(byId("sidebar"), "#filter, #conversations a, #find, #search-all");
   const matcher = nameFilter(input("filter"), () => chat.changed());
@@ -47,8 +54,10 @@ export function listView(chat) {
   return () => {
     const filter = input("filter").value.trim();
     const matches = matcher();
-    const all = chat.conversations.filter(({ contact, preview }) => contact !== "none" || preview);
-    const found = filter ? all.filter((each) => matches(chat.subject(each).name)) : all;
+    ofOther = new Set(other?.()?.conversations);
+    const all = [...chat.conversations, ...ofOther].filter(({ contact, preview }) => contact !== "none" || preview);
+    if (ofOther.size > 0) all.sort(byRecency);
+    const found = filter ? all.filter((each) => matches(chatOf(each).subject(each).name)) : all;
     const requests = found.filter(isRequest);
     const others = found.filter((each) => !isRequest(each));
     byId("find").hidden = !chat.directory?.enabled;
@@ -57,7 +66,7 @@ export function listView(chat) {
     drawConversations(others.slice(0, rows));
     byId("requests-title").hidden = requests.length === 0;
     byId("more-conversations").hidden = Math.max(requests.length, others.length) <= rows;
-    byId("no-conversations").hidden = !chat.synced || all.length > (chat.isAddress ? 0 : 1);
+    byId("no-conversations").hidden = !chat.synced || all.length > 1;
     setText(byId("list-error"), chat.syncError);
   };
 }
@@ -115,8 +124,9 @@ function conversationRow(chat, { conversation }) {
       const count = unread > UNREAD_MAX ? `${UNREAD_MAX}+` : String(unread);
       const badge = element("span", { className: muted ? "badge quiet" : "badge" }, count);
       badge.append(element("span", { className: "unseen" }, t` unread`));
+      const tag = isPrivate(conversation) ? t`Private` : chat.isAddress && t`Network`;
       return [
-        isPrivate(conversation) ? element("span", { className: "tag" }, t`Private`) : "",
+        tag ? element("span", { className: "tag" }, tag) : "",
         isEncrypted ? icon("lock", t`Encrypted`) : "",
         muted ? icon("muted", t`Muted`) : "",
         pinned ? icon("pinned", t`Pinned`) : "",

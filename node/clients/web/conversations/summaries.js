@@ -44,3 +44,6 @@ export function unlisted(conversation, fields) {
   const counts = { timestamp: 0, unread: 0, mentions: 0, readMid: 0, peerReadMid: 0, clearedMid: 0 };
   return { key: "", conversation, ...counts, ...flags, ...fields };
 }
+
+/** The order of the list. @type {(one: ConversationSummary, other: ConversationSummary) => number} */
+export const byRecency = (one, other) => +other.pinned - +one.pinned || other.timestamp - one.timestamp;

@@ -110,6 +110,16 @@ export default {
   "Compare fingerprints": "核对指纹",
   "Connecting…": "正在连接…",
   Continue: "继续",
+  "Continue in a new room…": "在新群聊中继续…",
+  "Open your part of this room": "打开你创建的那部分群聊",
+  "Open {0}’s part of this room": "打开 {0} 创建的那部分群聊",
+  "Switch to your address": "切换到你的网络地址",
+  "Switch to your local account": "切换到你的本地账号",
+  "These members could not be added: {0}": "无法添加以下成员：{0}",
+  "You are invited to a chat. Log in here, or paste this link into “Add a friend” on your own server.":
+    "有人邀请你聊天。请在此登录，或将此链接粘贴到你自己服务器的“添加好友”中。",
+  "You become the owner of a new room with the same members. This room and its history stay. Use this if its owner is gone or hands it over.":
+    "你将成为一个成员相同的新群聊的群主，本群聊及其记录保持不变。适用于群主已离开或要移交群聊的情况。",
   Conversations: "聊天列表",
   Copy: "复制",
   "Copy code": "复制代码",
@@ -293,7 +303,6 @@ export default {
   "Load older messages": "加载更早的消息",
   "Loading. This page needs JavaScript and a browser from 2024 or later.":
     "正在加载。此页面需要 JavaScript 和 2024 年或更新的浏览器。",
-  "Local chats": "本地聊天",
   "Locally, run": "在本地运行 ",
   "Log in": "登录",
   "Log in or register": "登录或注册",
@@ -321,7 +330,7 @@ export default {
   Name: "用户名",
   "Name and picture": "名称和头像",
   "Name, which only you see": "备注名，仅自己可见",
-  "Network chats": "网络聊天",
+  Network: "网络",
   "New chat": "发起聊天",
   "New messages are end-to-end encrypted. The protocol frames show the ciphertext.":
     "新消息已端到端加密，协议帧中显示的是密文。",

@@ -21,6 +21,8 @@ use bech32::{Bech32m, Hrp};
 pub const ID_LENGTH: usize = 56;
 
 const SCHEME: &str = "tim:";
+/// What precedes the address in an invitation that is a link to a chat page.
+const LINK_FRAGMENT: &str = "#add=tim:";
 const ID_PREFIX: &str = "tim1";
 const CHECKSUMMED_PREFIX: &str = "timc1";
 const HRP: Hrp = Hrp::parse_unchecked("timc");
@@ -70,7 +72,8 @@ impl Parsed<'_> {
     }
 }
 
-/// Parses an address or invitation in either form, and ignores white space around it.
+/// Parses an address or invitation in either form, also as a chat page's link, and ignores white space around
+/// it.
 ///
 /// # Errors
 /// The address is mistyped, or the text is something else.
@@ -144,5 +147,9 @@ fn has_checksummed_prefix(text: &str) -> bool {
 
 fn without_scheme(text: &str) -> &str {
     let text = text.trim();
-    text.strip_prefix(SCHEME).unwrap_or(text)
+    let is_link = text.starts_with("https://") || text.starts_with("http://");
+    match text.split_once(LINK_FRAGMENT) {
+        Some((_, invitation)) if is_link => invitation,
+        _ => text.strip_prefix(SCHEME).unwrap_or(text),
+    }
 }

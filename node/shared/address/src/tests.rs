@@ -17,6 +17,15 @@ fn forms_of_a_known_key() {
 }
 
 #[test]
+fn link_to_a_chat_page_is_an_invitation() {
+    let invitation = format!("tim:{}?via=ID@[::1]:5084", to_checksummed(&[1; 32]));
+    let link = format!("https://a.example/chat?tenant=b#add={invitation}");
+    assert!(is_meant_as_address(&link));
+    assert_eq!(parse(&link).map(|parsed| parsed.with_checksum()), Ok(invitation));
+    assert!(!is_meant_as_address("https://a.example/chat#add=alice"));
+}
+
+#[test]
 fn names_are_not_taken_for_addresses() {
     for name in ["", "alice", "tim1", "timc1", "tim:alice", &"é".repeat(32)] {
         assert!(!is_meant_as_address(name) && parse(name).is_err(), "{name}");

@@ -43,6 +43,7 @@ export const roomCalls = (client: AppClient, changed: (room: string) => void) =>
     ],
     [
       "createRoom",
+      "continueRoom",
       "joinRoom",
       "joinByLink",
       "acceptInvitation",

@@ -1,0 +1,16 @@
+// Chooses the members of a room that continues another one. It is loaded on first use.
+
+import type { Client } from "./client.ts";
+
+/** Signs the new room's first member list, and returns the earlier members that it lacks. */
+export async function earlierMembers(client: Client, earlier: string, room: string) {
+  await client.encryption.enable({ room });
+  const present = await client.members(room);
+  const admitted: string[] = [];
+  const leftOut: string[] = [];
+  for (const { account, access } of await client.encryption.members(earlier)) {
+    // Only the earlier founder's signed list counts, or a server could add a reader.
+    if (!present.includes(account)) (access === "granted" ? admitted : leftOut).push(account);
+  }
+  return { admitted, leftOut };
+}
