@@ -54,8 +54,8 @@ impl Online {
         entries.values().flat_map(|entry| &entry.hosts).copied().collect()
     }
 
-    /// Removes and returns the entries whose hosts have all failed in two rounds. While one responds, the user
-    /// may have failed over to it.
+    /// Removes and returns the entries whose hosts have all failed in two rounds. While one responds, the
+    /// user may have failed over to it.
     fn expire(&self, failed: &BTreeSet<ClusterId>) -> Vec<(Address, Address)> {
         let mut expired = Vec::new();
         self.0.lock().retain(|pair, entry| {

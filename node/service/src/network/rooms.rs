@@ -1,7 +1,7 @@
 //! Who may add an address to a room, and rooms that continue another one.
 //!
-//! Only a room's founder admits members, so a room whose founder is gone cannot change. Any member can found a
-//! *continuation*, whose name has the same suffix.
+//! Only a room's founder admits members, so a room whose founder is gone cannot change. Any member can found
+//! a *continuation*, whose name has the same suffix.
 
 use super::Addresses;
 use crate::error::Error;
@@ -33,8 +33,8 @@ impl Addresses {
         Ok((RoomName { founder, ..name }.id(), earlier.profile.clone()))
     }
 
-    /// Fails unless the invitee is the founder's friend, or a member of a room that this one continues. That is
-    /// the invitee's consent, and its host checks it too.
+    /// Fails unless the invitee is the founder's friend, or a member of a room that this one continues. That
+    /// is the invitee's consent, and its host checks it too.
     pub(crate) async fn require_consent(&self, room: RoomName, invitee: &AccountId) -> Result<(), Error> {
         let founder = room.founder.account();
         if founder == *invitee || self.accounts.are_friends(&founder, invitee).await? {
@@ -50,7 +50,8 @@ impl Addresses {
     /// address has not blocked the founder.
     #[crate::boxed]
     pub async fn follows_into(&self, room: RoomName, member: Address) -> Result<bool, Report> {
-        let (founder, member) = (room.founder.account(), member.account());
+        let founder = room.founder.account();
+        let member = member.account();
         // First, because it is empty for an unknown founder.
         let mut shared = self.related_rooms(&founder, room).await?;
         if shared.is_empty() {
