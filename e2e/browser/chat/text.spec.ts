@@ -12,7 +12,7 @@ await markup.load();
 const TRANSLATED = /(?<![\w`])t`([^`]*)`/g;
 /** The page's scripts without comments. The log of protocol frames is English, and the worker has its own text. */
 const scripts = readdirSync(directory, { recursive: true, encoding: "utf8" })
-  .filter((name) => name.endsWith(".js") && !/^(dist|vendor)\//.test(name))
+  .filter((name) => /\.[jt]s$/.test(name) && !/^(dist|vendor)\//.test(name))
   .filter((name) => !["shared/zh.js", "demo/frames_view.js", "service_worker.js"].includes(name))
   .map((name) => read(name).replace(/\/\*[\s\S]*?\*\/|^\s*\/\/.*/gm, ""))
   .join("\n");
