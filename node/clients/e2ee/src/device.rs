@@ -144,6 +144,15 @@ impl<H: Host> Device<H> {
         self.save().await
     }
 
+    /// Stores the `settings` that an address's host has returned, for a [forced move](crate::network::Join).
+    pub async fn keep_settings(&mut self, settings: &str) -> Result<(), Error> {
+        if self.state.settings.as_deref() == Some(settings) {
+            return Ok(());
+        }
+        self.state.settings = Some(settings.to_owned());
+        self.save().await
+    }
+
     /// Exchanges pins with the account's other devices, finishes an interrupted removal, restores the keys
     /// and member lists that the server has lost, retries pending grants, and saves the state.
     ///

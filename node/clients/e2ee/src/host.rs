@@ -80,6 +80,8 @@ pub(crate) enum Request<'a> {
         rooms: &'a [String],
         #[serde(skip_serializing_if = "Option::is_none")]
         with_standby: Option<bool>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        settings: Option<&'a str>,
     },
     LeaveNetwork {
         record: &'a Bytes,

@@ -173,7 +173,7 @@ pub struct Join<'a> {
     /// finds one.
     pub known: Option<&'a str>,
     /// The state of one of the address's devices. If no other host remains, the hosts of its contacts restore
-    /// the conversations.
+    /// the conversations, and the device restores the profile and the preferences.
     pub source: Option<&'a State>,
 }
 
@@ -303,6 +303,7 @@ pub async fn join_with<H: Host>(
             accounts: accounts.next().unwrap_or_default(),
             rooms: rooms.next().unwrap_or_default(),
             with_standby: chosen.with_standby.then_some(true),
+            settings: source.and_then(|state| state.settings.as_deref()),
         };
         let response = host::call(host, &request).await?;
         if accounts.len() == 0 && rooms.len() == 0 {

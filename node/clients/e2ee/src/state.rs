@@ -50,6 +50,9 @@ pub struct State {
     pub(crate) member_lists: BTreeMap<String, Bytes>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) standby: Option<StandbyLogin>,
+    /// An address's profile and preferences, in a form that only hosts read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) settings: Option<String>,
 }
 
 /// The newest record that lists this device, and the key of its vault. They restore the account's keys after
@@ -116,6 +119,7 @@ impl State {
             published: None,
             member_lists: BTreeMap::new(),
             standby: None,
+            settings: None,
         }
     }
 

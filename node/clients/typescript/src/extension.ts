@@ -221,6 +221,7 @@ export interface Response {
   /** With `shortToken`, in place of `token`: the text to append to the previous one. */
   tokenSuffix?: string;
   temporaryPassword?: boolean;
+  settings?: string;
   linkPreview?: { room: string; topic?: string; members: number; invitedBy: string };
 }
 

@@ -80,6 +80,8 @@ class Standby {
 
   record({ command, payload }: Request, [result]: Payload[]): void {
     const { connection } = this.#host;
+    const isSetting = payload.op === "preferences" || (command === Command.Nodes && payload.usermap);
+    if (isSetting && !connection.atStandby) this.#prepare().catch(() => {});
     if (!connection.standby || connection.atStandby) return;
     if (command === Command.Revoke) this.#journal = this.#journal.filter(({ mid }) => !mid || mid !== payload.mid);
     // A target's `mid` and an upload mean nothing to a host that lacks them.
@@ -151,7 +153,7 @@ class Standby {
   async #prepare(): Promise<void> {
     const { connection, keys } = this.#host;
     await this.#loaded;
-    const { token, network } = await this.#host.request("standbyCredential");
+    const { token, network, settings } = await this.#host.request("standbyCredential");
     // The request is repeated after a reconnect, but only the first host may name the standby.
     if (connection.atStandby) return;
     const url = (network as NetworkStatus | undefined)?.standby?.clientUrl;
@@ -159,6 +161,9 @@ class Standby {
     const hadStandby = connection.standby;
     this.#set(login);
     if (login || hadStandby) await keys.run("keepStandbyLogin", { login });
+    // A forced move restores them. A device without keys has nothing to move.
+    if (settings && (await this.#host.store.load(this.#host.account())))
+      await keys.run("keepSettings", { text: settings });
   }
 
   /** Repeats the messages that the standby lacks. They have the same bytes, so they are shown once if the host returns. */

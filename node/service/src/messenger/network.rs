@@ -4,6 +4,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::command::Command;
 use crate::error::Error;
 use crate::fields::{invalid, required};
+use crate::network::Settings;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -25,6 +26,7 @@ pub(super) enum Request {
         proof: Bytes,
         sources: (Vec<Address>, Vec<RoomName>),
         with_standby: bool,
+        settings: Option<Settings>,
     },
     Leave {
         record: Bytes,
@@ -52,6 +54,7 @@ impl Handler for Request {
                     sources(fields.rooms.as_deref(), "rooms", room)?,
                 ),
                 with_standby: fields.with_standby == Some(true),
+                settings: fields.settings.as_deref().map(Settings::parse).transpose()?,
             })
         }),
         declare(op::LEAVE_NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_owner, |fields| {
@@ -78,10 +81,11 @@ impl Handler for Request {
                 proof,
                 sources,
                 with_standby,
+                settings,
             } => {
                 service
                     .addresses
-                    .join_network(account, (&record, &proof), sources, with_standby)
+                    .join_network(account, (&record, &proof), sources, with_standby, settings)
                     .await?;
                 response.network = Some(service.addresses.network_status(account).await?);
             }
@@ -92,6 +96,7 @@ impl Handler for Request {
             Self::Token => response.token = Some(service.addresses.address_token(account).await?),
             Self::StandbyCredential => {
                 response.token = service.addresses.standby_credential(principal).await?;
+                response.settings = service.addresses.settings(account).await?;
                 response.network = Some(service.addresses.network_status(account).await?);
             }
             Self::ContinueRoom(earlier) => {

@@ -1,6 +1,6 @@
 //! Joining the network, and logging in as the own address.
 
-use super::Addresses;
+use super::{Addresses, Settings};
 use crate::accounts::Verified;
 use crate::error::{Error, NetworkError};
 use tim_core::feature::Feature;
@@ -13,7 +13,7 @@ use tim_wire::Tid;
 impl Addresses {
     /// Makes this cluster a host of the record's address, owned by a local account. `contacts` and `rooms`
     /// name the conversations to restore if no other host remains. `with_standby` makes the
-    /// record's other host, a partner, the standby. Repeating it is safe.
+    /// record's other host, a partner, the standby. Only a new host applies `settings`. Repeating it is safe.
     #[crate::boxed]
     pub(crate) async fn join_network(
         &self,
@@ -21,6 +21,7 @@ impl Addresses {
         (record, proof): (&[u8], &[u8]),
         (contacts, rooms): (Vec<Address>, Vec<RoomName>),
         with_standby: bool,
+        settings: Option<Settings>,
     ) -> Result<(), Error> {
         let record = self.verify_join(owner, record, proof)?;
         let partner = with_standby.then(|| self.partner_in(&record)).transpose()?;
@@ -34,6 +35,10 @@ impl Addresses {
             return Err(NetworkError::OtherAddress.into());
         }
         databases.create_address_accounts(&[address]).await?;
+        if let Some(settings) = settings.filter(|_| stored.as_ref().is_none_or(|host| host.hosting.is_none()))
+        {
+            self.restore_settings(address, settings).await?;
+        }
         let is_first = stored.is_none() && record.hosts.len() == 1 && contacts.is_empty() && rooms.is_empty();
         if is_first && self.join_first(owner, &record).await? {
             return Ok(());

@@ -11,11 +11,13 @@ mod join;
 mod rekey;
 mod rooms;
 mod rules;
+mod settings;
 mod signal_queue;
 mod signals;
 mod status;
 
 pub use foreign::{FETCH_ADDRESSES_MAX, Part};
+pub(crate) use settings::Settings;
 
 use crate::access::AccessControl;
 use crate::accounts::Accounts;

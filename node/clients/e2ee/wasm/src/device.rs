@@ -212,6 +212,7 @@ impl Device {
                 return Ok(to_string(&joined)?);
             }
             ("keepStandbyLogin", _) => device.keep_standby_login(it.login.clone()).await?,
+            ("keepSettings", _) => device.keep_settings(&it.text).await?,
             ("invalidateAll", _) => device.invalidate_all(),
             ("setUpAddress", _) => device.set_up_address(&key()?, &it.name).await?,
             ("setName", _) => device.set_name(&it.account, &it.name).await?,

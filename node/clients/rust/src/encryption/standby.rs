@@ -64,9 +64,9 @@ async fn run(shared: Weak<Shared>, mut logins: watch::Receiver<bool>) {
 }
 
 impl Encryption {
-    /// Gets and stores this device's credential for its address's standby. That happens by itself after each
-    /// login, so call it only before a short run ends. It does nothing for a local account, or at the
-    /// standby.
+    /// Gets and stores this device's credential for its address's standby, and the settings that a forced
+    /// move restores. That happens by itself after each login and every five minutes, so call it only before
+    /// a short run ends. It does nothing for a local account, or at the standby.
     ///
     /// # Errors
     /// The request fails, or the store cannot be written.
@@ -95,7 +95,11 @@ impl Encryption {
             .zip(response.token)
             .map(|(url, credential)| StandbyLogin::new(url, credential));
         client.login.set_partner(login.as_ref());
-        Ok(self.device().await.keep_standby_login(login).await?)
+        let mut device = self.device().await;
+        if let Some(settings) = response.settings {
+            device.keep_settings(&settings).await?;
+        }
+        Ok(device.keep_standby_login(login).await?)
     }
 
     /// At the standby, repeats the recent messages that it lacks, after their grants. They have the same

@@ -134,6 +134,8 @@ wire_struct! {
     since "0.7.0" {
         /// `joinNetwork`: whether the record's other host is a partner that should become the standby.
         optional 61 "withStandby" with_standby: bool,
+        /// `joinNetwork`: the `settings` that a former host has returned. A new host applies them.
+        optional 62 "settings" settings: String,
     }
 }
 
@@ -296,8 +298,8 @@ pub mod op {
         SEARCH_PEOPLE = "searchPeople";
         /// Returns the `openRooms` whose topics have words that start with those of `text`.
         SEARCH_ROOMS = "searchRooms";
-        /// Returns the `network` and, if the caller's address has a standby, a `token` with which the
-        /// caller's named device can log in there.
+        /// Returns the `network`, the `settings` of the caller's address and, if that has a standby, a
+        /// `token` with which the caller's named device can log in there.
         STANDBY_CREDENTIAL = "standbyCredential";
         /// Creates the caller's continuation of a `room` across clusters, and returns it as `room`. The
         /// caller can add the earlier room's members to it without friendship.

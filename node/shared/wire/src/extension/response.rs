@@ -100,6 +100,10 @@ wire_struct! {
         /// `searchRooms`: the page.
         optional 42 "openRooms" open_rooms: Vec<TimOpenRoom>,
     }
+    since "0.7.0" {
+        /// `standbyCredential`: an opaque copy of the address's profile and preferences, for a forced move.
+        optional 51 "settings" settings: String,
+    }
 }
 
 wire_struct! {
