@@ -1,5 +1,6 @@
 import { expect, test } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
+import { tim } from "../support/terminal.ts";
 import {
   isInstalled,
   LOGIN,
@@ -154,7 +155,7 @@ test("a link invites a new user, and a member continues a room with a non-friend
 test.describe("with partners", () => {
   test.use({ clusterOptions: { federation: true, partners: true } });
 
-  test("a chat continues at the standby, also after a reload", async ({ open, cluster }) => {
+  test("the page and the terminal continue at the standby, also after a reload", async ({ open, cluster }) => {
     const [alice, bob] = [await open(LOGIN), await open(LOGIN, { base: cluster.peerUrl ?? "" })];
     await alice.page.evaluate(() => sessionStorage.setItem("test.installs", "yes"));
     await alice.page.reload();
@@ -188,9 +189,28 @@ test.describe("with partners", () => {
     const partner = cluster.peerUrl ?? "";
     alice.expectedUrls.push(partner, partner.replace("http", "ws"));
     alice.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
-    await cluster.kill();
-    await say(alice, "through the standby");
-    await receives(bob, "through the standby");
+    await tim(cluster, 0, "network", "join", "--as", "carol").finish();
+    const carol = tim(cluster, 0, "chat", "--as", "carol", invitation);
+    try {
+      await bob.click("#requests button", "Accept");
+      carol.type("from the terminal");
+      await bob.shows("#conversations", "from the terminal");
+      await bob.click("#conversations a", "Alice");
+      await cluster.kill();
+      await test.step("failover", async () => {
+        carol.type("the terminal continues");
+        await say(alice, "through the standby");
+        await receives(bob, "through the standby");
+        await bob.shows("#conversations", "the terminal continues");
+      });
+      await bob.click("#conversations a", "the terminal continues");
+      await say(bob, "good to hear");
+      await carol.shows("good to hear");
+      await expect(bob.at(".theirs .text")).toHaveText(["from the terminal", "the terminal continues"]);
+    } finally {
+      carol.kill();
+    }
+    await bob.click("#conversations a", "Alice");
     await say(bob, "still here");
     await receives(alice, "still here");
     await alice.saveScreenshot("standby-in-use");

@@ -2,14 +2,16 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+mod moves;
+
 use crate::support::device::Device;
 use crate::support::federation::users::Owner;
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::raw::DOMAIN;
 use crate::support::{TestCluster, WAIT_TIMEOUT, Wait, eventually};
-use tim_client::encryption::{Content, DeviceStore, Encryption, RecoveryKey};
-use tim_client::messenger::{Chat, ConversationList, MessengerOptions, Update};
-use tim_client::network::{AddressLogin, HostChoice, Hosting, Join, Replace, StandbyState};
+use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey};
+use tim_client::messenger::{Chat, MessengerOptions, Update};
+use tim_client::network::{AddressLogin, HostChoice, Hosting, Join, StandbyState};
 use tim_client::{Client, Credentials, Options};
 use tim_wire::structs::{business, operation};
 
@@ -30,11 +32,7 @@ impl Member {
         key: RecoveryKey,
         choice: HostChoice<'_>,
     ) -> Self {
-        Owner::register(net, site, name).await.client.close().await;
-        let credentials = Credentials::password(name, "secret", DOMAIN);
-        let mut options = Options::new(net[site].client_url(0).parse().unwrap(), credentials);
-        options.limits.request_timeout = WAIT_TIMEOUT;
-        let (owner, _events) = Client::connect(options.clone()).await.unwrap();
+        let (owner, options) = Box::pin(Self::owner(net, site, name)).await;
         sendable(owner.join_network_with(&key, Join::default(), choice))
             .await
             .unwrap();
@@ -64,6 +62,15 @@ impl Member {
             file,
             device,
         }
+    }
+
+    /// Registers a local account, and logs in.
+    async fn owner(net: &Federation, site: usize, name: &str) -> (Client, Options) {
+        Owner::register(net, site, name).await.client.close().await;
+        let credentials = Credentials::password(name, "secret", DOMAIN);
+        let mut options = Options::new(net[site].client_url(0).parse().unwrap(), credentials);
+        options.limits.request_timeout = WAIT_TIMEOUT;
+        (Client::connect(options.clone()).await.unwrap().0, options)
     }
 
     #[tim_macros::boxed]
@@ -144,7 +151,7 @@ fn sendable<F: Future + Send>(future: F) -> F {
 }
 
 /// Alice uses alpha, whose partner is beta, and Bob uses gamma. They are friends.
-async fn acquainted() -> (Federation, Member, Member) {
+async fn acquainted(choice: HostChoice<'_>) -> (Federation, Member, Member) {
     let mut net = Federation::default();
     for _ in [ALPHA, BETA, GAMMA] {
         net.adopt(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""));
@@ -160,7 +167,7 @@ async fn acquainted() -> (Federation, Member, Member) {
         ALPHA,
         "alice",
         RecoveryKey::generate(),
-        HostChoice::default(),
+        choice,
     ))
     .await;
     let mut bob = Box::pin(Member::join(
@@ -177,7 +184,7 @@ async fn acquainted() -> (Federation, Member, Member) {
 
 #[tim_macros::scenario]
 async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
-    let (mut net, mut alice, mut bob) = Box::pin(acquainted()).await;
+    let (mut net, mut alice, mut bob) = Box::pin(acquainted(HostChoice::default())).await;
     bob.device.send(&alice.chat, "1 from Bob").await;
     assert_eq!(alice.next_text().await, "1 from Bob");
     net.until_synced(ALPHA).await;
@@ -238,125 +245,4 @@ async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
         assert!(wait.continues(), "{histories:?}");
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
-}
-
-/// Returns everything that a user has set or can see, as text.
-#[tim_macros::boxed]
-async fn visible(member: &Member, file: (&Chat, i64)) -> Vec<String> {
-    let client = member.device.client();
-    let mut seen = Vec::new();
-    let mut list = ConversationList::including_hidden();
-    client.sync_conversations(&mut list).await.unwrap();
-    for item in list.items() {
-        let chat = Chat::of_item(item).unwrap();
-        seen.push(format!(
-            "{chat:?} {} {} {:?}",
-            item.pinned,
-            item.muted,
-            member.history(&chat).await
-        ));
-    }
-    seen.sort();
-    seen.push(format!("{:?}", member.device.encryption.device().await.names()));
-    let message = member
-        .device
-        .encryption
-        .fetch_message(file.0, file.1)
-        .await
-        .unwrap()
-        .unwrap()
-        .message;
-    let mut content = Vec::new();
-    member
-        .device
-        .encryption
-        .download(file.0, &message, &mut content)
-        .await
-        .unwrap();
-    seen.push(String::from_utf8(content).unwrap());
-    seen
-}
-
-#[tim_macros::scenario]
-#[ignore = "slow"]
-async fn recovery_key_restores_everything_after_the_host_and_the_device_are_lost() {
-    let (mut net, mut alice, mut bob) = Box::pin(acquainted()).await;
-    let encryption = alice.device.encryption.clone();
-    let client = encryption.client();
-    client.create_room("plans", true).await.unwrap();
-    let room = alice.device.acknowledged(business::NEW_ROOM).await;
-    let in_room = Chat::Room(room.clone());
-    Box::pin(encryption.enable(&in_room)).await.unwrap();
-    Box::pin(encryption.add_members(&room, &[bob.key.address()]))
-        .await
-        .unwrap();
-    bob.device
-        .message_where(|message| message.bn_type == Some(business::PULL_ROOM))
-        .await;
-    for (chat, answered) in [(&bob.chat.clone(), &alice.chat.clone()), (&in_room, &in_room)] {
-        alice.device.send(chat, "question").await;
-        bob.device.send(answered, "answer").await;
-        assert_eq!(
-            (bob.next_text().await, alice.next_text().await),
-            ("question".into(), "answer".into())
-        );
-    }
-    let upload = Box::pin(encryption.upload(&bob.chat, "notes", "text/plain", 5, &b"notes"[..])).await;
-    let sent = Box::pin(encryption.send_attachment(&bob.chat, &upload.unwrap(), "file")).await;
-    let file = (&bob.chat.clone(), sent.unwrap().sent.mid.unwrap());
-    assert_eq!(bob.next_text().await, "file");
-    Box::pin(encryption.device().await.set_name(&bob.key.address(), "Bobby"))
-        .await
-        .unwrap();
-    client.set_pinned(&in_room, true).await.unwrap();
-    client.set_muted(&bob.chat, true).await.unwrap();
-    let profile = tim_wire::TimUserBean {
-        name: Some("Alice".to_owned()),
-        ..Default::default()
-    };
-    client.change_profile(profile).await.unwrap();
-    let before = visible(&alice, file).await;
-    eventually("the standby has the file", async || {
-        client.network().await.unwrap().files_copied == Some(1)
-    })
-    .await;
-    net.until_synced(ALPHA).await;
-    net.nothing_owed().await;
-
-    client.clone().close().await;
-    net.wipe(ALPHA);
-    let choice = HostChoice::default().replace(Replace::Unreachable);
-    let mut alice = Box::pin(Member::join(&net, GAMMA, "alice", alice.key, choice)).await;
-    let hosts = alice.device.client().network().await.unwrap().hosts;
-    let hosts = Vec::from_iter(hosts.into_iter().map(|host| host.id));
-    assert_eq!(hosts, [net.id(BETA).to_string(), net.id(GAMMA).to_string()]);
-    assert_eq!(visible(&alice, file).await, before);
-    alice
-        .device
-        .client()
-        .request_profiles(&[&alice.key.address()])
-        .await
-        .unwrap();
-    let profiles = alice.device.event(|event| match event {
-        tim_client::Event::Nodes(nodes) => nodes.usermap,
-        _ => None,
-    });
-    assert_eq!(
-        profiles.await[&alice.key.address()].name.as_deref(),
-        Some("Alice")
-    );
-
-    // The new host has adopted the standby.
-    alice.device.encryption.prepare_failover().await.unwrap();
-    let text = Content::text("still friends");
-    Box::pin(alice.device.encryption.send(&bob.chat, text))
-        .await
-        .unwrap();
-    assert_eq!(bob.next_text().await, "still friends");
-    net.until_synced(GAMMA).await;
-    net.kill(GAMMA);
-    eventually("the new device fails over", async || {
-        alice.device.client().is_on_standby()
-    })
-    .await;
 }

@@ -9,7 +9,7 @@ use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::federation::users::{
     Master, Owner, User, befriend, ciphertext, eventually, in_chat, join,
 };
-use crate::support::federation::{ALPHA, BETA, Federation};
+use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::{request, with_peer};
 use crate::support::people::{OPEN, to_room};
 use crate::support::person::{Person, business_request, direct, nodes_query, room_change};
@@ -275,6 +275,45 @@ async fn full_0_3_cluster_federates_before_and_after_its_upgrade() {
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_0_2_cluster_federates_before_and_after_its_upgrade() {
     Box::pin(federate_and_upgrade(RELEASE_0_2)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_released_cluster_reaches_a_host_behind_a_relay() {
+    let mut net = Federation::default();
+    for build in [Build::Current, Build::Released(LAST_RELEASE), Build::Current] {
+        let site = net.adopt(cluster());
+        net.configure(site, |settings| {
+            settings.uses_proxy = false;
+            settings.is_behind_nat = site == GAMMA;
+        });
+        spawn(&mut net[site], 0, build);
+    }
+    let port = tim_test_support::free_port().unwrap();
+    net.list_partner(ALPHA, GAMMA, &format!("relay_port = {port}"));
+    net.list_partner(GAMMA, ALPHA, "use_relay = true\naddresses_max = 0");
+    for site in [ALPHA, BETA, GAMMA] {
+        net.run(site).await;
+    }
+    net.until(GAMMA, "relayed", |status| {
+        status["relay"].is_string() && status["reachable"] == true
+    })
+    .await;
+    let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    let (_, mut carol) = join(&net, GAMMA, "carol", CAROL).await;
+    befriend(&mut bob, &mut carol).await;
+    Box::pin(converse(
+        (&net[BETA], &mut bob),
+        (&net[GAMMA], &mut carol),
+        "released",
+    ))
+    .await;
+    let content = "x".repeat(20_000_000);
+    let mut message = carol.encrypt(&bob.id, "file key").await;
+    attach(&net[GAMMA], &mut carol.client, &mut message, &content).await;
+    let file = carol.submit(&message).await.unwrap();
+    bob.message_where(|message| message.mid == Some(file)).await;
+    assert!(download(&net[BETA], &mut bob.client, &carol.id, file).await == content);
 }
 
 async fn federate_and_upgrade(release: Release) {
