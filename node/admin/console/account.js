@@ -7,8 +7,8 @@ import { accountStatus, ban, eraseRecent, unban } from "./ban.js";
 import { action, domainLabel } from "./dialogs.js";
 import { actions, badge, card, element, fact, isolated } from "./dom.js";
 import { time } from "./format.js";
-import { identityCards } from "./identities.js";
-import { linkTo, namedRoom, PAGE_SIZE, subjectOf, table } from "./lists.js";
+import { identityCards, logoutCaveat } from "./identities.js";
+import { linkTo, namedRoom, PAGE_SIZE, subjectOf, table, withHandle } from "./lists.js";
 import { reportsAbout } from "./reports.js";
 
 /** @type {Field} */
@@ -29,8 +29,8 @@ function randomPassword() {
   return Array.from({ length: 4 }, group).join("-");
 }
 
-/** @type {(account: string, subject: string) => (HTMLElement | "")[]} */
-const personActions = (account, subject) => [
+/** @type {(account: string, subject: string, caveat: string) => (HTMLElement | "")[]} */
+const personActions = (account, subject, caveat) => [
   action("Set password", "PUT /accounts/{account}/password", {
     ids: { account },
     title: "Replace the password?",
@@ -60,7 +60,7 @@ const personActions = (account, subject) => [
     ids: { account },
     title: "Log this account out?",
     subject,
-    warning: "Its sessions end on all devices. The user can log in again.",
+    warning: `Its sessions end on all devices. The user can log in again.${caveat}`,
     done: "The account is logged out.",
   }),
 ];
@@ -140,17 +140,24 @@ export async function accountView({ id: account = "" }) {
   ]);
   const reports = may("GET /reports") ? await reportsAbout(account) : [];
   const target = { id: account, name: profile.nickname || profile.name || account, exists: true };
-  const subject = subjectOf(target);
+  const subject = subjectOf({ ...target, name: withHandle(target.name, profile.handle) });
+  const signOn = profile.bot ? undefined : await call("GET /accounts/{account}/identities", { account });
   const buttons = actions(
-    action("Rename", "PATCH /accounts/{account}/profile", {
-      ids: { account },
-      title: "Change the display name",
-      fields: [{ name: "nickname", label: "Display name", value: profile.nickname ?? "", required: true }],
-      body: (values) => values,
-      done: "The name is changed.",
-    }),
-    ...(profile.bot ? botActions(account, subject, state.domain) : personActions(account, subject)),
-    ...(state.blockedUntilUnixMillis ? [unban(target), eraseRecent(target)] : [ban(target)]),
+    profile.nameLocked
+      ? ""
+      : action("Rename", "PATCH /accounts/{account}/profile", {
+          ids: { account },
+          title: "Change the display name",
+          fields: [{ name: "nickname", label: "Display name", value: profile.nickname ?? "", required: true }],
+          body: (values) => values,
+          done: "The name is changed.",
+        }),
+    ...(profile.bot
+      ? botActions(account, subject, state.domain)
+      : personActions(account, subject, logoutCaveat(signOn))),
+    ...(state.blockedUntilUnixMillis
+      ? [unban(target), eraseRecent(target)]
+      : [ban({ ...target, name: withHandle(target.name, profile.handle) })]),
     action("Delete account", "DELETE /accounts/{account}", {
       ids: { account },
       title: "Delete this account?",
@@ -175,15 +182,15 @@ export async function accountView({ id: account = "" }) {
     "dl",
     "facts",
     fact(profile.bot ? "Bot ID" : "Account ID", account),
+    profile.handle ? fact("Verified handle", profile.handle) : "",
     state.domain && fact(domainLabel(), state.domain),
     fact("Created", time(state.createdUnixMillis)),
-    fact("Status", accountStatus(state.blockedUntilUnixMillis)),
+    fact("Status", accountStatus(state.blockedUntilUnixMillis, profile.deactivated)),
   );
-  const signOn = profile.bot ? [] : await identityCards(account, subject);
   return [
     card(target.name, [], facts, buttons),
     card("Devices", [], devices),
-    ...signOn,
+    ...(signOn ? await identityCards(account, subject, signOn) : []),
     card("Rooms", [], rooms),
     ...reports,
   ];

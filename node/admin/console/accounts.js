@@ -5,17 +5,22 @@ import { PASSWORD } from "./account.js";
 import { call } from "./api.js";
 import { accountStatus, unban } from "./ban.js";
 import { action, domainFields } from "./dialogs.js";
-import { actions, card, hashOf, link } from "./dom.js";
+import { actions, card, element, hashOf, isolated, link } from "./dom.js";
 import { searchableList } from "./find.js";
 import { time } from "./format.js";
 import { domainCell, linkTo, namedAccount, PAGE_SIZE, table } from "./lists.js";
 
 /** @type {(page: string, account: Account) => Record<string, Node | string>} */
-export const accountRow = (page, { account, displayName, domain, createdUnixMillis, blockedUntilUnixMillis }) => ({
-  Name: linkTo(page, { id: account, name: displayName }),
-  ...domainCell(domain),
-  Created: time(createdUnixMillis),
-  Status: accountStatus(blockedUntilUnixMillis),
+export const accountRow = (page, item) => ({
+  Name: element(
+    "div",
+    "",
+    linkTo(page, { id: item.account, name: item.displayName }),
+    item.handle ? element("div", "muted", isolated(item.handle)) : "",
+  ),
+  ...domainCell(item.domain),
+  Created: time(item.createdUnixMillis),
+  Status: accountStatus(item.blockedUntilUnixMillis, item.deactivated),
 });
 
 async function bansView() {

@@ -85,7 +85,8 @@ export async function call(route, parameters = {}, { body, timeoutMs = TIMEOUT_M
   const { ok, status } = response;
   if (ok && (content || method !== "GET")) return content;
   // The API's own remedy for this status is about the request header.
-  const remedy = status === 401 ? "enter a current admin token of this cluster" : content?.remedy;
+  const again = own.token.startsWith("tim-console-") ? "sign in again" : "enter a current admin token of this cluster";
+  const remedy = status === 401 ? again : content?.remedy;
   const reason = content?.code
     ? `${content.code} ${content.detail}. Fix: ${remedy}.`
     : `Unexpected response (HTTP ${status}).`;

@@ -41,8 +41,8 @@ async function eraseAll(account, seconds) {
 }
 
 /** @param {number | null | undefined} bannedUntil In Unix milliseconds. */
-export function accountStatus(bannedUntil) {
-  if (!bannedUntil) return badge("Active", "good");
+export function accountStatus(bannedUntil, isDeactivated = false) {
+  if (!bannedUntil) return isDeactivated ? badge("Deactivated", "bad") : badge("Active", "good");
   return badge(bannedUntil >= FOREVER_SECONDS * 1000 ? "Banned" : `Banned until ${time(bannedUntil)}`, "bad");
 }
 

@@ -6,7 +6,7 @@
 import { ApiError, call } from "./api.js";
 import { ChoiceNeeded, domainFields } from "./dialogs.js";
 import { element, hashOf } from "./dom.js";
-import { linkTo, namedAccount, search, subjectOf, table } from "./lists.js";
+import { linkTo, namedAccount, search, subjectOf, table, withHandle } from "./lists.js";
 
 /** @typedef {{ accounts: Account, bots: Account, rooms: Room }} Items */
 
@@ -21,7 +21,7 @@ const collator = new Intl.Collator(undefined, { numeric: true });
 const targetOf = (item) =>
   "room" in item
     ? { id: item.room, name: item.topic || item.room }
-    : { id: item.account, name: item.displayName || item.account };
+    : { id: item.account, name: withHandle(item.displayName || item.account, item.handle) };
 
 /** @type {(one: Account | Room, other: Account | Room) => number} */
 const byName = (one, other) => collator.compare(targetOf(one).name, targetOf(other).name);

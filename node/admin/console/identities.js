@@ -1,7 +1,6 @@
 // The identities with which an account signs on.
 
-/** @import { Identity } from "./types.d.ts" */
-import { call } from "./api.js";
+/** @import { Identity, Routes } from "./types.d.ts" */
 import { action } from "./dialogs.js";
 import { actions, card, isolated } from "./dom.js";
 import { table } from "./lists.js";
@@ -21,9 +20,16 @@ const identityRow = (account, { id, issuer, subject }) => ({
   ),
 });
 
-/** Returns no card without single sign-on. @param {string} account @param {string} subject */
-export async function identityCards(account, subject) {
-  const { identities, providers } = await call("GET /accounts/{account}/identities", { account });
+/** @typedef {Routes["GET /accounts/{account}/identities"]} SignOn */
+
+/** Returns the sentence that a forced logout needs if the node cannot enforce it alone. @param {SignOn} [signOn] */
+export const logoutCaveat = (signOn) =>
+  signOn?.withoutAuthTime && signOn.identities.length > 0
+    ? ` The provider ${signOn.withoutAuthTime.join(" or ")} cannot prove a new login. To lock out a lost device, also end the user's sessions there.`
+    : "";
+
+/** Returns no card without single sign-on. @param {string} account @param {string} subject @param {SignOn} signOn */
+export async function identityCards(account, subject, { identities, providers }) {
   if (identities.length + providers.length === 0) return [];
   const link = action("Link identity", "POST /accounts/{account}/identities", {
     ids: { account },

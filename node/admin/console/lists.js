@@ -120,3 +120,6 @@ export function linkTo(page, { id, name, exists = true }) {
 
 /** @param {{ id: string, name: string }} target */
 export const subjectOf = ({ id, name }) => (name === id ? id : `${id} · ${name}`);
+
+/** The handle comes first, where a name cannot imitate it. @type {(name: string, handle?: string) => string} */
+export const withHandle = (name, handle) => (handle ? `${handle} · ${name}` : name);

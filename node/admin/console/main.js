@@ -6,12 +6,13 @@ import { accountsView } from "./accounts.js";
 import { closeSession, describe, may, openSession } from "./api.js";
 import { botsView } from "./bots.js";
 import { codesView } from "./codes.js";
-import { byId, errorNote, link, setAlert, update } from "./dom.js";
+import { button, byId, errorNote, link, setAlert, update } from "./dom.js";
 import { showOverview } from "./overview.js";
 import { showReportCount } from "./report_count.js";
 import { reportsView } from "./reports.js";
 import { roomView } from "./room.js";
 import { roomsView } from "./rooms.js";
+import { endSignOn, leaveForProvider, offers, returnFromProvider } from "./sign_on.js";
 
 /** @type {{ name: string, title: string, needs: keyof Routes, list?: View, item?: View }[]} */
 const PAGES = [
@@ -26,6 +27,8 @@ const PAGES = [
 const tokenField = /** @type {HTMLInputElement} */ (byId("token"));
 /** The lifetime of the current page. A response for an earlier one is dropped. */
 let shown = new AbortController();
+/** The token of the current sign-on at a provider. @type {string | undefined} */
+let signedOn;
 
 function leavePage() {
   shown.abort();
@@ -65,6 +68,7 @@ function showControls(isSignedIn) {
 
 /** @param {string} reason */
 function signOut(reason) {
+  signedOn = undefined;
   closeSession();
   leavePage();
   for (const container of document.querySelectorAll("[data-live]")) container.replaceChildren();
@@ -83,12 +87,31 @@ async function signIn(token) {
   showPage();
 }
 
+/** @param {unknown} error */
+const failSignIn = (error) => signOut(`Sign-in failed. ${describe(error)}`);
+
+async function showProviders() {
+  const buttons = (await offers()).map((offer) => {
+    const name = (offer.label || offer.id) + (offer.tenant && ` (${offer.tenant})`);
+    return button(`Sign in with ${name}`, () => leaveForProvider(offer).catch(failSignIn));
+  });
+  Object.assign(byId("providers"), { hidden: buttons.length === 0 }).replaceChildren(...buttons);
+}
+
+async function resumeSignOn() {
+  signedOn = await returnFromProvider();
+  if (signedOn) await signIn(signedOn);
+}
+
 byId("sign-in").addEventListener("submit", (event) => {
   event.preventDefault();
-  signIn(tokenField.value.trim()).catch((error) => signOut(`Sign-in failed. ${describe(error)}`));
+  signIn(tokenField.value.trim()).catch(failSignIn);
   tokenField.value = "";
 });
-byId("sign-out").addEventListener("click", () => signOut(""));
+byId("sign-out").addEventListener("click", () => {
+  if (signedOn) endSignOn(signedOn).catch((error) => setAlert(`The sign-on could not be ended. ${describe(error)}`));
+  signOut("");
+});
 // Reloading the tab would lose the token, so the current page's link refreshes it.
 byId("pages").addEventListener("click", ({ target }) => {
   if (target instanceof HTMLAnchorElement && target.hash === location.hash) showPage();
@@ -96,3 +119,6 @@ byId("pages").addEventListener("click", ({ target }) => {
 addEventListener("hashchange", showPage);
 byId("not-started").remove();
 signOut("");
+// Tokens work without the providers.
+showProviders().catch(() => {});
+resumeSignOn().catch(failSignIn);

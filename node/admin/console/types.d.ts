@@ -137,6 +137,8 @@ export interface AccountState {
 export interface Account extends AccountState {
   account: string;
   displayName?: string;
+  handle?: string;
+  deactivated?: boolean;
 }
 
 export interface Identity {
@@ -223,7 +225,14 @@ export interface Routes {
   "POST /accounts": { account: string };
   "GET /accounts/{account}": AccountState;
   "DELETE /accounts/{account}": unknown;
-  "GET /accounts/{account}/profile": { nickname?: string; name?: string; bot?: boolean };
+  "GET /accounts/{account}/profile": {
+    nickname?: string;
+    name?: string;
+    bot?: boolean;
+    handle?: string;
+    nameLocked?: boolean;
+    deactivated?: boolean;
+  };
   "PATCH /accounts/{account}/profile": unknown;
   "PUT /accounts/{account}/password": unknown;
   "GET /blocks": Page<"blocks", { account: string; untilUnixMillis: number }>;
@@ -231,7 +240,7 @@ export interface Routes {
   "POST /accounts/{account}/message-erasure": { erased: number; next: string | null };
   "DELETE /accounts/{account}/block": unknown;
   "DELETE /accounts/{account}/sessions": unknown;
-  "GET /accounts/{account}/identities": { identities: Identity[]; providers: string[] };
+  "GET /accounts/{account}/identities": { identities: Identity[]; providers: string[]; withoutAuthTime?: string[] };
   "POST /accounts/{account}/identities": Identity;
   "DELETE /accounts/{account}/identities/{identity}": unknown;
   "GET /accounts/{account}/devices": Page<"devices", Device>;

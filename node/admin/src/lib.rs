@@ -6,6 +6,7 @@
 mod access;
 mod ack;
 mod api;
+mod console_sign_on;
 #[doc(hidden)]
 pub mod internals;
 mod limits;
@@ -33,5 +34,6 @@ pub fn router<S>(state: AdminState) -> Router<S> {
         .nest(api::PREFIX, api::router(state.clone()))
         .merge(tim_2_0::router(state.clone()))
         .merge(web_console::router())
+        .merge(console_sign_on::router(state.clone()))
         .with_state(state)
 }

@@ -1,6 +1,6 @@
 //! Limits on the concurrency, duration and size of admin calls.
 
-use crate::access::AdminState;
+use crate::access::{AdminState, console_token};
 use crate::problem::Problem;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
@@ -15,10 +15,30 @@ use tim_node_runtime::listener::read_body;
 pub(super) async fn within(State(state): State<AdminState>, request: Request, next: Next) -> Response {
     let served = in_time(&state, async {
         let _shares = state.access.take_shares(request.headers()).ok_or_else(too_many)?;
+        let person = console_token(request.headers());
+        let person_place = person.map(|_| state.access.provider_places.try_acquire());
+        let _person_place = person_place.transpose().map_err(|_| too_many())?;
         let bot = state.access.bot_credential(request.headers());
         let bot_place = bot.map(|_| state.access.bot_places.try_acquire());
         let _bot_place = bot_place.transpose().map_err(|_| too_many())?;
         let _place = state.access.places.try_acquire().map_err(|_| too_many())?;
+        Ok(next.run(request).await)
+    });
+    served.await.unwrap_or_else(IntoResponse::into_response)
+}
+
+/// Like [`within`], for a step of the console's sign-on.
+pub(super) async fn within_provider_share(
+    State(state): State<AdminState>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let served = in_time(&state, async {
+        let _place = state
+            .access
+            .provider_places
+            .try_acquire()
+            .map_err(|_| too_many())?;
         Ok(next.run(request).await)
     });
     served.await.unwrap_or_else(IntoResponse::into_response)

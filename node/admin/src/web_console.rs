@@ -88,6 +88,11 @@ const FILES: &[(&str, &str, &str)] = &[
         SCRIPT,
         include_str!("../console/reports.js"),
     ),
+    (
+        "/console/sign_on.js",
+        SCRIPT,
+        include_str!("../console/sign_on.js"),
+    ),
     ("/console/room.js", SCRIPT, include_str!("../console/room.js")),
     ("/console/rooms.js", SCRIPT, include_str!("../console/rooms.js")),
 ];

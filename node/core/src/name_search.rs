@@ -116,6 +116,29 @@ pub fn terms(bearer: Bearer, name: &str) -> BTreeSet<String> {
     terms
 }
 
+/// Returns a handle without its domain, which all colleagues share.
+#[must_use]
+pub fn local_part(handle: &str) -> &str {
+    handle
+        .trim_start_matches('@')
+        .split('@')
+        .next()
+        .unwrap_or_default()
+}
+
+/// Returns the words of a folded query, longest first, without those that start another.
+fn distinct_words(text: &str) -> Vec<String> {
+    let mut given = Vec::from_iter(runs(text));
+    given.sort_by_key(|word| Reverse(word.chars().count()));
+    let mut words: Vec<String> = Vec::new();
+    for word in given {
+        if !words.iter().any(|longer| longer.starts_with(word)) {
+            words.push(word.to_owned());
+        }
+    }
+    words
+}
+
 /// The text of a search.
 #[derive(Debug, Clone)]
 pub struct NameQuery {
@@ -132,14 +155,7 @@ impl NameQuery {
             return None;
         }
         let text = folded(text.trim());
-        let mut given = Vec::from_iter(runs(&text));
-        given.sort_by_key(|word| Reverse(word.chars().count()));
-        let mut words: Vec<String> = Vec::new();
-        for word in given {
-            if !words.iter().any(|longer| longer.starts_with(word)) {
-                words.push(word.to_owned());
-            }
-        }
+        let words = distinct_words(&text);
         Some(Self { text, words })
     }
 
@@ -157,10 +173,16 @@ impl NameQuery {
             .all(|wanted| words.iter().any(|word| word.starts_with(wanted.as_str())))
     }
 
-    /// Returns the narrowest term that all matching names have.
+    /// Returns whether it is the start of a handle, or matches the handle's [`local_part`] like a name.
+    #[must_use]
+    pub fn matches_handle(&self, handle: &str) -> bool {
+        folded(handle).starts_with(&self.text) || self.matches(local_part(handle))
+    }
+
+    /// Returns the narrowest term that all matching names and local parts have.
     #[must_use]
     pub fn term(&self, bearer: Bearer) -> String {
-        match (bearer, self.words.as_slice()) {
+        match (bearer, distinct_words(local_part(&self.text)).as_slice()) {
             (_, []) => String::new(),
             (Bearer::Person, [one, other, ..]) => pair(
                 longest_prefix(one, &PAIR_LENGTHS),
@@ -185,6 +207,23 @@ mod tests {
             assert!(has_term || !is_match, "{name:?} lacks the term of {text:?}");
         }
         is_match
+    }
+
+    #[test]
+    fn handle_is_found_by_its_start_or_its_words_but_not_by_its_domain() {
+        let handle = "A.Martin@example.org";
+        for (text, is_found) in [
+            ("mart", true),
+            ("a.martin@exa", true),
+            (handle, true),
+            ("example", false),
+            ("a.martin@other", false),
+        ] {
+            let query = NameQuery::new(text).unwrap();
+            assert_eq!(query.matches_handle(handle), is_found, "{text}");
+            let has_term = terms(Bearer::Person, local_part(handle)).contains(&query.term(Bearer::Person));
+            assert!(has_term || !is_found, "{text}");
+        }
     }
 
     #[test]

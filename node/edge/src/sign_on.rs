@@ -3,7 +3,7 @@
 use crate::edge::Edge;
 use axum::body::{Body, Bytes};
 use axum::extract::{Query, State};
-use axum::http::{StatusCode, Uri, header};
+use axum::http::{Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
@@ -80,23 +80,7 @@ impl From<Failure> for Refused {
 
 impl IntoResponse for Refused {
     fn into_response(self) -> Response {
-        let Self(failure) = self;
-        let status = match failure.kind {
-            Kind::Invalid => StatusCode::BAD_REQUEST,
-            Kind::Reauthenticate | Kind::WrongPassword => StatusCode::UNAUTHORIZED,
-            Kind::Denied | Kind::NotAllowed | Kind::Banned { .. } | Kind::Deleted => StatusCode::FORBIDDEN,
-            Kind::RateLimited => StatusCode::TOO_MANY_REQUESTS,
-            Kind::Misconfigured => StatusCode::BAD_GATEWAY,
-            Kind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-        };
-        let mut body = json!({"error": failure.kind.name(), "message": failure.to_string()});
-        if let Kind::Banned { until_ms } = failure.kind {
-            body["until"] = json!(until_ms);
-        }
-        if let Some(setting) = failure.setting {
-            body["setting"] = json!(setting);
-        }
-        (status, respond(body)).into_response()
+        (self.0.status(), respond(self.0.body())).into_response()
     }
 }
 

@@ -1,6 +1,8 @@
 //! Presence updates, which go to open sessions and are not stored.
 
+pub(crate) mod colleagues;
 pub mod feed;
+mod watches;
 
 use crate::access::AccessControl;
 use crate::accounts::{Accounts, named_devices};
@@ -9,6 +11,7 @@ use crate::content::allow_list;
 use crate::error::Error;
 use crate::network::Addresses;
 use crate::principal::Principal;
+use colleagues::Colleagues;
 use feed::PresenceFeed;
 use std::sync::Arc;
 use tim_core::id::{AccountId, DeviceClass};
@@ -37,6 +40,7 @@ pub struct Presence {
     access: Arc<AccessControl>,
     addresses: Arc<Addresses>,
     pub feed: Arc<PresenceFeed>,
+    pub(crate) colleagues: Colleagues,
 }
 
 impl Presence {
@@ -51,6 +55,7 @@ impl Presence {
             accounts: Arc::clone(accounts),
             access: Arc::clone(access),
             addresses: Arc::clone(addresses),
+            colleagues: Colleagues::new(runtime, accounts, access),
             feed: Arc::new(PresenceFeed::new(Arc::clone(runtime))),
         }
     }

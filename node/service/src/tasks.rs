@@ -53,6 +53,10 @@ pub fn list() -> Vec<Task> {
             .runs(|service| token_sessions::release_leases(&service.accounts)),
         Task::periodic("storage ceiling", "Measures the size of files and mailboxes")
             .runs(|service| Arc::clone(service).measure_ceilings()),
+        Task::periodic("offline sign-ons", "Checks offline users with their provider")
+            .only_if(|service| service.accounts.shows_deactivated())
+            .after(may_change_data)
+            .runs(|service| sign_on::check_offline_users(&service.accounts)),
         Task::driver("sign-ons", "Checks sessions with their sign-on provider")
             .runs(|service| sign_on::follow(Arc::clone(&service.accounts))),
         Task::driver("password cache", "Shares verified passwords' tags with peers")
@@ -69,6 +73,9 @@ pub fn list() -> Vec<Task> {
             .runs(|service| withdrawal::follow(&service.runtime)),
         Task::driver("presence feed", "Collects presence events for watchers")
             .runs(|service| presence::feed::follow(Arc::clone(&service.presence.feed))),
+        Task::driver("presence watches", "Sends sessions their colleagues' presence")
+            .only_if(|service| service.runtime.config.has_directory_presence())
+            .runs(|service| service.presence.colleagues.follow(&service.presence.feed)),
         Task::driver("mailboxes", "Notifies the subscribers of mailboxes")
             .runs(|service| Arc::clone(&service.mailboxes).run()),
         Task::driver("bot webhooks", "Delivers events to bots")

@@ -36,6 +36,12 @@ pub struct Cookie {
 pub struct Records {
     pub disabled: BTreeSet<String>,
     pub without_group: BTreeSet<String>,
+    /// Replace those of one user's tokens.
+    pub users: BTreeMap<&'static str, Value>,
+    /// The description of a refused grant.
+    pub description: Option<&'static str>,
+    /// Whether a revocation ends all of the user's tokens, as at Google.
+    pub revokes_all: bool,
     /// The status of the token endpoint, whose body then claims that the grant is invalid.
     pub outage: Option<u16>,
     /// Users whose refreshes fail as those of a deleted user do in Dex: with status 500, and without using up
@@ -51,6 +57,7 @@ pub struct Records {
     pub secret: Option<&'static str>,
     /// Replace those of each token.
     pub claims: BTreeMap<&'static str, Value>,
+    pub issues_no_refresh_token: bool,
     /// Whether a user has only the latest refresh token.
     pub has_single_token: bool,
     pub refreshes: usize,
@@ -177,7 +184,8 @@ async fn token(
     let redeemed = records.redeem(&form);
     let Some((cookie, nonce)) = redeemed.filter(|(cookie, _)| !records.disabled.contains(&cookie.user))
     else {
-        return error(400, "invalid_grant");
+        let body = json!({"error": "invalid_grant", "error_description": records.description});
+        return (StatusCode::BAD_REQUEST, Json(body));
     };
     if records.has_single_token {
         records
@@ -188,6 +196,7 @@ async fn token(
     records
         .refresh_tokens
         .insert(refresh_token.clone(), cookie.clone());
+    let refresh_token = (!records.issues_no_refresh_token).then_some(refresh_token);
     drop(records);
     let id_token = provider.token(&cookie, json!({"nonce": nonce}));
     let tokens = json!({"token_type": "Bearer", "access_token": cookie.user, "refresh_token": refresh_token, "id_token": id_token});
@@ -223,19 +232,30 @@ async fn firewall(State(provider): State<Provider>, request: Request, next: Next
 
 async fn revoke(State(provider): State<Provider>, body: String) {
     let mut records = provider.records();
-    if records.refresh_tokens.remove(&query(&body)["token"]).is_some() {
+    if let Some(revoked) = records.refresh_tokens.remove(&query(&body)["token"]) {
         records.revocations += 1;
+        if records.revokes_all {
+            records
+                .refresh_tokens
+                .retain(|_, other| other.user != revoked.user);
+        }
     }
 }
 
 impl Provider {
     pub async fn start() -> Self {
+        Self::supporting(&["auth_time"]).await
+    }
+
+    /// Starts one whose discovery document lists these claims.
+    pub async fn supporting(claims: &[&str]) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let issuer = format!("http://{}", listener.local_addr().unwrap());
         let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let [x, y] = [1..33, 33..65].map(|part| URL_SAFE_NO_PAD.encode(&pair.public_key_raw()[part]));
         let keys = json!({"keys": [{"kty": "EC", "crv": "P-256", "x": x, "y": y}]});
-        let mut metadata = json!({"issuer": issuer, "jwks_uri": format!("{issuer}/jwks"), "claims_supported": ["auth_time"]});
+        let mut metadata =
+            json!({"issuer": issuer, "jwks_uri": format!("{issuer}/jwks"), "claims_supported": claims});
         for name in ["authorization", "token", "userinfo", "revocation", "end_session"] {
             metadata[format!("{name}_endpoint")] = json!(format!("{issuer}/{name}"));
         }
@@ -295,7 +315,8 @@ impl Provider {
         if !records.has_minimal_tokens {
             claims["groups"] = json!([records.group_of(&cookie.user)]);
         }
-        for (name, value) in more.as_object().unwrap() {
+        let own = records.users.get(cookie.user.as_str()).and_then(Value::as_object);
+        for (name, value) in more.as_object().into_iter().chain(own).flatten() {
             claims[name] = value.clone();
         }
         for (name, value) in &records.claims {

@@ -1,7 +1,7 @@
 //! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its
 //! calls.
 
-use super::{Concerned, Confinement, Interface, Observed, Scope, Tenants, Token};
+use super::{Concerned, Confinement, Interface, Observed, Scope, Tenants};
 use crate::access::AdminState;
 use crate::problem::Problem;
 use axum::extract::{FromRequestParts, RawPathParams};
@@ -17,6 +17,7 @@ use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::health::requests::{Outcome, RequestKind};
 use tim_node_runtime::listener::Arrival;
+use tim_node_service::accounts::sign_on::CONSOLE_TOKEN_PREFIX;
 use tim_node_service::{Principal, Service};
 use tokio::sync::oneshot;
 
@@ -48,7 +49,7 @@ impl Needs for Admin {
 /// An authenticated caller that has at least the role `N`.
 #[derive(Debug)]
 pub(crate) struct Caller<N> {
-    /// The name of its token or console user.
+    /// The name of its token, console user or person.
     name: String,
     role: Role,
     /// Set for the token of a tenant, and with tenants for a bot.
@@ -64,14 +65,11 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
         let service = started(state)?;
         let from = address(parts)?;
-        let presented = bearer(&parts.headers);
         let refused = |who: Option<&str>, problem: &Problem| {
             Observed::refused(Interface::Api, &service, (who, from), problem.name());
         };
-        let known = state.access.by_token(&service, presented, from);
-        let Token {
-            name, role, tenant, ..
-        } = known.inspect_err(|problem| refused(None, problem))?;
+        let known = state.access.by_bearer(&service, &parts.headers, from).await;
+        let (name, role, tenant) = known.inspect_err(|problem| refused(None, problem))?;
         is_enough::<N>(&name, role).inspect_err(|problem| refused(Some(&name), problem))?;
         if let Some(tenant) = &tenant {
             let named = named_by_tenant(parts).await;
@@ -116,10 +114,15 @@ pub(super) async fn path_params(parts: &mut Parts) -> Option<Vec<(String, String
 }
 
 /// Returns the token of a request.
-pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
+pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = value.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+/// Returns the token of a request, if it has the form that a sign-on issues.
+pub(crate) fn console_token(headers: &HeaderMap) -> Option<&str> {
+    bearer(headers).filter(|token| token.starts_with(CONSOLE_TOKEN_PREFIX))
 }
 
 /// Returns the service layer, or an error while the node is starting.

@@ -12,7 +12,7 @@ mod state;
 pub(crate) mod tenant;
 
 pub(super) use actor::Actor;
-pub(super) use caller::{Admin, Caller, Needs, Operate, Read, address, started};
+pub(super) use caller::{Admin, Caller, Needs, Operate, Read, address, bearer, console_token, started};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed};
 pub use scope::{Bots, Scope, Tenants};
@@ -34,7 +34,7 @@ use tim_config::{ADMIN_TOKEN_PREFIX, Administrators, Role};
 use tim_core::device::credential::Purpose;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::random;
-use tim_node_service::accounts::{Requester, credentials};
+use tim_node_service::accounts::{Requester, credentials, sign_on};
 use tim_node_service::limits::address_rate::AddressRate;
 use tim_node_service::limits::shares::{Share, Shares};
 use tim_node_service::{Error, Service};
@@ -87,6 +87,9 @@ pub struct Access {
     pub(super) places: Semaphore,
     /// Bots may take half of those, so that they cannot lock administrators out.
     pub(super) bot_places: Semaphore,
+    /// Requests that may wait for a sign-on provider take at most three quarters, so that tokens work while
+    /// it hangs.
+    pub(super) provider_places: Semaphore,
     /// The tenants' shares of `places` and of `bot_places`.
     shares: [Shares; 2],
     /// Permits for requests that wait for one of those, in the APIs that queue.
@@ -232,6 +235,7 @@ impl Access {
             failures: AddressRate::per_minute(key, per_minute),
             places: Semaphore::new(config.requests_max as usize),
             bot_places: Semaphore::new(config.requests_max.div_ceil(2) as usize),
+            provider_places: Semaphore::new((config.requests_max as usize * 3 / 4).max(1)),
             shares: Default::default(),
             waiting: Semaphore::new(WAITING_MAX),
             sockets: Arc::new(Semaphore::new(config.websockets_max as usize)),
@@ -257,7 +261,7 @@ impl Access {
 
     /// Returns a request's token if it has the form of a bot's credential, and is not an administrator's.
     pub(super) fn bot_credential<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
-        let token = caller::bearer(headers).filter(|token| token.starts_with(credentials::BOT_PREFIX));
+        let token = bearer(headers).filter(|token| token.starts_with(credentials::BOT_PREFIX));
         token.filter(|token| self.known.load().by_token(token).is_none())
     }
 
@@ -266,8 +270,9 @@ impl Access {
     pub(super) fn take_shares(&self, headers: &HeaderMap) -> Option<[Share; 2]> {
         let known = self.known.load();
         let limit = self.config.requests_max as usize;
-        let token = caller::bearer(headers).filter(|_| self.has_tenants);
+        let token = bearer(headers).filter(|_| self.has_tenants);
         let of_token = token.and_then(|token| known.by_token(token)?.tenant.clone());
+        let of_token = of_token.or_else(|| token.and_then(sign_on::console_tenant));
         let claims = token.and_then(|token| credentials::claims(Purpose::Bot, token));
         let of_bot = claims.map(|(_, domain)| Tenant::new(&domain.unwrap_or_default()));
         let [all, bots] = &self.shares;
@@ -277,7 +282,30 @@ impl Access {
         ])
     }
 
-    /// Authenticates a token.
+    /// Authenticates a token of either kind, and returns its name, role and tenant.
+    #[crate::boxed]
+    async fn by_bearer(
+        &self,
+        service: &Service,
+        headers: &HeaderMap,
+        from: IpAddr,
+    ) -> Result<(String, Role, Option<Tenant>), Problem> {
+        let is_configured = |token: &&str| self.known.load().by_token(token).is_some();
+        let Some(token) = console_token(headers).filter(|token| !is_configured(token)) else {
+            let token = self.by_token(service, bearer(headers), from)?;
+            return Ok((token.name, token.role, token.tenant));
+        };
+        match service.accounts.administrator_of(token).await {
+            Ok(person) => Ok((person.name, person.role, person.tenant)),
+            Err(Error::WrongToken) => {
+                self.failures.take(from, &service.runtime.metrics)?;
+                Err(wrong("the sign-on has ended"))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Authenticates a configured token.
     fn by_token(&self, service: &Service, presented: Option<&str>, from: IpAddr) -> Result<Token, Problem> {
         let known = self.known.load();
         if known.tokens.is_empty() {

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_wire::TimUserBean;
+use tim_wire::extension::profile::{DEACTIVATED, HANDLE, NAME_LOCKED};
 use utoipa::ToSchema;
 
 const DISPLAY_NAME_BYTES_MAX: usize = 256;
@@ -73,6 +74,18 @@ pub(super) struct Profile {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(read_only = true)]
     bot: Option<bool>,
+    /// The person's handle at a sign-on provider. No update changes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(read_only = true)]
+    handle: Option<String>,
+    /// Set if a sign-on provider decides the name. An update with another name is then refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(read_only = true)]
+    name_locked: Option<bool>,
+    /// Set if a sign-on provider has refused the person. No update changes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(read_only = true)]
+    deactivated: Option<bool>,
     /// Name.
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
@@ -129,8 +142,12 @@ impl From<Profile> for TimUserBean {
 
 impl From<TimUserBean> for Profile {
     fn from(bean: TimUserBean) -> Self {
+        let attested = |key: &str| bean.extend.as_ref()?.get(key).cloned();
         Self {
             bot: bean.is_bot().then_some(true),
+            handle: attested(HANDLE),
+            name_locked: attested(NAME_LOCKED).map(|_| true),
+            deactivated: attested(DEACTIVATED).map(|_| true),
             name: bean.name,
             nickname: bean.nick_name,
             birthday: bean.birthday,

@@ -19,6 +19,10 @@ pub(super) struct LinkedIdentities {
     identities: Vec<LinkedIdentity>,
     /// IDs of the providers of the account's tenant.
     providers: Vec<String>,
+    /// Those that cannot prove a new authentication. After a forced logout, a browser's cookie at such a
+    /// provider may open the account again.
+    #[serde(rename = "withoutAuthTime", skip_serializing_if = "Vec::is_empty")]
+    without_auth_time: Vec<String>,
 }
 
 /// A user of a sign-on provider.
@@ -83,6 +87,7 @@ pub(super) async fn list(
     let domain = found.and_then(|found| found.domain).unwrap_or_default();
     let providers = service.accounts.sign_on_providers(&domain);
     Ok(Json(LinkedIdentities {
+        without_auth_time: service.accounts.providers_without_auth_time(&domain).await,
         identities: list
             .sign_ons
             .links()

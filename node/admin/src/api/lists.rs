@@ -26,7 +26,8 @@ const PAGE_MAX: u32 = 200;
 pub(super) struct PageQuery {
     /// The tenant; empty for the default one. A list without it has all tenants.
     pub(super) domain: Option<String>,
-    /// Keeps those whose display name or topic has words that start with these, and sorts each page by name.
+    /// Keeps those whose display name, handle or topic has words that start with these, and sorts each page
+    /// by name.
     search: Option<String>,
     /// Page size, 1 to 200. Default: 50.
     limit: Option<u32>,
@@ -42,7 +43,8 @@ pub(super) struct NameOrPage {
     name: Option<String>,
     /// The tenant; empty for the default one. A list without it has all tenants.
     domain: Option<String>,
-    /// Keeps those whose display name or topic has words that start with these, and sorts each page by name.
+    /// Keeps those whose display name, handle or topic has words that start with these, and sorts each page
+    /// by name.
     search: Option<String>,
     /// Page size, 1 to 200. Default: 50.
     limit: Option<u32>,
@@ -61,6 +63,12 @@ pub(super) struct AccountItem {
     /// The profile's nickname, or else its name.
     #[serde(skip_serializing_if = "Option::is_none")]
     display_name: Option<String>,
+    /// The person's handle at a sign-on provider.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    handle: Option<String>,
+    /// Set if a sign-on provider has refused the person.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deactivated: Option<bool>,
     /// Whether it is a bot.
     bot: bool,
     /// Set if the person has chosen to stay out of the people directory.
@@ -188,7 +196,10 @@ impl PageQuery {
 impl From<ListedAccount> for AccountItem {
     fn from(listed: ListedAccount) -> Self {
         let profile = profiles::profile(&listed.account);
+        let attested = profiles::attested(&listed.account);
         Self {
+            handle: attested.handle,
+            deactivated: attested.is_deactivated.then_some(true),
             account: listed.account.id.to_string(),
             domain: listed.account.domain.unwrap_or_default(),
             bot: profile.is_bot(),

@@ -249,6 +249,15 @@ impl DeviceList {
         credential.is_some_and(|credential| self.sign_ons.logins.contains_key(&credential.digest))
     }
 
+    /// Returns the credentials that stem from a sign-on, each with that sign-on.
+    pub fn signed_on(&self) -> impl Iterator<Item = (&Credential, &Login, &Grant)> {
+        self.live().filter_map(|(class, _)| {
+            let credential = self.credential_of(class)?;
+            let (login, grant) = self.sign_ons.login(&credential.digest)?;
+            Some((credential, login, grant))
+        })
+    }
+
     /// Removes the devices whose sign-on has ended, and returns their classes.
     pub fn end_sign_ons(&mut self, has_ended: impl Fn(&Login) -> bool, now_ms: i64) -> Vec<DeviceClass> {
         let mut classes: Vec<DeviceClass> = self.live().map(|(class, _)| class).collect();

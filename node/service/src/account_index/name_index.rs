@@ -205,7 +205,10 @@ impl AccountIndex {
             return BTreeSet::new();
         };
         let store = self.runtime.databases.store();
-        let terms = name_search::terms(bearer, name);
+        let mut terms = name_search::terms(bearer, name);
+        if let Some(handle) = candidate.handle() {
+            terms.extend(name_search::terms(bearer, name_search::local_part(&handle)));
+        }
         terms
             .iter()
             .map(|term| names::term(store, bearer, &tenant, term))

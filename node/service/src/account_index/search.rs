@@ -6,6 +6,7 @@
 use super::{AccountIndex, ListedAccount, ListedRoom, Page, Selection};
 use crate::error::{Error, Limit};
 use crate::principal::Principal;
+use crate::profiles::attested;
 use futures::future::try_join;
 use tim_catalogue::Report;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
@@ -36,6 +37,10 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
+    pub(super) fn handle(&self) -> Option<String> {
+        attested(self.row.account.as_ref()?).handle
+    }
+
     /// Returns the part of the directory that it belongs to, if any.
     pub(super) fn bearer(&self) -> Option<Bearer> {
         if let Some(account) = &self.row.account {
@@ -64,10 +69,12 @@ impl Search<'_> {
             && self
                 .viewer
                 .is_none_or(|(_, bearer)| candidate.bearer() == Some(bearer))
-            && candidate
-                .name
-                .as_ref()
-                .is_some_and(|name| self.query.matches(name))
+            && candidate.name.as_ref().is_some_and(|name| {
+                self.query.matches(name)
+                    || candidate
+                        .handle()
+                        .is_some_and(|handle| self.query.matches_handle(&handle))
+            })
     }
 }
 
@@ -311,7 +318,7 @@ impl AccountIndex {
         Ok(Page { items, next })
     }
 
-    /// Omits the viewer, unlisted and banned people, and those with a block in either direction.
+    /// Omits the viewer, unlisted, deactivated and banned people, and those with a block in either direction.
     async fn people_for(
         &self,
         viewer: &AccountId,
@@ -319,7 +326,11 @@ impl AccountIndex {
     ) -> Result<Vec<Candidate>, Report> {
         people.retain(|person| {
             let account = person.row.account.as_ref();
-            account.is_some_and(|account| account.id != *viewer && !profile::is_unlisted(&account.profile))
+            account.is_some_and(|account| {
+                account.id != *viewer
+                    && !profile::is_unlisted(&account.profile)
+                    && !attested(account).is_deactivated
+            })
         });
         let databases = &self.runtime.databases;
         let ids = account_ids(&people);

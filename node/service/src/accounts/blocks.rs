@@ -108,6 +108,9 @@ pub async fn block(
         Ok(())
     };
     let unreached = notify_all(accounts, account, until_ms).await;
+    if accounts.shows_deactivated() {
+        accounts.profile_changed(account);
+    }
     revoked.map_err(BlockError::Database)?;
     if is_blocked {
         let withdrawn = withdrawal::withdraw_all_by(&accounts.runtime, account).await;

@@ -9,10 +9,12 @@ use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::border::account::profile;
 use tim_core::feature::Feature;
+use tim_core::id::AccountId;
 use tim_core::name_search::{Bearer, NameQuery, TEXT_BYTES_MAX, shortened};
 use tim_store::{AccountPosition, ProfileUpdate};
 use tim_wire::complete::{TimDirectory, TimOpenRoom, TimPerson, TimResponse, op};
 
+const WATCHED_MAX: usize = 100;
 const LIMIT_DEFAULT: usize = 20;
 const LIMIT_MAX: usize = 50;
 /// An item's name and ID, if JSON escapes every byte.
@@ -22,6 +24,7 @@ pub(super) enum Request {
     Settings,
     SetUnlisted(bool),
     Search(Search),
+    WatchPresence(Vec<AccountId>),
 }
 
 pub(super) struct Search {
@@ -40,11 +43,17 @@ impl Handler for Request {
             .decode(|fields| Search::decode(Bearer::Person, fields).map(Self::Search)),
         declare(op::SEARCH_ROOMS, Background, NoBots, NoFetch, NoSuchRoom)
             .decode(|fields| Search::decode(Bearer::Room, fields).map(Self::Search)),
+        declare(op::WATCH_PRESENCE, Background, NoBots, NoFetch, NoSuchRoom)
+            .decode(|fields| watched(fields).map(Self::WatchPresence)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let unlisted = match self {
             Self::Search(search) => return search.run(service, principal, bytes_max).await,
+            Self::WatchPresence(accounts) => {
+                service.presence.colleagues.watch(principal, accounts).await?;
+                return Ok(TimResponse::default());
+            }
             Self::SetUnlisted(unlisted) => {
                 set_unlisted(service, principal, unlisted).await?;
                 unlisted
@@ -58,12 +67,32 @@ impl Handler for Request {
             enabled: service.account_index.require_enabled(principal).is_ok(),
             unlisted,
             non_friend_messages: service.access.has_messaging_policy(principal).await?,
+            presence: service
+                .presence
+                .colleagues
+                .require_enabled(principal)
+                .ok()
+                .map(|()| true),
         };
         Ok(TimResponse {
             directory: Some(settings),
             ..TimResponse::default()
         })
     }
+}
+
+fn watched(fields: &Fields<'_>) -> Result<Vec<AccountId>, Error> {
+    let texts = required(fields.accounts.as_deref(), "accounts")?;
+    if texts.len() > WATCHED_MAX {
+        let problem = format!(
+            "{} items; at most {WATCHED_MAX}, so name only those on the screen",
+            texts.len()
+        );
+        return Err(invalid("accounts", &problem));
+    }
+    let account =
+        |text: &String| AccountId::new(text).map_err(|_| invalid("accounts", "contains an invalid ID"));
+    texts.iter().map(account).collect()
 }
 
 async fn set_unlisted(service: &Service, principal: &Principal, unlisted: bool) -> Result<(), Error> {
@@ -78,7 +107,7 @@ async fn set_unlisted(service: &Service, principal: &Principal, unlisted: bool) 
         .update_profile(&principal.account, &change)
         .await?
     {
-        ProfileUpdate::Changed | ProfileUpdate::Unchanged => Ok(()),
+        ProfileUpdate::Changed | ProfileUpdate::Unchanged | ProfileUpdate::NameLocked => Ok(()),
         ProfileUpdate::TooLarge => Err(invalid("unlisted", "the profile is full; shorten it first")),
         ProfileUpdate::NoAccount => Err(Error::NoSuchAccount),
     }

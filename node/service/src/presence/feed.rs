@@ -1,4 +1,5 @@
-//! A cluster-wide feed of presence changes for watchers: admin API connections on any node.
+//! A cluster-wide feed of presence changes for watchers: admin API connections on any node, and
+//! [`super::colleagues`].
 //!
 //! Each node publishes the changes that it detects ([`crate::presence_notifier`]), but only while it has a
 //! subscriber. A node with watchers subscribes to itself and, over one stream each, to every other node.

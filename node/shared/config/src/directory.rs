@@ -15,6 +15,8 @@ pub struct Directory {
     /// Lets every person list and search the display names and open rooms of their tenant. Needs feature
     /// level 5.
     pub enabled: bool,
+    /// Lets every person see which people of their tenant are online, except unlisted ones. Needs `enabled`.
+    pub presence: bool,
     /// Rate limit and burst size for one account's searches, per node and minute. Each page counts. 0
     /// disables the limit.
     pub searches_per_minute: u32,
@@ -29,6 +31,7 @@ impl Default for Directory {
     fn default() -> Self {
         Self {
             enabled: false,
+            presence: false,
             searches_per_minute: 120,
             default_rooms: Vec::new(),
             default_room_ids: Vec::new(),
@@ -38,6 +41,10 @@ impl Default for Directory {
 
 impl Directory {
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
+        if self.presence && !self.enabled {
+            let valid = "false, unless directory.enabled is set";
+            return Err(LoadError::invalid("directory.presence", "true", valid));
+        }
         let rate = self.searches_per_minute.into();
         LoadError::in_range("directory.searches_per_minute", rate, 0..=1_000_000)?;
         validate_rooms("directory.default_rooms", &self.default_rooms, 256)?;
@@ -71,12 +78,22 @@ impl NodeConfig {
     /// Returns whether any tenant has the directory.
     #[must_use]
     pub fn has_directory(&self) -> bool {
-        let mut own = self
+        self.directories().any(|directory| directory.enabled)
+    }
+
+    /// Returns whether the people of any tenant see each other's presence.
+    #[must_use]
+    pub fn has_directory_presence(&self) -> bool {
+        self.directories().any(|directory| directory.presence)
+    }
+
+    fn directories(&self) -> impl Iterator<Item = &Directory> {
+        let own = self
             .tenants
             .list
             .iter()
             .filter_map(|entry| entry.directory.as_ref());
-        self.directory.enabled || own.any(|directory| directory.enabled)
+        own.chain([&self.directory])
     }
 }
 

@@ -81,7 +81,7 @@ pub use mailboxes::Mailboxes;
 pub use membership::Membership;
 pub use partitioning::{Partitioning, RangeStart, SLOT_COUNT};
 pub use presence::{Presence, Redis};
-pub use providers::{Provider, RequiredClaims};
+pub use providers::{ConsoleSignOn, Provider, RequiredClaims};
 pub use proxies::{ForwardedHeader, ListenerName, TrustedProxy};
 pub use push::{Apns, Fcm, Push, WebPush};
 pub use rebalance::Rebalance;

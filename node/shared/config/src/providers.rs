@@ -1,8 +1,11 @@
 //! The OpenID Connect providers at which users sign on.
 
+mod console;
+
 use crate::secrets::Outbound;
 use crate::sign_on::{self, SECURE, secure_origin};
 use crate::{JsonWebTokens, LoadError, NodeConfig, Users};
+pub use console::ConsoleSignOn;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -43,6 +46,13 @@ pub struct Provider {
     pub account_claim: String,
     /// Claim with the display name. Empty leaves the profile to the user.
     pub name_claim: String,
+    /// Keeps users and administrators from changing that name, and updates it at each check.
+    pub lock_name: bool,
+    /// Claim that profiles show as a verified handle, such as `email`. Empty shows none.
+    pub handle_claim: String,
+    /// Shows a person as deactivated once the provider refuses them, or an administrator bans them. Nodes
+    /// then also check the users who are offline.
+    pub show_deactivated: bool,
     /// Claims that a user must have, each with one of the listed values.
     pub required_claims: RequiredClaims,
     /// Creates an account at a user's first sign-on.
@@ -57,6 +67,9 @@ pub struct Provider {
     pub outage_seconds: u64,
     /// Whether each sign-on invalidates the user's earlier refresh token, as in Dex.
     pub single_refresh_token: bool,
+    /// Lets administrators sign on to the console.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub console: Option<ConsoleSignOn>,
     /// The key of the JWT section whose `sign_on` table this stands for.
     #[serde(skip)]
     pub jwt_section: Option<String>,
@@ -78,6 +91,9 @@ impl Default for Provider {
             logout_parameters: String::new(),
             account_claim: "sub".to_owned(),
             name_claim: "name".to_owned(),
+            lock_name: false,
+            handle_claim: String::new(),
+            show_deactivated: false,
             required_claims: RequiredClaims::new(),
             create_accounts: true,
             return_after_deletion: true,
@@ -85,6 +101,7 @@ impl Default for Provider {
             recheck_seconds: 240,
             outage_seconds: 86_400,
             single_refresh_token: false,
+            console: None,
             jwt_section: None,
         }
     }
@@ -186,7 +203,27 @@ impl Provider {
         ] {
             LoadError::in_range(&self.setting(key), value, valid)?;
         }
+        let has_name = !self.lock_name || !self.name_claim.is_empty();
+        self.require(
+            has_name,
+            "lock_name",
+            "true",
+            "false, unless name_claim names a claim",
+        )?;
+        for (key, is_set) in [
+            ("show_deactivated", self.show_deactivated),
+            ("console", self.console.is_some()),
+        ] {
+            let valid = format!("at least 1, because {key} depends on the checks");
+            self.require(
+                !is_set || self.recheck_seconds > 0,
+                "recheck_seconds",
+                "0",
+                &valid,
+            )?;
+        }
         self.validate_redirects()?;
+        self.validate_console()?;
         let Some(jwt) = config.issuer_behind(self) else {
             let valid = "the value of accounts.jwt.issuer while accounts.users is not \"own\", so that its claim is the account ID";
             return self.require(config.accounts.users == Users::Own, "issuer", &self.issuer, valid);
@@ -238,8 +275,13 @@ impl Provider {
             .app_redirect_urls
             .iter()
             .map(|url| ("app_redirect_urls", url));
-        for (key, url) in apps.chain([("redirect_url", &self.redirect_url)]) {
-            if self.issuer != other.issuer && other.allows_redirect(url) {
+        let console = self
+            .console
+            .iter()
+            .map(|console| ("console.redirect_url", &console.redirect_url));
+        for (key, url) in apps.chain([("redirect_url", &self.redirect_url)]).chain(console) {
+            if self.issuer != other.issuer && (other.allows_redirect(url) || other.console_at(url).is_some())
+            {
                 let valid = format!(
                     "another URL than that of {}; add provider={} as its query",
                     other.section(),
@@ -384,6 +426,10 @@ mod tests {
             "logout_parameters = '?a=b'",
             "required_claims = { groups = [] }",
             "outage_seconds = 0",
+            "lock_name = true\nname_claim = ''",
+            "recheck_seconds = 0\nshow_deactivated = true",
+            "console.redirect_url = 'https://example.org/chat'\nconsole.admin = ['it']",
+            "console = { redirect_url = 'https://example.org/console' }",
         ] {
             let error = validated(&[with(line)]).unwrap_err();
             assert!(

@@ -78,6 +78,13 @@ pub mod profile {
     /// Key of `extend`, set by the server: the account has been deleted. Only sessions with
     /// [`EXTENSIONS`](super::login::EXTENSIONS) receive it.
     pub const DELETED: &str = "tim.deleted";
+    /// Key of `extend`, set by the server: the person's handle at a sign-on provider, such as an email
+    /// address. Servers before 0.7.0 let users set this key and the next two.
+    pub const HANDLE: &str = "tim.handle";
+    /// Key of `extend`, set by the server: the name comes from a sign-on provider, and cannot be changed.
+    pub const NAME_LOCKED: &str = "tim.nameLocked";
+    /// Key of `extend`, set by the server: the person has lost access to the account.
+    pub const DEACTIVATED: &str = "tim.deactivated";
 }
 
 pub mod room {

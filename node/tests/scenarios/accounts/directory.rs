@@ -109,6 +109,57 @@ async fn tenant_has_its_own_directory_limit_and_rule_for_non_friends() {
     }
 }
 
+/// Returns the next presence as the account and whether it is online.
+async fn next_state(viewer: &mut Person) -> (String, bool) {
+    let presence = viewer.presence().await;
+    (presence.from_tid.unwrap().node, presence.offline != Some(true))
+}
+
+#[tim_macros::scenario]
+async fn colleagues_see_the_presence_of_those_they_watch_unless_it_is_hidden() {
+    let tenant = "[[tenants.list]]\ndomain = \"shop\"\ndirectory = { enabled = true, presence = true }\n";
+    let cluster = TestCluster::prepare(2, &["d0"]).steady();
+    let it = Box::pin(Administered::with_lists(cluster, &format!("{SESSIONS}{tenant}"))).await;
+    let [here, there] = [0, 1].map(|node| it.cluster.port(node));
+    let mut alice = enter(here, "alice", "shop").await;
+    let bob = enter(there, "bob", "shop").await;
+    let mut unlisted = enter(there, "carol", "shop").await;
+    unlisted.set_unlisted(true).await;
+    let mut blocker = enter(there, "dave", "shop").await;
+    blocker.performs(business::BLOCK_ROSTER, &alice.id, None).await;
+    let mut foreign = enter(there, "erin", "bank").await;
+    let named = Vec::from_iter([&bob, &unlisted, &blocker, &foreign].map(|person| person.id.clone()));
+    let watch = |accounts: Vec<String>| TimRequest {
+        accounts: Some(accounts),
+        ..request(op::WATCH_PRESENCE)
+    };
+    assert_eq!(error_of(&mut foreign, watch(named.clone())).await, Some(4107));
+    assert_eq!(
+        error_of(&mut alice, watch(vec![bob.id.clone(); 101])).await,
+        Some(4104)
+    );
+    alice.call(watch(named.clone())).await;
+    for _ in &named {
+        let (account, is_online) = next_state(&mut alice).await;
+        assert_eq!(is_online, account == bob.id);
+    }
+    alice.call(watch(named.clone())).await;
+    for person in [unlisted, blocker, foreign, bob] {
+        person.close().await;
+    }
+    assert_eq!(next_state(&mut alice).await, (named[0].clone(), false));
+    let mut returned = Vec::new();
+    for (name, domain) in [
+        ("carol", "shop"),
+        ("dave", "shop"),
+        ("erin", "bank"),
+        ("bob", "shop"),
+    ] {
+        returned.push(enter(there, name, domain).await);
+    }
+    assert_eq!(next_state(&mut alice).await, (named[0].clone(), true));
+}
+
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn index_is_built_for_existing_accounts_and_deleted_with_the_setting() {

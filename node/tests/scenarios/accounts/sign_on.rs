@@ -3,7 +3,10 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod checks;
+mod console;
 mod owners;
+mod people;
+mod providers;
 
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};

@@ -106,6 +106,9 @@ impl Grants {
                 Some(hash(&(issuer, client))),
             );
             grants.claims.insert(grant.to_string(), claims.clone());
+            if let Some(console) = &provider.console {
+                grants.logins.insert(format!("console of {grant}"), hash(console));
+            }
         }
         if accounts.users != Users::Own {
             grants

@@ -115,6 +115,19 @@ impl Client {
         Ok(DirectoryPage::new(people.collect(), response))
     }
 
+    /// Subscribes to the presence of up to 100 colleagues, in place of the earlier list. Their states arrive
+    /// as presence events. Repeat it every minute, and after a reconnect.
+    ///
+    /// # Errors
+    /// As [`Self::call`]: 4107 without `directory.presence`, and 4104 from a server before 0.7.0.
+    pub async fn watch_presence(&self, accounts: &[String]) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            accounts: Some(accounts.to_vec()),
+            ..request(op::WATCH_PRESENCE)
+        })
+        .await
+    }
+
     /// Finds open rooms by their topics.
     ///
     /// # Errors

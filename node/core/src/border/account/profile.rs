@@ -7,6 +7,7 @@
 //! Those versions keep the profile with the highest stamp, and the sweep compares only that stamp. A merge
 //! that combines fields of two profiles therefore gives its result a higher stamp than both.
 
+mod attested;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use tim_wire::{Encoding, TimUserBean, WireStruct as _};
 
 use super::{Stamp, Stamps, Writer};
 use crate::placement;
+pub use attested::{Attested, changes_locked_name};
 
 /// The maximum size of a profile without its stamps.
 pub const MAX_BYTES: usize = 64 << 10;
@@ -111,7 +113,8 @@ impl<'a> Fields<'a> {
 }
 
 /// Returns a stored profile with the fields of `given`, or `None` if that would exceed [`MAX_BYTES`]. An
-/// unreadable one counts as empty, so that it can be overwritten.
+/// unreadable one counts as empty, so that it can be overwritten. An [`Attested`] change always fits, so that
+/// a user cannot prevent it by filling the profile.
 ///
 /// Pass `stamping` if the account is replicated. Every given field is then written, even if it has that value
 /// here, because it may have a concurrent change to override.
@@ -128,7 +131,7 @@ pub fn update(stored: &[u8], given: &[u8], stamping: Option<(&mut Stamps, Writer
     fields
         .0
         .extend(Fields::decode(given, after).unwrap_or_default().0);
-    fields.fits().then(|| fields.encode(after))
+    (fields.fits() || attested::is_attestation(given)).then(|| fields.encode(after))
 }
 
 /// Returns the nickname of a stored profile, or else its name.

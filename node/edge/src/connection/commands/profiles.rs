@@ -12,8 +12,8 @@ use tim_core::id::AccountId;
 use tim_node_service::network::Part;
 use tim_node_service::profiles::profile;
 use tim_node_service::{Error, Service};
-use tim_store::AccountRow;
-use tim_wire::extension::profile::DELETED;
+use tim_store::{Account, AccountRow};
+use tim_wire::extension::profile::{DEACTIVATED, DELETED};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, ErrorCode, TimAck, TimNodes, TimUserBean};
 
@@ -75,15 +75,12 @@ impl Subject for Profiles {
             let ids = service.access.accounts_for(&viewer, ids).await?;
             service.addresses.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
+            let banned = service.accounts.deactivated_by_ban(&found).await?;
             let mut told = Vec::new();
             let mut missing = Vec::new();
             for (id, row) in ids.into_iter().zip(found) {
                 match row {
-                    AccountRow::There(account) => told.push(Found {
-                        id: id.as_str().to_owned(),
-                        bean: profile(&account),
-                        bytes: account.profile.len(),
-                    }),
+                    AccountRow::There(account) => told.push(shown(&account, banned.contains(&id))),
                     AccountRow::Deleted => told.push(deleted(&id)),
                     AccountRow::Missing => missing.push(id),
                 }
@@ -107,6 +104,20 @@ impl Subject for Profiles {
             usermap: Some(found),
             ..TimNodes::default()
         }
+    }
+}
+
+fn shown(account: &Account, is_banned: bool) -> Found<TimUserBean> {
+    let mut bean = profile(account);
+    if is_banned {
+        bean.extend
+            .get_or_insert_default()
+            .insert(DEACTIVATED.to_owned(), "1".to_owned());
+    }
+    Found {
+        id: account.id.as_str().to_owned(),
+        bean,
+        bytes: account.profile.len(),
     }
 }
 

@@ -147,6 +147,7 @@ pub(super) fn of_request(ids: &IdScheme, request: &TimRequest, missing_room: Mis
         rooms: _,
         proof: _,
         with_standby: _,
+        settings: _,
         // Mailboxes belong to no account.
         mailbox: _,
         // A mention reaches only a reader of the message.

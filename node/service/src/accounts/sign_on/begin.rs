@@ -1,6 +1,7 @@
 //! The first step: the URL of the provider's login page.
 
 use super::flow::{self, Flow, random_text};
+use super::provider::Provider;
 use super::{Failure, Kind, observed, require_level};
 use crate::accounts::{Accounts, Requester, login, parameters};
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ pub struct Begin {
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-enum Prompt {
+pub(super) enum Prompt {
     Login,
     None,
 }
@@ -69,25 +70,45 @@ async fn begin(accounts: &Accounts, request: Begin, requester: Requester) -> Res
             detail,
         ));
     }
-    let discovered = provider.discover().await?;
+    provider.discover().await?;
     let link = match request.link {
         Some(proof) => Some(prove(accounts, proof, tenant, requester).await?),
         None => None,
     };
-    let flow = Flow {
+    let mut flow = new_flow(provider, redirect_url, request.prompt, begun_ms);
+    flow.is_fresh |= link.is_some();
+    flow.link = link;
+    hand_out(accounts, provider, &flow).await
+}
+
+pub(super) fn new_flow(
+    provider: &Provider,
+    redirect_url: String,
+    prompt: Option<Prompt>,
+    begun_ms: i64,
+) -> Flow {
+    Flow {
         provider: provider.key,
         redirect_url,
         state: random_text(),
         nonce: random_text(),
         verifier: random_text(),
         begun_ms,
-        is_fresh: link.is_some() || request.prompt == Some(Prompt::Login),
-        is_silent: request.prompt == Some(Prompt::None),
-        link,
-    };
-    let encrypted = accounts.sign_on.secrets.encrypt(flow::CONTEXT, &flow);
+        is_fresh: prompt.map_or_else(|| provider.always_prompts(), |prompt| prompt == Prompt::Login),
+        is_silent: prompt == Some(Prompt::None),
+        link: None,
+    }
+}
+
+#[crate::boxed]
+pub(super) async fn hand_out(
+    accounts: &Accounts,
+    provider: &Provider,
+    flow: &Flow,
+) -> Result<Begun, Failure> {
+    let encrypted = accounts.sign_on.secrets.encrypt(flow::CONTEXT, flow);
     Ok(Begun {
-        url: provider.authorization_url(&discovered.metadata, &flow)?,
+        url: provider.authorization_url(&provider.discover().await?.metadata, flow)?,
         flow: encrypted.ok_or_else(|| parameters("the request cannot be encoded"))?,
     })
 }

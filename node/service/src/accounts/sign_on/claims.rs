@@ -1,5 +1,6 @@
 //! Decides from a provider's tokens who the user is, and whether the user may enter.
 
+use super::audit;
 use super::client::Granted;
 use super::provider::Provider;
 use super::{Failure, Kind};
@@ -38,7 +39,7 @@ fn check_id_token(provider: &Provider, claims: &Claims, nonce: Option<&str>) -> 
     claim_text(claims, "sub").ok_or_else(|| invalid("has no sub"))
 }
 
-/// Adds the user info if the ID token lacks a claim. Only the display name may stay missing because of an
+/// Adds the user info if the ID token lacks a claim. Only those of the profile may stay missing because of an
 /// outage.
 async fn complete(
     provider: &Provider,
@@ -52,10 +53,15 @@ async fn complete(
         .required_claims()?
         .keys()
         .all(|claim| jwt::claim(claims, claim).is_some());
-    let is_needed =
-        config.jwt_section.is_none() && !(has_required && claims.contains_key(&config.account_claim));
-    let lacks_name = is_new && !config.name_claim.is_empty() && !claims.contains_key(&config.name_claim);
-    if !is_needed && !lacks_name {
+    let has_groups = config
+        .console
+        .iter()
+        .all(|console| jwt::claim(claims, &console.claim).is_some());
+    let is_needed = config.jwt_section.is_none()
+        && !(has_required && has_groups && claims.contains_key(&config.account_claim));
+    let lacks = |claim: &String| !claim.is_empty() && !claims.contains_key(claim);
+    let lacks_name = (is_new || config.lock_name) && lacks(&config.name_claim);
+    if !is_needed && !lacks_name && !lacks(&config.handle_claim) {
         return Ok(());
     }
     match provider
@@ -118,9 +124,32 @@ impl Accounts {
         let mut claims = provider.verify(id_token).await?;
         let sub = check_id_token(provider, &claims, nonce)?;
         complete(provider, granted, &mut claims, &sub, nonce.is_some()).await?;
+        let admitted = self.admit_claims(provider, granted, id_token, &claims).await;
+        // A check's refusal is logged when its sign-on ends.
+        let (identity, token) = match admitted {
+            Err(failure) if nonce.is_some() => return Err(audit::refused(provider, &claims, failure)),
+            admitted => admitted?,
+        };
+        Ok(User {
+            identity,
+            sub,
+            claims,
+            token,
+        })
+    }
+
+    /// Returns the user's identity, and the token that a JWT login would present.
+    #[crate::boxed]
+    async fn admit_claims(
+        &self,
+        provider: &Provider,
+        granted: &Granted,
+        id_token: &str,
+        claims: &Claims,
+    ) -> Result<(Identity, String), Failure> {
         let (named, token) = match provider.config.jwt_section {
             Some(_) => self.named_by_section(provider, granted).await?,
-            None => (named_by(provider, &claims)?, id_token.clone()),
+            None => (named_by(provider, claims)?, id_token.to_owned()),
         };
         let auth = TimAuth {
             token: Some(Token::Text(token.clone())),
@@ -134,37 +163,33 @@ impl Accounts {
             return Err(Error::RejectedByCallback.into());
         }
         let identity = provider.identity(&named.name, named.domain.as_deref().unwrap_or_default());
-        Ok(User {
-            identity,
-            sub,
-            claims,
-            token,
-        })
+        Ok((identity, token))
     }
 
     /// Applies the rules that can change after a sign-on to the result of a refresh, which need not have an
-    /// ID token.
+    /// ID token. Returns the claims, if any setting depends on them.
     #[crate::boxed]
     pub(super) async fn admit_again(
         &self,
         provider: &Provider,
         granted: &Granted,
         subject: &Key,
-    ) -> Result<(), Failure> {
-        let admits_all = provider.required_claims()?.is_empty();
-        if admits_all && self.callback.is_none() {
-            return Ok(());
+    ) -> Result<Claims, Failure> {
+        let config = &provider.config;
+        let decides_access = !provider.required_claims()?.is_empty() || config.console.is_some();
+        let is_wanted = decides_access || config.lock_name || !config.handle_claim.is_empty();
+        if granted.id_token.is_some() && (is_wanted || self.callback.is_some()) {
+            return Ok(self.admitted_user(provider, granted, None).await?.claims);
         }
-        if granted.id_token.is_some() {
-            return self.admitted_user(provider, granted, None).await.map(drop);
+        if !is_wanted {
+            return Ok(Claims::new());
         }
-        if admits_all {
-            return Ok(());
-        }
-        require_claims(
-            provider,
-            &provider.user_info(&granted.access_token, subject, false).await?,
-        )
+        let claims = match provider.user_info(&granted.access_token, subject, false).await {
+            Err(_) if !decides_access => Claims::new(),
+            claims => claims?,
+        };
+        require_claims(provider, &claims)?;
+        Ok(claims)
     }
 
     /// A `sign_on` table names the user as a JWT login does, by whichever token has its section's audience.

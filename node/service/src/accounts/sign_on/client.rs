@@ -104,10 +104,12 @@ fn trial(result: &Result<Granted, Failure>) -> Trial {
 /// Combines a `prompt` with the configured one.
 fn add_prompt(parameters: &mut Vec<(String, String)>, prompt: &str) {
     match parameters.iter_mut().find(|(name, _)| name == "prompt") {
-        // Some providers issue refresh tokens only with a configured `consent`, which `none` excludes.
-        Some((_, value)) if prompt == "login" && !value.contains("login") => value.push_str(" login"),
-        Some((_, value)) if prompt == "none" => prompt.clone_into(value),
-        Some(_) => {}
+        // Some providers issue refresh tokens only with a configured `consent`, which `none` excludes. Entra
+        // ID refuses two values, so any other one is replaced.
+        Some((_, value)) if prompt == "login" && value.contains("consent") => {
+            "consent login".clone_into(value)
+        }
+        Some((_, value)) => prompt.clone_into(value),
         None => parameters.push(("prompt".to_owned(), prompt.to_owned())),
     }
 }
@@ -124,6 +126,12 @@ impl Provider {
             client = client.set_auth_type(AuthType::RequestBody);
         }
         client
+    }
+
+    /// Returns whether `parameters` makes the user authenticate at each sign-on.
+    pub(super) fn always_prompts(&self) -> bool {
+        form_urlencoded::parse(self.config.parameters.as_bytes())
+            .any(|(name, value)| name == "prompt" && value.split(' ').any(|prompt| prompt == "login"))
     }
 
     /// Returns the URL of the provider's login page.

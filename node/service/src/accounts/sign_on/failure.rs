@@ -1,6 +1,8 @@
 //! Why a step of single sign-on fails.
 
 use crate::error::Error;
+use hyper::StatusCode;
+use serde_json::{Value, json};
 use tim_catalogue::node::PROVIDER_FAILS;
 use tim_catalogue::protocol::{IDENTITY_OF_ANOTHER_USER, SIGN_ON_REFUSED};
 use tim_catalogue::{Cause, Report};
@@ -50,6 +52,8 @@ pub struct Failure {
     pub(super) detail: String,
     /// The key that an administrator should check.
     pub setting: Option<String>,
+    /// The user whom the provider has authenticated, as that user knows the login.
+    pub user: Option<Box<str>>,
     /// Whether only a comparison with other users can tell if it concerns one user or all.
     pub(super) is_ambiguous: bool,
 }
@@ -65,6 +69,7 @@ impl Failure {
             cause,
             detail: detail.into(),
             setting: None,
+            user: None,
             is_ambiguous: matches!(kind, Kind::Invalid | Kind::Misconfigured),
         }
     }
@@ -141,9 +146,50 @@ impl Failure {
         }
     }
 
+    /// Returns whether a check's refusal may mean that the user has left, and not just that a session has
+    /// timed out. OAuth has one error for both, so only the provider's description can tell.
+    pub(super) fn suggests_departure(&self) -> bool {
+        let detail = self.detail.to_lowercase();
+        let is_timeout = ["expired", "not active", "session not found"]
+            .iter()
+            .any(|words| detail.contains(words));
+        self.kind == Kind::NotAllowed || (self.kind == Kind::Denied && !is_timeout)
+    }
+
     /// Returns whether it is a decision about the user, and not an outage or a wrong setting.
     pub(super) fn is_refusal(&self) -> bool {
         matches!(self.kind, Kind::Denied | Kind::NotAllowed | Kind::Reauthenticate)
+    }
+}
+
+impl Failure {
+    /// Returns its HTTP status.
+    pub fn status(&self) -> StatusCode {
+        match self.kind {
+            Kind::Invalid => StatusCode::BAD_REQUEST,
+            Kind::Reauthenticate | Kind::WrongPassword => StatusCode::UNAUTHORIZED,
+            Kind::Denied | Kind::NotAllowed | Kind::Banned { .. } | Kind::Deleted => StatusCode::FORBIDDEN,
+            Kind::RateLimited => StatusCode::TOO_MANY_REQUESTS,
+            Kind::Misconfigured => StatusCode::BAD_GATEWAY,
+            Kind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        }
+    }
+
+    /// Returns the body of its HTTP response.
+    pub fn body(&self) -> Value {
+        let mut body = json!({"error": self.kind.name(), "message": self.to_string()});
+        if let Kind::Banned { until_ms } = self.kind {
+            body["until"] = json!(until_ms);
+        }
+        for (name, text) in [
+            ("setting", self.setting.as_deref()),
+            ("user", self.user.as_deref()),
+        ] {
+            if let Some(text) = text {
+                body[name] = json!(text);
+            }
+        }
+        body
     }
 }
 

@@ -4,7 +4,7 @@ use super::claims::{LEEWAY_SECONDS, User};
 use super::client::{self, Granted, TokenRequest};
 use super::flow::{self, Flow};
 use super::provider::Provider;
-use super::{Failure, Kind, is_enabled, observed};
+use super::{Failure, Kind, audit, is_enabled, observed};
 use crate::accounts::grants::Proof;
 use crate::accounts::jwt::{claim_text, claim_time};
 use crate::accounts::named_devices::LoginDevice;
@@ -21,10 +21,6 @@ use tim_core::device::sign_on::{self, Login};
 use tim_core::device::{self, DeviceList};
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::clock;
-use tim_store::ProfileUpdate;
-use tim_wire::{Encoding, TimUserBean, WireStruct as _};
-
-const NAME_CHARACTERS_MAX: usize = 64;
 
 #[derive(Deserialize)]
 pub struct Finish {
@@ -55,16 +51,23 @@ pub struct Finished {
 }
 
 /// A sign-on that the provider has completed.
-struct Completed {
-    provider: Arc<Provider>,
-    flow: Flow,
+pub(super) struct Completed {
+    pub(super) provider: Arc<Provider>,
+    pub(super) flow: Flow,
     granted: Granted,
-    user: User,
+    pub(super) user: User,
     /// When the user has authenticated, in Unix milliseconds; 0 if that is unknown.
     authenticated_ms: i64,
 }
 
-fn invalid(detail: &str) -> Failure {
+impl Completed {
+    /// Logs a failure of the steps that follow, and names the user in it.
+    pub(super) fn refused(&self, failure: Failure) -> Failure {
+        audit::refused(&self.provider, &self.user.claims, failure)
+    }
+}
+
+pub(super) fn invalid(detail: &str) -> Failure {
     Failure::new(Kind::Invalid, format!("{detail}; sign on again"))
 }
 
@@ -139,10 +142,20 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
             "device: must be 1 to 64 bytes without control characters",
         ));
     };
-    let completed = exchange(accounts, &request, requester).await?;
+    let completed = exchange(accounts, &request.flow, &request.response, requester).await?;
+    let finished = sign_device_on(accounts, &completed, device).await;
+    finished.map_err(|failure| completed.refused(failure))
+}
+
+/// Returns the user's account, and whether it is new.
+#[crate::boxed]
+pub(super) async fn open_account(
+    accounts: &Accounts,
+    completed: &Completed,
+) -> Result<(AccountId, bool), Failure> {
     let Completed {
         provider, flow, user, ..
-    } = &completed;
+    } = completed;
     let person = provider.person(&user.sub);
     if let Some((account, version)) = &flow.link {
         let access = accounts.runtime.databases.device_access(account).await?;
@@ -173,6 +186,21 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
     }
     let (account, created) = accounts.account_for(provider, &user.identity, &person).await?;
     login::check_access(accounts, &account).await?;
+    // With `single_refresh_token`, this sign-on also confirms those of the console.
+    accounts
+        .end_lost_roles(provider, &account, &provider.subject_key(&user.sub), &user.claims)
+        .await?;
+    Ok((account, created))
+}
+
+#[crate::boxed]
+async fn sign_device_on(
+    accounts: &Accounts,
+    completed: &Completed,
+    device: device::Identity,
+) -> Result<Finished, Failure> {
+    let Completed { provider, user, .. } = completed;
+    let (account, created) = open_account(accounts, completed).await?;
     let mut finished = Finished {
         account: account.as_str().to_owned(),
         domain: user.identity.domain.clone(),
@@ -181,7 +209,14 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
         ..Finished::default()
     };
     if is_enabled(&accounts.runtime) {
-        let issued = issue(accounts, &account, device, &completed).await?;
+        let issued = issue(
+            accounts,
+            &account,
+            device,
+            completed,
+            provider.config.lifetime_seconds,
+        )
+        .await?;
         finished.logout_hint = accounts
             .sign_on
             .secrets
@@ -192,51 +227,19 @@ async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> R
         finished.expires_at = claim_time(&user.claims, "exp").unwrap_or(0).saturating_mul(1_000);
         finished.token = Some(user.token.clone());
     }
-    if let Some(name) = display_name(&completed) {
-        finished.display_name = store_name(accounts, &account, name).await;
-    }
+    finished.display_name = accounts.store_profile(provider, &account, &user.claims).await;
     Ok(finished)
 }
 
-/// Returns the name if the profile has it afterwards. A failure must not cost the sign-on, whose code is used
-/// up.
-async fn store_name(accounts: &Accounts, account: &AccountId, name: String) -> Option<String> {
-    let profile = TimUserBean {
-        nick_name: Some(name),
-        ..TimUserBean::default()
-    };
-    let given = profile.encode_payload(Encoding::Thrift);
-    match accounts
-        .runtime
-        .databases
-        .update_profile(account, &given)
-        .await
-        .ok()?
-    {
-        ProfileUpdate::Changed => accounts.profile_changed(account),
-        ProfileUpdate::Unchanged => {}
-        ProfileUpdate::TooLarge | ProfileUpdate::NoAccount => return None,
-    }
-    profile.nick_name
-}
-
-fn display_name(completed: &Completed) -> Option<String> {
-    let name = completed
-        .user
-        .claims
-        .get(&completed.provider.config.name_claim)?
-        .as_str()?
-        .trim();
-    (!name.is_empty()).then(|| name.chars().take(NAME_CHARACTERS_MAX).collect())
-}
-
 #[crate::boxed]
-async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -> Result<Completed, Failure> {
+pub(super) async fn exchange(
+    accounts: &Accounts,
+    flow: &str,
+    response: &str,
+    requester: Requester,
+) -> Result<Completed, Failure> {
     accounts.check_login_limit(requester, Secret::Token)?;
-    let flow = accounts
-        .sign_on
-        .secrets
-        .decrypt::<Flow>(flow::CONTEXT, &request.flow);
+    let flow = accounts.sign_on.secrets.decrypt::<Flow>(flow::CONTEXT, flow);
     let flow = flow.filter(|flow| clock::wall_ms() - flow.begun_ms < flow::LIFETIME_MS);
     let flow = flow.ok_or_else(|| invalid("flow: it is damaged or has expired"))?;
     let provider = accounts
@@ -244,7 +247,7 @@ async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -
         .provider(&flow.provider)
         .ok_or_else(|| invalid("flow: its provider was removed"))?;
     let wanted = TokenRequest::Code {
-        code: code_of(provider, &flow, &request.response)?,
+        code: code_of(provider, &flow, response)?,
         verifier: flow.verifier.clone(),
         redirect_url: flow.redirect_url.clone(),
     };
@@ -269,11 +272,12 @@ async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -
     } else if granted.refresh_token.is_none() && provider.config.jwt_section.is_none() {
         let detail = "the provider has issued no refresh token, without which a disabled user would keep access; \
             it may need the scope offline_access, or the parameter prompt=consent";
-        return Err(if flow.is_silent {
-            reauthenticate()
-        } else {
-            provider.misconfigured("scope", detail)
-        });
+        if flow.is_silent {
+            return Err(reauthenticate());
+        }
+        let failure = provider.misconfigured("scope", detail);
+        provider.observe(Some(&failure));
+        return Err(audit::refused(provider, &user.claims, failure));
     }
     let is_reported = provider.discover().await?.metadata.reports_auth_time();
     Ok(Completed {
@@ -287,11 +291,12 @@ async fn exchange(accounts: &Accounts, request: &Finish, requester: Requester) -
 
 /// Registers the device, and stores its credential with the sign-on.
 #[crate::boxed]
-async fn issue(
+pub(super) async fn issue(
     accounts: &Accounts,
     account: &AccountId,
     device: device::Identity,
     completed: &Completed,
+    lifetime_seconds: u64,
 ) -> Result<credentials::Issued, Failure> {
     let Completed {
         provider,
@@ -317,7 +322,7 @@ async fn issue(
         device: device.id.clone(),
         purpose: Purpose::SignOn,
         issued_ms: now_ms,
-        expires_ms: now_ms.saturating_add_unsigned(provider.config.lifetime_seconds * 1_000),
+        expires_ms: now_ms.saturating_add_unsigned(lifetime_seconds * 1_000),
         version: access.version,
     };
     if access.devices.class_of(&device.id).is_none() {

@@ -16,9 +16,7 @@ use tim_catalogue::Report;
 use tim_catalogue::node::SIGN_ON_KEEPS_FAILING;
 use tim_core::device::sign_on::{Evidence, Grant, Key, Turn};
 use tim_core::id::AccountId;
-use tim_core::tenant::Tenant;
 use tim_store::AccountPosition;
-use tim_store::account_index::{self, Indexed};
 use tokio::time::Instant;
 
 /// The pause before each round. With the default interval of checks, an inquiry has a minute.
@@ -30,7 +28,6 @@ const INQUIRIES_MAX: usize = 1_024;
 const BACKOFF: Duration = Duration::from_secs(15);
 /// A search for a confirmed user tries this many of the node's sessions, and as many stored sign-ons.
 const CANDIDATES_MAX: usize = 6;
-const PAGE_ACCOUNTS: usize = 256;
 const PAGES_MAX: usize = 16;
 /// How often an early check tries to get the lease.
 const LEASE_ATTEMPTS: usize = 8;
@@ -121,9 +118,6 @@ async fn decide(accounts: &Accounts, inquiry: &Inquiry) -> Result<(), Failure> {
             Checked::Failed(_) => {}
         }
         if evidence.add_round(control_failures) {
-            accounts
-                .end_grant(account, &inquiry.grant, &is_unconfirmed)
-                .await?;
             let report = Report::new(
                 &SIGN_ON_KEEPS_FAILING,
                 format!(
@@ -132,7 +126,11 @@ async fn decide(accounts: &Accounts, inquiry: &Inquiry) -> Result<(), Failure> {
                 ),
             );
             tracing::warn!(code = report.cause().code, error.type = report.cause().name, "{report}");
-            return Err(Failure::new(Kind::Denied, report.to_string()));
+            let refusal = Failure::new(Kind::Denied, report.observed());
+            accounts
+                .end_grant(&inquiry.signed_on, &inquiry.grant, &is_unconfirmed, &refusal)
+                .await?;
+            return Err(refusal);
         }
     }
     provider.observe(Some(&inquiry.failure));
@@ -219,23 +217,13 @@ async fn stored_candidates(
     provider: &Arc<Provider>,
     position: &mut AccountPosition,
 ) -> Result<Vec<SignedOn>, Error> {
-    let databases = &accounts.runtime.databases;
-    let tenant = Tenant::new(provider.config.tenant.as_str());
-    let tenant = (!provider.has_domain_claim()).then_some(&tenant);
+    let tenant = provider.tenant();
     let start = *position;
     let mut found = Vec::new();
     for _ in 0..PAGES_MAX {
-        let rows = databases
-            .indexed(account_index::Kind::People, tenant, *position, PAGE_ACCOUNTS)
-            .await?;
-        *position = rows
-            .get(PAGE_ACCOUNTS - 1)
-            .map(|last| last.position)
-            .unwrap_or_default();
-        let mut ids: Vec<AccountId> = rows.iter().filter_map(Indexed::account).cloned().collect();
-        ids.retain(|account| !provider.inquiries.concern(account));
-        let lists = databases.device_lists(&ids).await?;
-        for (account, list) in ids.into_iter().zip(lists) {
+        let mut page = accounts.device_lists_of_people(tenant.as_ref(), position).await?;
+        page.retain(|(account, _)| !provider.inquiries.concern(account));
+        for (account, list) in page {
             let grants = list.sign_ons.refreshable(&provider.key);
             let ranked =
                 grants.map(|(digest, grant)| (grant.wait_until_ms(), Reverse(grant.confirmed_ms), *digest));

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tim_core::device::DeviceList;
 use tim_core::device::sign_on::{self, Login};
+use tim_core::id::AccountId;
 use tim_node_runtime::clock;
+use tim_store::AccountPosition;
 
 /// The lifetime of a logout token without `exp`, which the specification did not require at first.
 const LOGOUT_TOKEN_SECONDS: i64 = 600;
@@ -72,6 +74,7 @@ async fn end(accounts: &Accounts, request: End, requester: Requester) -> Result<
     // The node has erased the refresh token, so a failure leaves no access.
     if let Some(token) = state.grant.refresh_token.clone()
         && !provider.config.single_refresh_token
+        && has_no_sign_on(accounts, &holder.account).await
         && let Ok(_permit) = provider.requests.try_acquire()
     {
         client::revoke(provider, token).await;
@@ -86,6 +89,12 @@ async fn end(accounts: &Accounts, request: End, requester: Requester) -> Result<
     Ok(Ended {
         url: page.map(|page| logout_url(&provider.config, page, id_token, request.redirect_url)),
     })
+}
+
+/// Google revokes all of a user's tokens together, so only the last device revokes its own.
+async fn has_no_sign_on(accounts: &Accounts, account: &AccountId) -> bool {
+    let list = accounts.runtime.databases.device_list(account).await;
+    list.is_ok_and(|list| list.signed_on().next().is_none())
 }
 
 fn logout_url(
@@ -109,42 +118,84 @@ fn logout_url(
     page.to_string()
 }
 
-/// Returns `sub` and `iat` of a current logout token. An ID token must not pass as one.
-fn logout_of(claims: &Claims, now: i64) -> Option<(String, i64)> {
+/// Returns `iat` of a current logout token. An ID token must not pass as one.
+fn logout_of(claims: &Claims, now: i64) -> Option<i64> {
     let issued_at = claim_time(claims, "iat")?;
     let end = claim_time(claims, "exp").unwrap_or(issued_at.saturating_add(LOGOUT_TOKEN_SECONDS));
     let is_logout = claims.get("events")?.get(LOGOUT_EVENT)?.is_object() && !claims.contains_key("nonce");
-    (is_logout && end > now - LEEWAY_SECONDS).then_some((claim_text(claims, "sub")?, issued_at))
+    (is_logout && end > now - LEEWAY_SECONDS).then_some(issued_at)
 }
 
 #[crate::boxed]
 async fn end_named(accounts: &Accounts, provider: &Provider, token: &str) -> Result<(), Failure> {
     let claims = provider.verify(token).await?;
-    let Some((sub, issued_at)) = logout_of(&claims, clock::wall_ms() / 1_000) else {
-        let detail = "logout_token: it has expired, has a nonce, or lacks sub, iat or the logout event";
+    let subject = claim_text(&claims, "sub").map(|sub| provider.subject_key(&sub));
+    let session = claim_text(&claims, "sid").map(|sid| sign_on::key(&[&sid]));
+    let Some(issued_at) =
+        logout_of(&claims, clock::wall_ms() / 1_000).filter(|_| subject.or(session).is_some())
+    else {
+        let detail =
+            "logout_token: it has expired, has a nonce, or lacks iat, the logout event, or both sub and sid";
         return Err(Failure::new(Kind::Invalid, detail));
     };
-    let subject = provider.subject_key(&sub);
-    let session = claim_text(&claims, "sid").map(|sid| sign_on::key(&[&sid]));
     // A replayed token spares the sign-ons that came after it.
     let is_named = |login: &Login| {
-        let is_same_session = session.zip(login.session).is_none_or(|(named, own)| named == own);
-        login.provider == provider.key
-            && login.subject == subject
-            && is_same_session
-            && login.issued_at <= issued_at
+        let is_meant = match subject {
+            Some(subject) => {
+                login.subject == subject && session.zip(login.session).is_none_or(|(named, own)| named == own)
+            }
+            None => login.session == session,
+        };
+        login.provider == provider.key && is_meant && login.issued_at <= issued_at
+    };
+    let named = match subject {
+        Some(subject) => {
+            accounts
+                .runtime
+                .databases
+                .identity_accounts(&subject)
+                .await?
+                .accounts
+        }
+        None => Vec::from_iter(search(accounts, provider, &is_named).await?),
     };
     let remove = |list: &mut DeviceList| list.end_sign_ons(is_named, clock::wall_ms());
-    for account in accounts
-        .runtime
-        .databases
-        .identity_accounts(&subject)
-        .await?
-        .accounts
-    {
+    for account in named {
         _ = accounts.refresh(&account).await;
-        accounts.remove_signed_on(&account, &remove).await?;
+        let has_ended = accounts.remove_signed_on(&account, &remove).await?;
         accounts.revoke_address(&account).await;
+        if has_ended {
+            accounts
+                .log_ended(provider, &account, "the provider has sent a back-channel logout")
+                .await;
+        }
     }
     Ok(())
+}
+
+/// Reads through the provider's accounts for one with a matching sign-on. An index of sessions would grow
+/// with each sign-on, although few providers omit `sub`.
+#[crate::boxed]
+async fn search(
+    accounts: &Accounts,
+    provider: &Provider,
+    is_named: &(dyn Fn(&Login) -> bool + Send + Sync),
+) -> Result<Option<AccountId>, Error> {
+    let _permit = provider
+        .requests
+        .try_acquire()
+        .map_err(|_| Error::overloaded("too many sign-ons and logouts are in progress; try again later"))?;
+    let tenant = provider.tenant();
+    let mut position = AccountPosition::default();
+    loop {
+        let page = accounts
+            .device_lists_of_people(tenant.as_ref(), &mut position)
+            .await?;
+        let found = page
+            .into_iter()
+            .find(|(_, list)| list.signed_on().any(|(_, login, _)| is_named(login)));
+        if found.is_some() || position == AccountPosition::default() {
+            return Ok(found.map(|(account, _)| account));
+        }
+    }
 }

@@ -3,9 +3,13 @@
 //! The node exchanges the provider's code for a device credential of its own, and keeps the refresh token to
 //! ask the provider whether the user may stay.
 
+mod attestation;
+mod audit;
 mod begin;
 mod claims;
 mod client;
+mod console;
+mod deactivation;
 mod discovery;
 mod failure;
 mod finish;
@@ -22,6 +26,8 @@ use super::Accounts;
 use crate::error::Error;
 use aws_lc_rs::hmac;
 pub use begin::{Begin, Begun};
+pub use console::{Administrator, CONSOLE_TOKEN_PREFIX, ConsoleOffer, console_tenant};
+pub use deactivation::check_offline_users;
 pub use failure::{Failure, Kind};
 pub use finish::{Finish, Finished};
 pub use logout::{End, Ended};
@@ -29,15 +35,23 @@ pub(super) use owners::is_reassignable;
 use provider::Provider;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::Report;
 use tim_core::device::DeviceList;
 use tim_core::device::sign_on::Key;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::log_limit::LogLimit;
+use tim_store::AccountPosition;
+use tim_store::account_index::{self, Indexed};
 use tim_telemetry::{Span, attribute, names};
 pub(super) use watch::SignedOn;
 pub use watch::follow;
+
+const PAGE_ACCOUNTS: usize = 256;
+const DISCOVERY_WAIT: Duration = Duration::from_secs(1);
 
 /// The providers, and this node's sessions that depend on them.
 #[derive(Debug)]
@@ -106,6 +120,20 @@ impl Accounts {
             .collect()
     }
 
+    /// Returns the IDs of a domain's providers that cannot prove that a user has authenticated again.
+    #[crate::boxed]
+    pub async fn providers_without_auth_time(&self, domain: &str) -> Vec<String> {
+        let mut ids = Vec::new();
+        for provider in self.providers_of(domain) {
+            // The account's page must also open during the provider's outage.
+            let discovered = tokio::time::timeout(DISCOVERY_WAIT, provider.discover()).await;
+            if matches!(discovered, Ok(Ok(found)) if !found.metadata.reports_auth_time()) {
+                ids.push(provider.config.id.clone());
+            }
+        }
+        ids
+    }
+
     fn providers_of(&self, domain: &str) -> Vec<&Provider> {
         let uses_cluster_issuer = self.runtime.config.own_issuer(domain).is_none();
         let mut all: Vec<&Provider> = self
@@ -127,13 +155,33 @@ impl Accounts {
         })
     }
 
-    /// Applies a change that removes devices, and logs them out.
+    /// Reads the next page of people with their devices. After the last one, `position` is the default again.
+    #[crate::boxed]
+    async fn device_lists_of_people(
+        &self,
+        tenant: Option<&Tenant>,
+        position: &mut AccountPosition,
+    ) -> Result<Vec<(AccountId, DeviceList)>, Report> {
+        let databases = &self.runtime.databases;
+        let rows = databases
+            .indexed(account_index::Kind::People, tenant, *position, PAGE_ACCOUNTS)
+            .await?;
+        let ids: Vec<AccountId> = rows.iter().filter_map(Indexed::account).cloned().collect();
+        let lists = databases.device_lists(&ids).await?;
+        *position = rows
+            .get(PAGE_ACCOUNTS - 1)
+            .map(|last| last.position)
+            .unwrap_or_default();
+        Ok(ids.into_iter().zip(lists).collect())
+    }
+
+    /// Applies a change that removes devices, and logs them out. Returns whether there were any.
     #[crate::boxed]
     async fn remove_signed_on(
         &self,
         account: &AccountId,
         change: &(dyn Fn(&mut DeviceList) -> Vec<DeviceClass> + Send + Sync),
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
         let change = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| change(list);
         let databases = &self.runtime.databases;
         let removed = databases
@@ -144,6 +192,6 @@ impl Accounts {
             super::devices::log_out_classes(&self.runtime, account, &removed).await;
             databases.removed_devices.push(account.clone(), |()| {});
         }
-        Ok(())
+        Ok(!removed.is_empty())
     }
 }

@@ -13,6 +13,7 @@ use tim_catalogue::node::PROVIDER_FAILS;
 use tim_config::secrets::{Grant, Revocations};
 use tim_config::{JsonWebTokens, RequiredClaims};
 use tim_core::device::sign_on::{self, Identity, Key, Person};
+use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tokio::sync::Semaphore;
@@ -99,6 +100,11 @@ impl Provider {
 
     pub(super) fn has_domain_claim(&self) -> bool {
         self.jwt.as_ref().is_some_and(|jwt| !jwt.domain_claim.is_empty())
+    }
+
+    /// Returns the tenant of its users, unless each user's claim decides that.
+    pub(super) fn tenant(&self) -> Option<Tenant> {
+        (!self.has_domain_claim()).then(|| Tenant::new(self.config.tenant.as_str()))
     }
 
     pub(super) fn interval(&self) -> Duration {

@@ -1,10 +1,11 @@
 //! Asks the provider whether a user may stay, by refreshing the sign-on's token.
 
-use super::client::{self, TokenRequest};
+use super::client::{self, Granted, TokenRequest};
 use super::inquiry::Inquiry;
 use super::provider::Provider;
 use super::{Failure, Kind, SignedOn, observed};
 use crate::accounts::credentials::Holder;
+use crate::accounts::jwt::Claims;
 use crate::accounts::{Accounts, Requester};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
@@ -198,7 +199,7 @@ impl Accounts {
             Ok(()) => Ok(Checked::Confirmed),
             Err(failure) if failure.is_refusal() => {
                 let is_refused = |grant: &Grant| grant.refresh_token.as_ref() == Some(&token);
-                self.end_grant(&signed_on.account, &state.login.grant, &is_refused)
+                self.end_grant(signed_on, &state.login.grant, &is_refused, &failure)
                     .await?;
                 Ok(Checked::Ended)
             }
@@ -240,17 +241,14 @@ impl Accounts {
         let provider = &signed_on.provider;
         let granted = client::request_tokens(provider, TokenRequest::Refresh(token.to_owned())).await;
         let result = match &granted {
-            Ok(granted) => tokio::time::timeout(
-                CLAIMS_TIMEOUT,
-                self.admit_again(provider, granted, &login.subject),
-            )
-            .await
-            .unwrap_or_else(|_| {
-                Err(Failure::new(
-                    Kind::Unavailable,
-                    "the user's claims cannot be checked in time",
-                ))
-            }),
+            Ok(granted) => tokio::time::timeout(CLAIMS_TIMEOUT, self.check_claims(signed_on, login, granted))
+                .await
+                .unwrap_or_else(|_| {
+                    Err(Failure::new(
+                        Kind::Unavailable,
+                        "the user's claims cannot be checked in time",
+                    ))
+                }),
             Err(failure) => Err(failure.clone()),
         };
         // An inquiry reports an ambiguous failure, unless that concerns only this user.
@@ -258,7 +256,7 @@ impl Accounts {
             provider.observe(result.as_ref().err());
         }
         if result.as_ref().is_err_and(Failure::is_refusal) {
-            return result;
+            return result.map(drop);
         }
         let now_ms = clock::wall_ms();
         let store = |grant: &mut Grant| {
@@ -287,7 +285,26 @@ impl Accounts {
             attempts += 1;
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        result
+        // The next check repeats a failed write.
+        _ = self.attest(provider, &signed_on.account, &result?).await;
+        Ok(())
+    }
+
+    /// Applies every rule about access to a refreshed user, and returns the claims.
+    #[crate::boxed]
+    async fn check_claims(
+        &self,
+        signed_on: &SignedOn,
+        login: &Login,
+        granted: &Granted,
+    ) -> Result<Claims, Failure> {
+        let provider = &signed_on.provider;
+        let claims = self.admit_again(provider, granted, &login.subject).await?;
+        let ended = self
+            .end_lost_roles(provider, &signed_on.account, &login.subject, &claims)
+            .await;
+        ended.map_err(|error| Failure::new(Kind::Unavailable, error.to_string()))?;
+        Ok(claims)
     }
 
     /// Ends the sign-ons of a grant if the reason still `applies`: another device's sign-on may have replaced
@@ -295,16 +312,24 @@ impl Accounts {
     #[crate::boxed]
     pub(super) async fn end_grant(
         &self,
-        account: &AccountId,
+        signed_on: &SignedOn,
         key: &Key,
         applies: &(dyn Fn(&Grant) -> bool + Send + Sync),
+        refusal: &Failure,
     ) -> Result<(), Error> {
+        let SignedOn {
+            account, provider, ..
+        } = signed_on;
         let remove = |list: &mut DeviceList| {
             let is_current = list.sign_ons.grant_mut(key).is_some_and(|grant| applies(grant));
             list.end_sign_ons(|login| is_current && login.grant == *key, clock::wall_ms())
         };
-        self.remove_signed_on(account, &remove).await?;
+        let has_ended = self.remove_signed_on(account, &remove).await?;
         self.revoke_address(account).await;
+        if has_ended {
+            self.log_ended(provider, account, &refusal.to_string()).await;
+            self.note_refusal(provider, account, refusal).await?;
+        }
         Ok(())
     }
 

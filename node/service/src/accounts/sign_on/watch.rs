@@ -96,6 +96,17 @@ impl Watch {
             .insert((Instant::now() + wait, session), signed_on);
     }
 
+    /// Queues a check that nobody waits for, unless the provider has too many.
+    pub(super) fn check_soon(&self, signed_on: SignedOn) {
+        if let Ok(permit) = Arc::clone(&signed_on.provider.checks).try_acquire_owned() {
+            _ = self.checks.send(Check {
+                signed_on,
+                permit,
+                done: oneshot::channel().0,
+            });
+        }
+    }
+
     /// Returns up to `limit` matching sign-ons. Those with the latest next check, and so the latest
     /// confirmation, come first.
     pub(super) fn find(&self, limit: usize, matches: &dyn Fn(&SignedOn) -> bool) -> Vec<SignedOn> {

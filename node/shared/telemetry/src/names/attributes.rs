@@ -171,7 +171,7 @@ attributes! {
     }
 
     SIGN_ON_STEP = "tim.sign_on.step" {
-        description: "`begin`, `finish`, `recheck`, `inquiry`, `end`, `back_channel_logout`",
+        description: "`begin`, `finish`, `recheck`, `inquiry`, `end`, `back_channel_logout`, `console_begin`, `console_finish`",
     }
 
     PASSWORD_SOURCE = "tim.password.source" {

@@ -51,7 +51,7 @@ wire_struct! {
         /// `removeDevice`: the device ID.
         optional 17 "device" device: String,
         /// `records`: at most 256 accounts. `joinNetwork`: as many contacts, whose hosts restore
-        /// conversations.
+        /// conversations. `watchPresence`: at most 100.
         optional 18 "accounts" accounts: Vec<String>,
         /// `putKeys`: the signed key record. `joinNetwork`, `leaveNetwork`: the signed host record.
         optional 19 "record" record: Bytes,
@@ -304,6 +304,9 @@ pub mod op {
         /// Creates the caller's continuation of a `room` across clusters, and returns it as `room`. The
         /// caller can add the earlier room's members to it without friendship.
         CONTINUE_ROOM = "continueRoom";
+        /// Sends this session the presence of the colleagues in `accounts`, and its changes for two minutes.
+        /// It replaces the session's earlier list.
+        WATCH_PRESENCE = "watchPresence";
     }
 }
 

@@ -19,6 +19,8 @@ pub enum ProfileUpdate {
     Unchanged,
     /// The profile would exceed [`profile::MAX_BYTES`]. Nothing was written.
     TooLarge,
+    /// A sign-on provider decides the name. Nothing was written.
+    NameLocked,
     /// The account is missing or deleted.
     NoAccount,
 }
@@ -48,6 +50,9 @@ async fn update_profile_in(
     let Some(stored) = account_row::find(transaction, id, transaction.row_lock()).await? else {
         return Ok(ProfileUpdate::NoAccount);
     };
+    if profile::changes_locked_name(&stored.account.profile, given) {
+        return Ok(ProfileUpdate::NameLocked);
+    }
     let writer = writer_of(transaction, id).await?;
     let mut stamps = match writer {
         Some(_) => Some(read_stamps(transaction, &stored).await?),

@@ -1,6 +1,6 @@
 //! Keeps the index in step with accounts and rooms.
 
-use tim_core::border::account::profile::display_name;
+use tim_core::border::account::profile::{Attested, display_name};
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
@@ -151,8 +151,8 @@ pub(crate) async fn note_renaming(
     former: &[u8],
     account: &Account,
 ) -> Result<(), StoreError> {
-    if !names::flags_changes(&transaction.database) || display_name(former) == display_name(&account.profile)
-    {
+    let searched = |profile: &[u8]| (display_name(profile), Attested::of(profile).handle);
+    if !names::flags_changes(&transaction.database) || searched(former) == searched(&account.profile) {
         return Ok(());
     }
     let key = (

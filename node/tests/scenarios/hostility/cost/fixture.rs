@@ -19,7 +19,7 @@ use tim_wire::frame::FLAG;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, WireStruct as _};
 
 const CONFIG: &str = "[sessions]\nper_account_max = 32\nper_device_class_max = 32\nlogin_interval_seconds = 0\n\
-     ping_timeout_seconds = 3600\n[accounts.deletion]\nsettle_seconds = 1\n[directory]\nenabled = true\n";
+     ping_timeout_seconds = 3600\n[accounts.deletion]\nsettle_seconds = 1\n[directory]\nenabled = true\npresence = true\n";
 /// Rooms in which one large message waits for the account `reader`.
 const BACKLOG_ROOMS: usize = 12;
 /// Higher than the IDs that [`Raw::send_request`] assigns.

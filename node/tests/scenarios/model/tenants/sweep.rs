@@ -17,7 +17,7 @@ const OWN: &str = "shop";
 /// progress.
 pub(crate) const CONFIG: &str = "[accounts]\nallow_non_friend_messages = true\n[accounts.deletion]\nsettle_seconds = 3600\n\
      [rooms]\ninvitations_need_consent = true\n[search]\nrequests_per_minute = 0\n\
-     [directory]\nenabled = true\nsearches_per_minute = 0\n[streamed_messages]\nidle_timeout_seconds = 600\n";
+     [directory]\nenabled = true\npresence = true\nsearches_per_minute = 0\n[streamed_messages]\nidle_timeout_seconds = 600\n";
 /// How long a delivery or an event may take, in virtual time.
 const DELIVERY_DELAY: Duration = Duration::from_secs(2);
 /// The most pages of crossing relations that are read.

@@ -1,0 +1,111 @@
+//! Copies a person's name and handle from the provider's claims to the profile.
+
+use super::provider::Provider;
+use crate::accounts::Accounts;
+use crate::accounts::jwt::{Claims, claim_text};
+use crate::error::Error;
+use serde_json::Value;
+use tim_catalogue::Report;
+use tim_catalogue::node::PROVIDER_FAILS;
+use tim_core::border::account::profile::Attested;
+use tim_core::id::AccountId;
+use tim_store::ProfileUpdate;
+use tim_wire::{Encoding, TimUserBean, WireStruct as _};
+
+const NAME_CHARACTERS_MAX: usize = 64;
+
+fn display_name(provider: &Provider, claims: &Claims) -> Option<String> {
+    let name = claims.get(&provider.config.name_claim)?.as_str()?.trim();
+    (!name.is_empty()).then(|| name.chars().take(NAME_CHARACTERS_MAX).collect())
+}
+
+/// Returns the user's handle, unless the provider says that it has not verified it.
+pub(super) fn handle(provider: &Provider, claims: &Claims) -> Option<String> {
+    let claim = &provider.config.handle_claim;
+    let verified = claims.get(&format!("{claim}_verified"));
+    let is_verified = verified.is_none_or(|flag| *flag == Value::Bool(true) || *flag == "true");
+    claim_text(claims, claim).filter(|handle| is_verified && !handle.contains(char::is_control))
+}
+
+impl Accounts {
+    /// Sets the display name at a sign-on, and returns it if the profile has it afterwards. A failure must not
+    /// cost the sign-on, whose code is used up.
+    #[crate::boxed]
+    pub(super) async fn store_profile(
+        &self,
+        provider: &Provider,
+        account: &AccountId,
+        claims: &Claims,
+    ) -> Option<String> {
+        let config = &provider.config;
+        if !config.handle_claim.is_empty() && handle(provider, claims).is_none() {
+            let observed = format!(
+                "a user has no handle, because the claim {} is missing or unverified; check {}",
+                config.handle_claim,
+                config.setting("scope")
+            );
+            self.sign_on
+                .refusals
+                .warn(&Report::new(&PROVIDER_FAILS, observed));
+        }
+        _ = self.attest(provider, account, claims).await;
+        let profile = TimUserBean {
+            nick_name: Some(display_name(provider, claims)?),
+            ..TimUserBean::default()
+        };
+        let is_stored = self
+            .write_profile(account, &profile.encode_payload(Encoding::Thrift))
+            .await;
+        profile.nick_name.filter(|_| is_stored == Ok(true))
+    }
+
+    /// Records that the provider has confirmed a person with these claims. A missing claim changes nothing,
+    /// because it may be due to an outage. Nor does a provider undo what another one's setting has done.
+    #[crate::boxed]
+    pub(super) async fn attest(
+        &self,
+        provider: &Provider,
+        account: &AccountId,
+        claims: &Claims,
+    ) -> Result<(), Error> {
+        let Some(stored) = self.runtime.databases.find_account(account).await? else {
+            return Ok(());
+        };
+        let all = self.sign_on_providers(stored.domain.as_deref().unwrap_or_default());
+        let config = &provider.config;
+        let known = Attested::of(&stored.profile);
+        let mut wanted = Attested {
+            locked_name: known
+                .locked_name
+                .clone()
+                .filter(|_| all.iter().any(|one| one.lock_name)),
+            handle: known
+                .handle
+                .clone()
+                .filter(|_| all.iter().any(|one| !one.handle_claim.is_empty())),
+            is_deactivated: false,
+        };
+        if config.lock_name {
+            wanted.locked_name = display_name(provider, claims).or(wanted.locked_name);
+        }
+        if !config.handle_claim.is_empty() && claims.contains_key(&config.handle_claim) {
+            wanted.handle = handle(provider, claims);
+        }
+        if wanted != known {
+            self.write_profile(account, &wanted.encode()).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the profile has the given fields afterwards.
+    pub(crate) async fn write_profile(&self, account: &AccountId, given: &[u8]) -> Result<bool, Error> {
+        let outcome = self.runtime.databases.update_profile(account, given).await?;
+        if outcome == ProfileUpdate::Changed {
+            self.profile_changed(account);
+        }
+        Ok(matches!(
+            outcome,
+            ProfileUpdate::Changed | ProfileUpdate::Unchanged
+        ))
+    }
+}
