@@ -45,6 +45,8 @@ const STAND_INS = {
   "client.ts ./search.ts": "conversations/lazy_search.ts",
   "client.ts ./message_writer.ts": "shared/unused.ts",
   "index.ts ./names.ts": "shared/unused.ts",
+  "index.ts ./sign_on.ts": "shared/unused.ts",
+  "app/messenger.ts ../sign_on.ts": "account/lazy_sign_on.ts",
   "app/messenger.ts ./local_search.ts": "shared/unused.ts",
   "app/chats.ts ./media_cache.ts": "shared/unused.ts",
 };

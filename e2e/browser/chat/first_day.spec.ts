@@ -1,7 +1,7 @@
 // Plays docs/how-to/first-day.md. The manifest, the command and the provider's settings come from that page, and a step
 // can use only the controls that its section names. Nobody enters an ID or calls the API.
 
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,11 +17,16 @@ const GUIDE = readFileSync(new URL("../../../docs/how-to/first-day.md", import.m
 const DESKTOP = { width: 1280, height: 720 };
 const PHONE = { width: 390, height: 720 };
 const SIGN_ON = "Log in with Acme ID";
+const CONSOLE_SIGN_ON = "Sign in with Acme ID";
 
 interface Company {
   provider: TestProvider;
-  /** The console, signed in. */
+  /** The console, which Alice signs in to. */
   admin: Tab;
+  token: string;
+  /** Runs `tim logs`. */
+  logs: () => string;
+  openConsole: (sameProfileAs?: Tab) => Promise<Tab>;
   openChat: (sameProfileAs?: Tab) => Promise<Tab>;
 }
 
@@ -32,13 +37,21 @@ function extract(text: string, pattern: RegExp): string {
 
 const test = base.extend<{ company: Company }>({
   company: async ({ open, cluster }, use, info) => {
-    const guide = GUIDE.replaceAll("5080", String(await freePort()));
-    const client = { redirectUrls: [extract(guide, /\| Redirect URL.*`(.*)`/)], secret: CLIENT_SECRET };
+    const port = await freePort();
+    let adminPort = port;
+    while (adminPort === port) adminPort = await freePort();
+    const guide = GUIDE.replaceAll("5080", String(port)).replaceAll("5082", String(adminPort));
+    const redirectUrls = [/\| Redirect URL.*`(.*)`/, /\| Further redirect URL.*`(.*)`/].map((row) =>
+      extract(guide, row),
+    );
+    const client = { redirectUrls, secret: CLIENT_SECRET };
     const provider = await startProvider({ [extract(guide, /\| Client ID \| `(.*?)`/)]: client });
     const cwd = mkdtempSync(join(tmpdir(), "first-day-"));
     const manifest = extract(guide, /```yaml\n(.*?)```/s)
       .replace("https://id.example.org", provider.issuer)
       .replace("/path/to", cwd)
+      // The default port may be in use.
+      .replace("spec:", `spec:\n  listeners: [{name: client, port: ${port}}, {name: admin, port: ${adminPort}}]`)
       .replace(/recheck_seconds: \d+/, "recheck_seconds: 2");
     writeFileSync(join(cwd, "company.yaml"), manifest);
     writeFileSync(join(cwd, "client-secret"), `${CLIENT_SECRET}\n`);
@@ -53,15 +66,21 @@ const test = base.extend<{ company: Company }>({
       const tab = await open(path, { base: `${extract(output, pattern)}/`, viewport: DESKTOP, sameProfileAs });
       tab.expectedUrls.push(provider.issuer);
       // The browser logs each refused sign-on, and each name that the console first tries as an ID.
-      tab.expectedProblems.push(path === "chat" ? /status of 40[13]/ : /status of 40[04]/);
+      tab.expectedProblems.push(path === "chat" ? /status of 40[13]/ : /status of 40[0134]/);
       tab.expectsWebSocket = false;
       tabs.push(tab);
       return tab;
     }
     try {
       const admin = await openPrinted("console");
-      await admin.enter("#token", readFileSync(join(cwd, extract(guide, /the token in `(.*?)`/)), "utf8"));
-      await use({ provider, admin, openChat: (sameProfileAs) => openPrinted("chat", sameProfileAs) });
+      await use({
+        provider,
+        admin,
+        token: readFileSync(join(cwd, extract(guide, /the token in `(.*?)`/)), "utf8"),
+        logs: () => execFileSync(cluster.cli, ["logs"], { cwd, env: { HOME: cwd }, encoding: "utf8" }),
+        openConsole: (sameProfileAs) => openPrinted("console", sameProfileAs),
+        openChat: (sameProfileAs) => openPrinted("chat", sameProfileAs),
+      });
       if (info.errors.length > 0) {
         console.error(output, readFileSync(join(cwd, ".tim/company/logs/company-0.log"), "utf8").slice(-4000));
         for (const [index, tab] of tabs.entries())
@@ -129,6 +148,36 @@ async function openAccount(admin: Tab, name: string): Promise<void> {
   await admin.shows("#page h2", "Devices");
 }
 
+async function signInToConsole({ admin, provider, token, logs, openChat, openConsole }: Company): Promise<void> {
+  Object.assign(provider.user("alice"), { name: "Alice Martin", groups: ["chat", "chat-admins"] });
+  await look(admin, "console-sign-in");
+  await press(admin, named(CONSOLE_SIGN_ON));
+  await authenticate(admin, "bob");
+  await admin.shows("#alert", /bob@example.org.*none of the user's groups has a role/);
+  await look(admin, "console-refused");
+  await press(admin, CONSOLE_SIGN_ON);
+  await authenticate(admin, "alice");
+  await admin.shows("#caller", "staff:alice@example.org · role admin");
+
+  provider.user("guest").groups = [];
+  const guest = await openChat();
+  await press(guest, SIGN_ON);
+  await authenticate(guest, "guest");
+  await guest.shows("#login .error", "guest@example.org has no access");
+  await look(guest, "no-access");
+  await press(guest, SIGN_ON);
+  await expect(guest.page.getByRole("button", { name: "Authenticate" })).toBeVisible();
+  await guest.page.close();
+  expect(logs()).toMatch(/guest@example.org.*groups/);
+
+  provider.state.outageStatus = 503;
+  const fallback = await openConsole();
+  await fallback.enter("#token", token);
+  await fallback.shows("#caller", "administrator · role admin");
+  await fallback.page.close();
+  provider.state.outageStatus = 0;
+}
+
 async function joinAll({ provider, openChat }: Company): Promise<Tab[]> {
   const tabs = [];
   for (const [user, name] of Object.entries({ alice: "Alice Martin", bob: "Bob Müller", carol: "Carol 王小明" })) {
@@ -151,11 +200,40 @@ async function joinAll({ provider, openChat }: Company): Promise<Tab[]> {
   return tabs;
 }
 
+/** Carol cannot take Alice's name on the page. If the provider gives it to her, the address tells them apart. */
+async function tellNamesakesApart({ provider }: Company, bob: Tab, carol: Tab): Promise<void> {
+  await press(carol, "Account and settings");
+  await pick(carol, "Name and picture");
+  await carol.shows("dialog[open] .hint", "Your name comes from your sign-on provider.");
+  await expect(carol.page.getByLabel("Display name")).toHaveCount(0);
+  await look(carol, "locked-name");
+  await reload(carol);
+  const { name } = provider.user("carol");
+  provider.user("carol").name = "Alice Martin";
+  await expect(message(bob, "I am Carol").locator(".author")).toHaveText(/Alice Martin #/);
+  await press(bob, named("Find people and rooms"));
+  await search(bob, "alice");
+  for (const user of ["alice", "carol"]) {
+    await expect(
+      bob
+        .at(".results li")
+        .filter({ hasText: `${user}@example.org` })
+        .locator(".online"),
+    ).toBeVisible();
+  }
+  await look(bob, "namesakes");
+  await expect(await search(bob, "carol@ex")).toHaveCount(1);
+  await pick(bob, "Close");
+  provider.user("carol").name = name;
+  await expect(message(bob, "I am Carol").locator(".author")).toHaveText(String(name));
+}
+
 async function findEachOther(alice: Tab, bob: Tab, carol: Tab): Promise<void> {
   await press(alice, named("Find people and rooms"));
   await expect(await search(alice, "")).toHaveText(["Bob Müller", "Carol 王小明", "General"]);
   await look(alice, "find");
   await (await search(alice, "mul")).click();
+  await alice.shows(".person .handle", "bob@example.org");
   await look(alice, "person");
   await pick(alice, named("Send a message"));
   await alice.shows("#peer", "Bob");
@@ -165,7 +243,7 @@ async function findEachOther(alice: Tab, bob: Tab, carol: Tab): Promise<void> {
   await receives(bob, "Lunch at noon?");
   await say(bob, "Gladly.");
   await receives(alice, "Gladly.");
-  await expect(alice.at("#peer-state")).toBeEmpty();
+  await expect(alice.at("#peer-state")).toHaveText("online");
   await look(alice, "direct");
   await alice.at("#filter").fill("muller");
   await expect(alice.at("#conversations a")).toHaveText([/Bob Müller/]);
@@ -206,7 +284,11 @@ const currentSecond = () => Math.floor(Date.now() / 1000);
 
 /** The laptop's page is closed during the logout, and its browser keeps the provider's cookie. */
 async function loseLaptop({ admin, openChat }: Company, alice: Tab, bob: Tab): Promise<void> {
+  await choose(alice, "Bob");
+  await expect(alice.at("#peer-state")).toHaveText("online");
   await bob.page.close();
+  await expect(alice.at("#peer-state")).toHaveText("offline");
+  await choose(alice, "General");
   await openAccount(admin, "bob");
   await look(admin, "account");
   await confirmInConsole(admin, "Log out");
@@ -226,11 +308,22 @@ async function loseLaptop({ admin, openChat }: Company, alice: Tab, bob: Tab): P
   await receives(replacement, "The door code is 4711.");
 }
 
-async function leave({ admin, provider }: Company, alice: Tab, carol: Tab): Promise<void> {
+async function leave({ admin, provider, logs, openConsole }: Company, alice: Tab, carol: Tab): Promise<void> {
+  provider.user("carol").groups.push("chat-admins");
+  const carolsConsole = await openConsole(carol);
+  await press(carolsConsole, CONSOLE_SIGN_ON);
+  await carolsConsole.shows("#caller", "staff:carol@example.org");
   provider.user("carol").isDisabled = true;
   await carol.shows("#login .error", /./);
   await look(carol, "leaver");
+  await carolsConsole.shows("#alert", "Signed out.");
+  await alice.click(".author button", "Carol");
+  await alice.shows(".person [role=status]", named("deactivated"));
+  await look(alice, "deactivated");
+  await pick(alice, "Close");
   await openAccount(admin, "小明");
+  await admin.shows(".facts", /carol@example.org.*Deactivated/);
+  expect(logs()).toMatch(/staff:alice@example.org.*resolve_report/);
   await confirmInConsole(admin, "Delete account", "Keep for their recipients");
   await reload(alice);
   await expect(message(alice, "I am Carol").locator(".author")).toHaveText("Deleted account");
@@ -240,7 +333,9 @@ async function leave({ admin, provider }: Company, alice: Tab, carol: Tab): Prom
 }
 
 test("a company's first day works as its guide says", async ({ company }) => {
+  await play("Sign in to the console", () => signInToConsole(company));
   const [alice, bob, carol] = await play("Join", () => joinAll(company));
+  await play("Find each other", () => tellNamesakesApart(company, bob, carol));
   await play("Find each other", () => findEachOther(alice, bob, carol));
   await play("Handle a report", () => handleReport(company.admin, alice, carol));
   await play("Lock out a lost laptop", () => loseLaptop(company, alice, bob));

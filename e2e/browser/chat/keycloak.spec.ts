@@ -8,6 +8,15 @@ import { addressOf, choose, hasReceipt, pick, press, say } from "./steps.ts";
 
 const ALICE = "6f1f6a52-5b0c-4d5e-9a53-0c1d2e3f4a5b";
 
+const NAMES = { username: "alice", firstName: "Alice", lastName: "Ødegård", email: "alice@example.org" };
+const GROUPS = {
+  name: "groups",
+  protocol: "openid-connect",
+  protocolMapper: "oidc-group-membership-mapper",
+  config: { "claim.name": "groups", "full.path": "false", "id.token.claim": "true" },
+};
+const COMPANY = { "required_claims.groups": ["chat"], lock_name: true, handle_claim: "email", show_deactivated: true };
+
 /** The node hears of a logout from the client `chat`, and has to ask about the client `polled`. */
 function realm(frontUrl: string) {
   const client = { secret: CLIENT_SECRET, redirectUris: [`${frontUrl}chat`] };
@@ -15,15 +24,24 @@ function realm(frontUrl: string) {
     "backchannel.logout.url": `${frontUrl}sign-on/back-channel-logout?provider=staff`,
     "backchannel.logout.session.required": "true",
   };
-  const names = { username: "alice", firstName: "Alice", lastName: "Ødegård", email: "alice@example.org" };
   return {
     realm: "acme",
     enabled: true,
     clients: [
       { ...client, clientId: "chat", attributes },
-      { ...client, clientId: "polled" },
+      { ...client, clientId: "polled", protocolMappers: [GROUPS] },
     ],
-    users: [{ id: ALICE, ...names, enabled: true, credentials: [{ type: "password", value: "secret" }] }],
+    groups: [{ name: "chat" }],
+    users: [
+      {
+        id: ALICE,
+        ...NAMES,
+        enabled: true,
+        emailVerified: true,
+        groups: ["chat"],
+        credentials: [{ type: "password", value: "secret" }],
+      },
+    ],
   };
 }
 
@@ -36,7 +54,7 @@ const test = base.extend<{ keycloak: Keycloak }>({
     }),
   clusterOptions: ({ front, keycloak, secretFile }, use) => {
     const staff = staffKeys(front.url, `${keycloak.url}/realms/acme`, secretFile);
-    const polled = { ...staff, id: "polled", label: "Polled", client_id: "polled", recheck_seconds: 1 };
+    const polled = { ...staff, ...COMPANY, id: "polled", label: "Polled", client_id: "polled", recheck_seconds: 1 };
     return use({ admin: true, config: providerEntry({ ...staff, recheck_seconds: 0 }) + providerEntry(polled) });
   },
 });
@@ -76,7 +94,11 @@ test("with Keycloak, a lost laptop, a logout on either side and a disabled user 
   await signOn(tab, "Polled");
   await say(tab, "my last day");
   await hasReceipt(tab, "my last day", /Sent|Read/);
+  await keycloak.call("PUT", `/acme/users/${ALICE}`, { ...NAMES, lastName: "Ito" });
+  const profile = () => administer(cluster, "GET", `accounts/${account}/profile`);
+  await expect.poll(profile).toMatchObject({ nickname: "Alice Ito", handle: NAMES.email });
   await keycloak.call("PUT", `/acme/users/${ALICE}`, { enabled: false });
+  await expect.poll(profile).toMatchObject({ deactivated: true });
   await tab.shows("#login .error", "Log in again");
   await tab.hides("#resume");
 });

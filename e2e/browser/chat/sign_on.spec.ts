@@ -135,12 +135,18 @@ test("a refusal says why, and a deleted user returns as a new account", async ({
   await tab.shows("#login .error", "cancelled");
   provider.user("erin").groups = [];
   await signOn(tab, "erin");
-  await tab.shows("#login .error", "You have no access");
+  await tab.shows("#login .error", "Erin has no access");
 
   provider.user("erin").groups = ["chat"];
   await tab.at("#stay").uncheck();
-  await tab.click(".sign-on", "Example ID");
+  await signOn(tab, "erin");
   const first = await addressOf(tab);
+  // The next person at a shared computer gets the provider's form, and not Erin's account.
+  const next = await openPage("chat", { sameProfileAs: tab });
+  next.expectsWebSocket = false;
+  await next.click(".sign-on", "Example ID");
+  await expect(next.page.getByRole("button", { name: "Authenticate" })).toBeVisible();
+  await next.page.close();
   expect(await tab.page.evaluate(() => JSON.stringify(localStorage))).not.toContain("credential");
   expect(await histories(tab)).toEqual([]);
   await inSettings(tab, "Delete account…");

@@ -205,6 +205,7 @@ export class Chat {
   async loadDirectory() {
     if (this.isAddress) return;
     this.directory = await this.client.directory().catch(() => this.directory);
+    if (this.directory?.presence) attempt(loaded(import("./contacts/colleagues.ts")).then(({ watch }) => watch(this)));
     this.changed();
   }
 

@@ -105,6 +105,8 @@ export interface DirectorySettings {
   unlisted: boolean;
   /** Whether this account can write to one that is not its friend. */
   nonFriendMessages: boolean;
+  /** Set if `watchPresence` works. */
+  presence?: boolean;
 }
 
 export interface DirectoryOptions {

@@ -157,6 +157,14 @@ export class Management extends Messaging {
     return { rooms: page.openRooms ?? [], next: page.token, partial: page.partial };
   }
 
+  /**
+   * Subscribes to the presence of up to 100 colleagues, in place of the earlier list. Their states arrive as `presence`
+   * events. Repeat it every minute, and after a reconnect.
+   */
+  async watchPresence(accounts: string[]): Promise<void> {
+    await this.request("watchPresence", { accounts });
+  }
+
   /** Returns the ID of the account with exactly this login name. `domain` defaults to this account's. */
   async findAccount(name: string, domain?: string): Promise<string | undefined> {
     try {

@@ -156,6 +156,7 @@ export interface Profile {
   readonly bot?: boolean;
   /** Set if the account has been deleted. Its messages may remain. It needs the option `extensions`. */
   readonly deleted?: boolean;
+  /** Since 0.7.0, only the server sets `tim.handle`, `tim.nameLocked` and `tim.deactivated`. */
   extend?: Record<string, string>;
   /** Unix nanoseconds. */
   readonly createtime?: Int64;

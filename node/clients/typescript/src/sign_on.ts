@@ -51,11 +51,17 @@ export class SignOnError extends TimError {
   readonly setting?: string;
   /** The end of a ban. */
   readonly until?: number;
+  /** The refused user, such as an email address, if the provider has authenticated one. */
+  readonly user?: string;
 
-  constructor(status: number, body: { error: string; message: string; setting?: string; until?: number }) {
+  constructor(
+    status: number,
+    body: { error: string; message: string; setting?: string; until?: number; user?: string },
+  ) {
     super("rejected", body.message, { status, reason: body.error });
     this.setting = body.setting;
     this.until = body.until;
+    this.user = body.user;
   }
 }
 

@@ -1,11 +1,21 @@
 // Single sign-on: the redirects to the provider and back. The node speaks the protocol, and issues a device credential.
 
-import { beginSignOn, Code, finishSignOn, SignOnError } from "@timcluster/client";
+import { Code } from "@timcluster/client";
+// biome-ignore lint/style/noRestrictedImports: the bundle omits it from the index
+import { beginSignOn, finishSignOn, SignOnError } from "../../typescript/src/sign_on.ts";
 import { panels } from "../on_demand.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { findProvider, socketUrl, tenant } from "../shared/server.js";
-import { currentLogin, deviceId, pendingSignOn, savedSignOn, session, storeLogin } from "../shared/storage.js";
+import {
+  asksProvider,
+  currentLogin,
+  deviceId,
+  pendingSignOn,
+  savedSignOn,
+  session,
+  storeLogin,
+} from "../shared/storage.js";
 import { explained } from "./sign_on_errors.js";
 
 /** @import { SignOnRequest } from "@timcluster/client" */
@@ -33,7 +43,7 @@ let next;
 
 /** Leaves for the provider. @param {Attempt} attempt @param {SignOnRequest["link"]} [link] */
 export async function leaveForProvider(attempt, link) {
-  const { provider, prompt } = attempt;
+  const { provider, prompt = asksProvider.get() ? "login" : undefined } = attempt;
   const { redirectUrl = location.href } = findProvider(provider) ?? {};
   const [page, target] = [location, new URL(redirectUrl)].map(({ origin, pathname }) => origin + pathname);
   if (page !== target) {
@@ -43,7 +53,7 @@ export async function leaveForProvider(attempt, link) {
   const { url, flow } = await beginSignOn(socketUrl, { provider, tenant, prompt, link }).catch((error) =>
     Promise.reject(explained(error)),
   );
-  pendingSignOn.set({ ...attempt, flow, hash: location.hash === "#login" ? "" : location.hash });
+  pendingSignOn.set({ ...attempt, prompt, flow, hash: location.hash === "#login" ? "" : location.hash });
   // The back button may restore this page without starting it again.
   addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
   // A redirect without the user is no step for the back button.
@@ -73,9 +83,12 @@ export async function returnFromProvider() {
     const isExpected = (pending.account ?? account) === account;
     if (prompt === "none" && !isExpected) throw new Error(t`The session has ended. Log in again.`);
     storeLogin({ name: account, tenant, ...credentials, signOn: { provider, logoutHint, at: Date.now() } }, stays);
+    // The computer may be shared.
+    asksProvider.set(stays ? undefined : true);
     if (isExpected) next = pending.next;
     if (created && !displayName) next = "name";
   } catch (error) {
+    if (error instanceof SignOnError && error.reason === "notAllowed") asksProvider.set(true);
     if (prompt || !(error instanceof SignOnError && error.reason === "reauthenticate")) throw explained(error);
     await leaveForProvider({ ...pending, prompt: "login", isAutomatic: true });
     // The page is unloading.

@@ -1,6 +1,7 @@
 // Turns the node's refusals of a sign-on into sentences for users.
 
-import { SignOnError } from "@timcluster/client";
+// biome-ignore lint/style/noRestrictedImports: the bundle omits it from the index
+import { SignOnError } from "../../typescript/src/sign_on.ts";
 import { dateAndTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 
@@ -18,7 +19,10 @@ const SIGN_ON = new Map([
 const BAN_SHOWN_MAX_MS = 50 * 365 * 86_400_000;
 
 /** @param {SignOnError} error */
-function describeSignOn({ reason = "", message, timCode, until, setting }) {
+function describeSignOn({ reason = "", message, timCode, until, setting, user }) {
+  if (reason === "notAllowed" && user) {
+    return `${t`${user} has no access to this chat. Ask an administrator for it, or log in with another account.`} (${timCode})`;
+  }
   const hasEnd = reason === "banned" && until && until < Date.now() + BAN_SHOWN_MAX_MS;
   const known = hasEnd ? t`Your account is banned until ${dateAndTime.format(until)}.` : SIGN_ON.get(reason);
   const text = known ?? t`Single sign-on failed: ${message.slice(timCode?.length).trim()}.`;

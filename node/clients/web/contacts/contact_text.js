@@ -6,13 +6,15 @@ import { t } from "../shared/i18n.js";
 export function contactText(chat, account) {
   const { contact } = chat.summary({ account });
   if (chat.people.isDeleted(account)) return "";
+  const { bot, extend } = chat.people.profile(account) ?? {};
+  if (extend?.["tim.deactivated"]) return t`deactivated`;
   if (contact === "outgoing") return t`friend request sent`;
   // A bot needs no connection to answer.
-  if (chat.people.profile(account)?.bot) return t`Bot`;
+  if (bot) return t`Bot`;
   if (contact === "incoming") return t`wants to be your friend`;
-  const isColleague = chat.directory?.enabled && chat.directory.nonFriendMessages;
-  if (contact === "none") return chat.synced && !isColleague ? t`not a friend` : "";
-  if (contact !== "friend") return "";
+  const { enabled, nonFriendMessages, presence } = chat.directory ?? {};
+  if (contact === "none" && !presence) return chat.synced && !(enabled && nonFriendMessages) ? t`not a friend` : "";
+  if (contact !== "friend" && contact !== "none") return "";
   const status = chat.people.online.get(account);
   return status === undefined ? t`offline` : status ? t`online · ${status}` : t`online`;
 }

@@ -7,7 +7,7 @@ import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";
 import { peopleSearch, roomSearch } from "./directory_search.js";
 import { safeName } from "./people.js";
-import { showPerson } from "./person_card.js";
+import { handleOf, showPerson } from "./person_card.js";
 
 /** @import { OpenRoom } from "@timcluster/client" */
 /** @import { Chat } from "../chat.js" */
@@ -56,7 +56,8 @@ function results(chat, search, { title, none }, toChoice) {
 export const foundPeople = (chat, choose) =>
   results(chat, peopleSearch(chat), { title: t`People`, none: t`No person found.` }, ({ account }) => ({
     key: account,
-    subject: chat.people.subject(account),
+    subject: chat.subject(chat.summary({ account })),
+    text: [handleOf(chat, account)],
     run: () => choose(account),
   }));
 

@@ -25,10 +25,10 @@ const [HOUR, DAY] = [3600, 86_400];
 
 /**
  * Edits a name and a picture.
- * @param {{title: string, field: Field, subject: Parameters<typeof drawAvatar>[1]}} form
+ * @param {{title: string, field: Field, subject: Parameters<typeof drawAvatar>[1], isLocked?: boolean}} form
  * @param {(name: string, cover: string | undefined) => Promise<unknown>} save `cover` is undefined if it is unchanged.
  */
-async function editNameAndPicture({ title, field, subject }, save) {
+async function editNameAndPicture({ title, field, subject, isLocked }, save) {
   const [avatar, problem] = [element("span"), element("p", { className: "error", role: "alert" })];
   const picker = element("input", { type: "file", accept: "image/*", hidden: true });
   /** @type {Promise<string | undefined> | string | undefined} */
@@ -59,7 +59,8 @@ async function editNameAndPicture({ title, field, subject }, save) {
   );
   drawAvatar(avatar, subject);
   const content = [element("div", { className: "profile" }, avatar, picker), buttons, problem];
-  await showForm({ title, label: t`Save`, content, fields: [field] }, async (value) =>
+  if (isLocked) content.push(element("p", { className: "hint" }, t`Your name comes from your sign-on provider.`));
+  await showForm({ title, label: t`Save`, content, fields: isLocked ? [] : [field] }, async (value) =>
     save(value(field.name), await cover),
   );
   URL.revokeObjectURL(shown);
@@ -73,10 +74,14 @@ export function editProfile({ client, people, me }) {
     value: people.profile(me)?.name,
     maxLength: NAME_CHARACTERS_MAX,
   };
-  editNameAndPicture({ title: t`Name and picture`, field, subject: people.subject(me) }, async (nickName, cover) => {
-    await client.updateProfile({ nickName, cover });
-    people.refresh(me);
-  });
+  const isLocked = Boolean(people.profile(me)?.extend?.["tim.nameLocked"]);
+  editNameAndPicture(
+    { title: t`Name and picture`, field, subject: people.subject(me), isLocked },
+    async (name, cover) => {
+      await client.updateProfile({ nickName: isLocked ? undefined : name, cover });
+      people.refresh(me);
+    },
+  );
 }
 
 /**

@@ -9,7 +9,7 @@ import { isLocal } from "../conversations/summaries.js";
 /** @import { Profile, Room } from "@timcluster/client" */
 /** @import { Messenger, StoredValue } from "@timcluster/client/app" */
 
-/** @typedef {Pick<Profile, "bot" | "deleted"> & Pick<Room, "mentionEveryone">} Flags */
+/** @typedef {Pick<Profile, "bot" | "deleted" | "extend"> & Pick<Room, "mentionEveryone">} Flags */
 
 const SHORT_ADDRESS = 6;
 export const NAME_CHARACTERS_MAX = 64;
@@ -78,10 +78,19 @@ class Cache {
   }
 
   /** @param {string} id @param {Profile & Room} details */
-  #set(id, { topic = "", name: fullName = topic, nickName, cover, bot, deleted, mentionEveryone }) {
+  #set(id, { topic = "", name: fullName = topic, nickName, cover, bot, deleted, mentionEveryone, extend }) {
     const name = deleted ? "" : safeName(nickName || fullName);
     const known = this.entries.get(id);
-    this.entries.set(id, { name, look: lookOf(name), cover, picture: known?.picture, bot, deleted, mentionEveryone });
+    this.entries.set(id, {
+      name,
+      look: lookOf(name),
+      cover,
+      picture: known?.picture,
+      bot,
+      deleted,
+      mentionEveryone,
+      extend,
+    });
     if (known?.cover !== cover) void this.#replacePicture(id, cover);
     this.#changed();
   }
@@ -103,7 +112,7 @@ class Cache {
 export class People {
   /** This account's status text. */
   status = "";
-  /** The status texts of the friends that are online. @type {Map<string, string>} */
+  /** The status texts of the friends and watched colleagues that are online. @type {Map<string, string>} */
   online = new Map();
   /** The names of private contacts. @type {Map<string, string>} */
   contacts = new Map();

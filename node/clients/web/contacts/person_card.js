@@ -12,6 +12,9 @@ import { contactText } from "./contact_text.js";
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
 
+/** @param {Chat} chat @param {string} account */
+export const handleOf = (chat, account) => chat.people.profile(account)?.extend?.["tim.handle"] ?? "";
+
 /** @param {Action} action */
 export const toButton = ({ label, run, danger }) => ({ key: label, label, run, className: danger ? "danger" : "" });
 
@@ -52,8 +55,13 @@ export function showPerson(chat, account, leave) {
   const [avatar, name] = [element("span"), element("strong", { dir: "auto" })];
   const state = element("p", { className: "hint", role: "status" });
   const address = element("code", {}, displayAddress(account));
+  const handle = element("p", { className: "handle", dir: "auto", title: t`Verified by the sign-on provider` });
   const options = element("div", { className: "options" });
-  const dialog = showSheet(t`Profile`, element("div", { className: "profile" }, avatar, name, address, state), options);
+  const dialog = showSheet(
+    t`Profile`,
+    element("div", { className: "profile" }, avatar, name, handle, address, state),
+    options,
+  );
   dialog.classList.add("person");
   const drawActions = buttonList(options);
 
@@ -68,6 +76,8 @@ export function showPerson(chat, account, leave) {
     const subject = chat.subject(summary);
     drawAvatar(avatar, subject);
     setText(name, subject.name);
+    setText(handle, handleOf(chat, account));
+    handle.hidden = !handle.textContent;
     setText(state, people.isDeleted(account) ? t`This account was deleted.` : contactText(chat, account));
     const actions = [
       { label: t`Send a message`, run: write },

@@ -96,6 +96,8 @@ export const colourOf = (id) =>
  */
 export function drawAvatar(target, { id, name, symbol, picture, online, bot }) {
   target.className = `avatar ${colourOf(id)}${online && !bot ? " online" : ""}`;
+  // The page watches the presence of the accounts whose avatars show it.
+  target.dataset.person = online === undefined ? "" : id;
   Object.assign(target, { ariaHidden: bot ? null : "true", role: bot ? "img" : null, ariaLabel: bot ? t`Bot` : null });
   const [initial = ""] = name.trim();
   render(target, [symbol, initial, picture, bot], () => {

@@ -54,6 +54,8 @@ export const session = slot("sessionStorage", "tim.session");
 export const lastingLogin = slot("localStorage", "tim.login");
 /** Set while this tab is at the provider's login page. @type {Slot<import("../account/sign_on.js").Attempt & {flow: string, hash: string}>} */
 export const pendingSignOn = slot("sessionStorage", "tim.signOn");
+/** Set if the provider's cookie must not decide who logs in next. @type {Slot<boolean>} */
+export const asksProvider = slot("localStorage", "tim.ask");
 /** The server's settings, for a start without a connection. @type {Slot<import("./server.js").About>} */
 export const savedAbout = slot("localStorage", "tim.about");
 /** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */

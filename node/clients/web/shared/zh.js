@@ -628,6 +628,11 @@ export default {
   everyone: "所有人",
   "friend request sent": "已发送好友申请",
   incomplete: "未写完",
+  deactivated: "已停用",
+  "Verified by the sign-on provider": "已由登录服务验证",
+  "Your name comes from your sign-on provider.": "你的名字来自登录服务。",
+  "{0} has no access to this chat. Ask an administrator for it, or log in with another account.":
+    "{0} 无权使用此聊天。请联系管理员，或使用其他账号登录。",
   "not a friend": "非好友",
   offline: "离线",
   "old key": "旧密钥",
