@@ -61,7 +61,7 @@ const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
 const NEED_NONE: [(&str, &str, &str); 51] = [
     (
-        "node/edge/src/sign_on.rs",
+        "node/service/src/accounts/sign_on/failure.rs",
         "StatusCode::",
         "the body is a failure, whose message begins with its code",
     ),

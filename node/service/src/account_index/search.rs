@@ -4,9 +4,9 @@
 //! shown.
 
 use super::{AccountIndex, ListedAccount, ListedRoom, Page, Selection};
+use crate::accounts::shown_profile::attested;
 use crate::error::{Error, Limit};
 use crate::principal::Principal;
-use crate::profiles::attested;
 use futures::future::try_join;
 use tim_catalogue::Report;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;

@@ -37,6 +37,7 @@ mod requester;
 pub mod revocation;
 pub mod rewind;
 mod self_deletion;
+pub(crate) mod shown_profile;
 pub mod sign_on;
 pub mod stale_cursors;
 pub(crate) mod standby_credentials;

@@ -1,6 +1,7 @@
 //! An address's profile and preferences, as its devices keep them for a forced move.
 
-use super::Addresses;
+use super::{Addresses, OTHER_HOST};
+use crate::accounts::shown_profile;
 use crate::error::Error;
 use crate::fields::invalid;
 use base64::Engine as _;
@@ -83,7 +84,7 @@ impl Addresses {
             (pinned || muted).then_some((id, pinned, muted))
         });
         let settings = Settings {
-            profile: portable(crate::profiles::profile(&stored)),
+            profile: portable(shown_profile::profile(&stored)),
             chats: chats.take(CHATS_MAX).collect(),
         };
         Ok(serde_json::to_string(&settings).ok())

@@ -28,8 +28,8 @@ pub(super) fn handle(provider: &Provider, claims: &Claims) -> Option<String> {
 }
 
 impl Accounts {
-    /// Sets the display name at a sign-on, and returns it if the profile has it afterwards. A failure must not
-    /// cost the sign-on, whose code is used up.
+    /// Sets the display name at a sign-on, and returns it if the profile has it afterwards. A failure must
+    /// not cost the sign-on, whose code is used up.
     #[crate::boxed]
     pub(super) async fn store_profile(
         &self,

@@ -65,7 +65,7 @@ const UNCHECKED: &str = "accounts address after announcement area attachment bir
     mediaType mentions messages muted name newest nickname number operation password photos picture \
     pinned private provider readNumber removeMembers replyTo search seconds show size temporary text token topic \
     displayName note outcome report state confirm dryRun offset trimStart identity issuer subject claim \
-    untilUnixMillis untilUnixSeconds url uses version webhookUrl";
+    untilUnixMillis untilUnixSeconds url uses version webhookUrl handle nameLocked deactivated";
 
 #[test]
 fn every_name_in_a_route_for_tenants_has_a_rule() {
