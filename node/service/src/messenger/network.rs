@@ -9,6 +9,7 @@ use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
+use futures::future::try_join3;
 use tim_core::id::RoomId;
 use tim_federation::{Address, RoomName};
 use tim_wire::complete::{TimResponse, op};
@@ -95,9 +96,14 @@ impl Handler for Request {
             }
             Self::Token => response.token = Some(service.addresses.address_token(account).await?),
             Self::StandbyCredential => {
-                response.token = service.addresses.standby_credential(principal).await?;
-                response.settings = service.addresses.settings(account).await?;
-                response.network = Some(service.addresses.network_status(account).await?);
+                let addresses = &service.addresses;
+                let credential = addresses.standby_credential(principal);
+                let status = addresses.network_status(account);
+                let (token, settings, status) =
+                    try_join3(credential, addresses.settings(account), status).await?;
+                response.token = token;
+                response.settings = settings;
+                response.network = Some(status);
             }
             Self::ContinueRoom(earlier) => {
                 response.room = Some(continue_room(service, principal, earlier).await?.to_string());

@@ -25,10 +25,13 @@ use crate::error::{Error, NetworkError};
 use signal_queue::Signals;
 use std::sync::Arc;
 use tim_core::feature::Feature;
-use tim_core::id::AccountId;
+use tim_core::id::{AccountId, DataCenterNumber};
 use tim_federation::Address;
 use tim_node_network::Network;
 use tim_node_runtime::Runtime;
+
+/// The source of a merge. It only keeps the change from being sent back.
+const OTHER_HOST: DataCenterNumber = DataCenterNumber(0);
 
 /// Hosts addresses, and fetches those of other clusters.
 #[derive(Debug)]

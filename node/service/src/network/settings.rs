@@ -6,11 +6,13 @@ use crate::error::Error;
 use crate::fields::invalid;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use futures::future::try_join;
 use serde::{Deserialize, Serialize};
-use tim_core::conversation::MemberStateChange;
+use tim_core::conversation::{MemberState, MemberStateChange, VersionVector};
 use tim_core::id::{AccountId, RoomId};
 use tim_federation::{Address, RoomName, Scope};
 use tim_node_runtime::change_feed::Changes;
+use tim_node_runtime::clock;
 use tim_store::{Listed, MemberStateId};
 use tim_wire::{Encoding, TimUserBean, WireStruct as _};
 
@@ -64,11 +66,9 @@ impl Addresses {
             return Ok(None);
         }
         let databases = &self.runtime.databases;
-        let stored = databases
-            .find_account(account)
-            .await?
-            .ok_or(Error::NoSuchAccount)?;
-        let list = databases.inbox_list(Changes::default(), account).await?;
+        let list = databases.inbox_list(Changes::default(), account);
+        let (stored, list) = try_join(databases.find_account(account), list).await?;
+        let stored = stored.ok_or(Error::NoSuchAccount)?;
         let listed = list.conversations();
         let ids = Vec::from_iter(listed.iter().map(|(_, listed)| MemberStateId {
             conversation: listed.conversation,
@@ -101,12 +101,10 @@ impl Addresses {
                 .write_profile(&account, &profile.encode_payload(Encoding::Thrift))
                 .await?;
         }
-        for (id, pinned, muted) in settings.chats {
-            let Some(scope) = scope_of(&id) else {
-                continue;
-            };
+        let now_ms = clock::wall_ms();
+        let states = settings.chats.into_iter().filter_map(|(id, pinned, muted)| {
             let id = MemberStateId {
-                conversation: scope.conversation(address).id(),
+                conversation: scope_of(&id)?.conversation(address).id(),
                 account: account.clone(),
             };
             let change = MemberStateChange {
@@ -114,8 +112,14 @@ impl Addresses {
                 muted: Some(muted),
                 ..MemberStateChange::default()
             };
-            self.runtime.databases.change_member_state(id, change).await?;
-        }
+            let state = MemberState::default().changed_by(change, VersionVector::default(), 0, now_ms);
+            Some((id, state))
+        });
+        // Unlike a change, a merge may precede its conversation.
+        let databases = &self.runtime.databases;
+        databases
+            .merge_member_states(OTHER_HOST, &Vec::from_iter(states))
+            .await?;
         Ok(())
     }
 }

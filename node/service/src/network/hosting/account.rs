@@ -1,13 +1,9 @@
 //! The part of an address's account that its two hosts replicate, with the merge rule of data centres.
 
-use crate::network::Addresses;
+use crate::network::{Addresses, OTHER_HOST};
 use tim_catalogue::Report;
 use tim_core::border::account::{AccountRecord, AccountState, LiveAccount, profile};
-use tim_core::id::DataCenterNumber;
 use tim_federation::Address;
-
-/// The source of a merge. It only keeps the change from being sent back.
-const OTHER_HOST: DataCenterNumber = DataCenterNumber(0);
 
 impl Addresses {
     /// Returns a hosted address's profile, devices and keys.
