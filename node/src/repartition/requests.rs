@@ -86,6 +86,10 @@ pub(crate) async fn estimate(
     control: &ControlGroup,
     request: Request,
 ) -> Result<Estimate, Report> {
+    // A new cluster serves clients before its control group has the map.
+    let mut views = control.view();
+    let has_map = async { views.wait_for(|view| view.state.map.is_some()).await.is_ok() };
+    let _ = timeout(START_WAIT, has_map).await;
     let view = view(control);
     let is_new_database = request.target() == Some("");
     let planned = match (&view.state.map, is_new_database) {
