@@ -48,6 +48,21 @@ test("a delivery is stored before it is confirmed, and a message before it is se
   assert.deepEqual([sent(12).length, (await keys(storage, "message/")).length], [1, 1]);
 });
 
+test("a new friend's profile is fetched again", async (context) => {
+  const { messenger, socket, deliver, frame } = await open(context, memoryStorage());
+  socket.answer();
+  const profile = messenger.profile("bob");
+  const respond = async (index, bob) => {
+    await frame(42, undefined, index);
+    socket.push([42], { ntype: 4, usermap: { bob } });
+    socket.push([12], { timType: 16, ok: true });
+  };
+  await Promise.all([until(profile, ({ isCurrent }) => isCurrent), respond(0, {})]);
+  deliver({ ...wire(1), odType: 4, bnType: 5 });
+  await respond(1, { nickName: "Bob" });
+  await until(profile, ({ value }) => value.nickName === "Bob");
+});
+
 test("a full storage refuses messages and deliveries, but still erases", async (context) => {
   const storage = await used(context);
   const { messenger, socket, timeline, deliver, sent } = await open(context, storage);

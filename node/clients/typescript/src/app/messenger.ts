@@ -434,7 +434,11 @@ export class Messenger {
     };
     client.on("profile", ({ account }) => this.#profiles.refresh(account));
     client.on("changed", ({ conversation }) => conversation?.room && this.#roomChanged(conversation.room));
-    client.on("notice", ({ room }) => room && this.#roomChanged(room));
+    client.on("notice", ({ room, account }) => {
+      if (room) this.#roomChanged(room);
+      // Only friends get the event `profile`, so a new friend may have changed it unnoticed.
+      else if (account) this.#profiles.refresh(account);
+    });
     client.on("conversations", () => this.#presences.followFriends(!this.#isSynced));
     client.onListSynced = () => {
       this.#presences.followFriends(!this.#isSynced);

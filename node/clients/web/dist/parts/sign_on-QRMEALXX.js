@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-PC2LWFER.js";import"./chunk-P3OFTONJ.js";import"./chunk-W7QYTLUF.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
