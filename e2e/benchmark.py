@@ -27,6 +27,7 @@ from benchmarks.interference import QUERIES
 from benchmarks.large_room import large_room
 from benchmarks.repartition import repartition
 from benchmarks.results import RUN_SECONDS, RUNS
+from benchmarks.room import ENCODINGS, room
 from benchmarks.scale_out import scale_out
 from benchmarks.small_move import small_move
 from benchmarks.soak import soak
@@ -97,6 +98,12 @@ def add_node_parts(add: AddParser) -> None:
     part.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="in this order")
     part.add_argument("--pairs", type=positive, default=1_000, help="of a sender and a receiver")
     part.add_argument("--sessions", type=positive, default=5_000, help="that are idle")
+    part = add(room, "write to one room whose members are all online", builds, database)
+    part.add_argument("--members", type=several, default=500, help="of the room")
+    part.add_argument("--encodings", nargs="+", choices=ENCODINGS, default=list(ENCODINGS), help="of the clients, in turn")
+    pace = part.add_mutually_exclusive_group()
+    pace.add_argument("--window", type=positive, default=32, help="messages in flight")
+    pace.add_argument("--rate", type=positive, help="messages/s")
     add(history, "read pages of history", builds, database)
     part = add(syncs, "measure the CPU time of idle SDK sessions", builds)
     part.add_argument("--sessions", type=positive, default=16_000, help="that are idle")

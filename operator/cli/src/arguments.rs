@@ -21,7 +21,7 @@ pub use admin::{
 pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,
 };
-pub use bench::{BenchArguments, BenchClients, BenchLoad, BenchPhase, BenchSyncBurst};
+pub use bench::{BenchArguments, BenchClients, BenchEncoding, BenchLoad, BenchPhase, BenchSyncBurst};
 pub use bulk_import::BulkImportArguments;
 pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
 pub use network::{FindArguments, JoinArguments, NetworkAction, NetworkArguments};

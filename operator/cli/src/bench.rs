@@ -211,7 +211,7 @@ impl<'a> Bench<'a> {
         Ok(Self {
             arguments,
             terminal: terminal.clone(),
-            accounts,
+            accounts: accounts.with_encoding(arguments.encoding),
             addresses,
             everywhere: place.server,
             live: Arc::default(),

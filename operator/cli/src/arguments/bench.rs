@@ -51,6 +51,15 @@ pub enum BenchClients {
     Bare,
 }
 
+/// Encodings of the client protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum BenchEncoding {
+    /// Thrift's compact protocol, as in native clients
+    Thrift,
+    /// JSON, as in browsers
+    Json,
+}
+
 /// Kinds of simultaneous list syncs in the app workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum BenchSyncBurst {
@@ -170,6 +179,9 @@ pub struct BenchArguments {
     /// Message text size in bytes
     #[arg(long, default_value_t = 64, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(16..=65_536))]
     pub payload: u32,
+    /// Encoding of the clients' frames
+    #[arg(long, value_enum, default_value = "thrift")]
+    pub encoding: BenchEncoding,
     /// Server URL; repeatable (default: the cluster's nodes)
     #[arg(long, value_name = "URL")]
     pub url: Vec<String>,

@@ -4,6 +4,7 @@
 //! number of accounts.
 
 use super::existing::Existing;
+use crate::arguments::BenchEncoding;
 use crate::failure::{Failure, Outcome};
 use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
@@ -59,6 +60,7 @@ pub(super) struct BenchAccounts {
     keeps_none: AtomicBool,
     /// Delay between connecting and logging in.
     login_wait: Duration,
+    encoding: Encoding,
     /// Set if logins opt in to the messenger extension.
     messenger: Option<MessengerOptions>,
     /// If set, no account is registered and nothing is saved.
@@ -96,9 +98,18 @@ impl BenchAccounts {
             registers: AtomicBool::new(false),
             keeps_none: AtomicBool::new(false),
             login_wait,
+            encoding: Encoding::Thrift,
             messenger: None,
             existing,
         })
+    }
+
+    pub(super) fn with_encoding(self, encoding: BenchEncoding) -> Self {
+        let encoding = match encoding {
+            BenchEncoding::Thrift => Encoding::Thrift,
+            BenchEncoding::Json => Encoding::Json,
+        };
+        Self { encoding, ..self }
     }
 
     /// Makes logins opt in to the messenger extension and name their device, as the chat page does.
@@ -309,6 +320,7 @@ impl BenchAccounts {
         let mut options = Options::new(server.clone(), self.credentials(number));
         options.resource = "tim bench".into();
         options.login_wait = self.login_wait;
+        options.encoding = self.encoding;
         adjust(&mut options);
         let connected = match self.start_client(options.clone()).await {
             Err(ConnectError::LoginRefused(rejection)) if !is_temporary(&rejection) => {
