@@ -276,7 +276,8 @@ impl Dispatcher {
             let visible = entries
                 .iter()
                 .filter(|entry| entry.seq > membership.after && !is_own_request(entry));
-            let entries: Vec<Arc<Entry>> = visible.cloned().collect();
+            let mut entries = Vec::with_capacity(entries.len());
+            entries.extend(visible.cloned());
             if let Some(newest) = entries.last() {
                 follower.posted = follower.posted.max(newest.seq);
                 let pushed = Event::Pushed {

@@ -275,6 +275,12 @@ impl Channel {
 
     /// Records the acknowledgement of an entry.
     pub(super) fn confirm(&mut self, seq: Seq) {
+        // Clients nearly always acknowledge in order.
+        if let Some(first) = self.handed.front_mut().filter(|first| first.seq == seq) {
+            first.confirmed = true;
+            self.told = self.told.max(seq);
+            return self.settle();
+        }
         let place = self.handed.partition_point(|handed| handed.seq < seq);
         if let Some(handed) = self.handed.get_mut(place).filter(|handed| handed.seq == seq) {
             handed.confirmed = true;
