@@ -50,9 +50,11 @@ pub(crate) fn key_rows(engine: Engine, columns: &[KeyColumn]) -> String {
             (Engine::Sqlite, KeyColumn::Bytes(name)) => {
                 write!(list, "unhex(json_extract(value, '$[{place}]')) AS {name}")
             }
-            (Engine::Postgres, KeyColumn::Number(name)) => write!(list, "(j->>{place})::bigint AS {name}"),
+            (Engine::Postgres, KeyColumn::Number(name)) => {
+                write!(list, "split_part(j, ',', {})::bigint AS {name}", place + 1)
+            }
             (Engine::Postgres, KeyColumn::Bytes(name)) => {
-                write!(list, "decode(j->>{place}, 'hex') AS {name}")
+                write!(list, "decode(split_part(j, ',', {}), 'hex') AS {name}", place + 1)
             }
             (Engine::MySql, KeyColumn::Number(name)) => write!(list, "j.c{place} AS {name}"),
             (Engine::MySql, KeyColumn::Bytes(name)) => write!(list, "UNHEX(j.c{place}) AS {name}"),
@@ -60,7 +62,11 @@ pub(crate) fn key_rows(engine: Engine, columns: &[KeyColumn]) -> String {
     }
     match engine {
         Engine::Sqlite => format!("(SELECT {list} FROM jsonb_each(?) AS j) AS k"),
-        Engine::Postgres => format!("(SELECT {list} FROM json_array_elements(?::json) AS t(j)) AS k"),
+        // Its JSON functions would parse a row again for each column. `decode` ignores the spaces that
+        // replace the quotes, and the subquery hides the number of rows from the planner.
+        Engine::Postgres => format!(
+            "(SELECT {list} FROM unnest((SELECT string_to_array(replace(btrim(?, '[]'), '\"', ' '), '],['))) AS t(j)) AS k"
+        ),
         Engine::MySql => {
             let definitions: Vec<String> = columns
                 .iter()
@@ -155,8 +161,8 @@ impl KeyRows {
         self
     }
 
-    /// Appends null to the row, for an optional column.
-    pub(crate) fn nothing(&mut self) -> &mut Self {
+    /// Appends null to the row, for an optional column. PostgreSQL cannot unpack it.
+    fn nothing(&mut self) -> &mut Self {
         self.separate();
         self.text.push_str("null");
         self
