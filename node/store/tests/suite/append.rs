@@ -20,7 +20,7 @@ on_every_engine!(
     claim_raises_only_the_version,
     the_number_of_statements_does_not_grow_with_the_batch,
     a_large_batch_is_stored_whole,
-    cursors_come_with_a_commit_that_reads,
+    cursors_come_with_an_early_commit_that_reads,
     large_messages_are_stored_and_too_large_ones_refused,
     a_dropped_append_leaves_all_or_nothing_and_can_be_repeated,
     erased_message_leaves_only_a_tombstone,
@@ -294,7 +294,7 @@ async fn a_large_batch_is_stored_whole(engine: Engine) {
     assert_eq!(last[499].body.as_ref(), 1_110_u32.to_be_bytes());
 }
 
-async fn cursors_come_with_a_commit_that_reads(engine: Engine) {
+async fn cursors_come_with_an_early_commit_that_reads(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     let pair = Pair::new("alice", "bob");
@@ -318,6 +318,13 @@ async fn cursors_come_with_a_commit_that_reads(engine: Engine) {
         (&cursors[0].account, cursors[0].class.0, cursors[0].cursor),
         (&pair.other, -3, Seq(2))
     );
+    for version in 3..=9 {
+        let batch = pair.batch(version, vec![pair.message(b"text")]);
+        let outcome = append_one(&fresh.node().await, batch).await;
+        let has_cursors =
+            matches!(&outcome, ConversationOutcome::Done { cursors, .. } if !cursors.is_empty());
+        assert_eq!(has_cursors, version <= 8, "{outcome:?}");
+    }
 }
 
 async fn large_messages_are_stored_and_too_large_ones_refused(engine: Engine) {

@@ -44,6 +44,10 @@ const CURSOR_COLUMNS: Projection<4> = Projection([
     Selected::Big("m.position"),
 ]);
 
+/// Later commits report no cursors. A session takes only a cursor of 0 from a commit, which saves it a read
+/// in a conversation that has begun since its login.
+const NEW_VERSION_MAX: Version = Version(8);
+
 /// Values by the index of their conversation in the call.
 type ByPlace<T> = HashMap<usize, T>;
 
@@ -494,14 +498,15 @@ fn decode_target(
     })
 }
 
-/// Returns the query for the cursors in direct conversations. Rooms are skipped, because they may have any
-/// number of cursors.
+/// Returns the query for the cursors in new direct conversations. Rooms are skipped, because they may have
+/// any number of cursors.
 fn cursor_query(
     transaction: &Transaction,
     prepared: &[Prepared<'_>],
     is_read: &dyn Fn(usize) -> bool,
 ) -> Option<Query> {
-    let of_two = (0..prepared.len()).filter(|place| is_read(*place) && !prepared[*place].is_of_room());
+    let is_wanted = |one: &Prepared<'_>| one.batch.expected_version <= NEW_VERSION_MAX && !one.is_of_room();
+    let of_two = (0..prepared.len()).filter(|place| is_read(*place) && is_wanted(&prepared[*place]));
     let engine = transaction.engine();
     let keys = conversation_keys(prepared, of_two);
     Query::over(keys, MEMBER.select(), || {
