@@ -9,6 +9,7 @@
 mod background;
 mod closing;
 mod commands;
+mod confirmations;
 mod frames;
 mod posted;
 mod requests;
@@ -20,7 +21,7 @@ use crate::outbox::Outbox;
 use crate::partial_frame::PartialFrame;
 use crate::probe::Probe;
 use crate::request_share::RequestShare;
-use crate::session::Live;
+use crate::session::{Batch, Live};
 use crate::unread::Unread;
 use background::Background;
 use bytes::Bytes;
@@ -35,7 +36,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tim_core::time::{Moment, earliest};
-use tim_node_runtime::clock;
+use tim_node_runtime::clock::{self, Now};
 use tim_node_runtime::listener::{Arrival, ClientStream, Flow, Permit, UnauthenticatedPermit};
 use tim_node_runtime::session::{CloseReason, Input, Mailbox};
 use tim_node_service::accounts::grants::Grant;
@@ -72,6 +73,10 @@ pub(crate) struct Connection {
     typing: typing::TypingRequests,
     /// Frames read so far. Errors identify a frame by this number.
     pub(crate) frame_number: u64,
+    /// The time of the current batch, once something has needed it.
+    now: Option<Now>,
+    /// Set while the task runs, once the socket has no more input. Its waker is then registered.
+    is_drained: bool,
     opened: Moment,
     armed: Option<Moment>,
     unflushed: bool,
@@ -164,6 +169,8 @@ impl Connection {
             background: Background::default(),
             typing: typing::TypingRequests::default(),
             frame_number: 0,
+            now: None,
+            is_drained: false,
             opened: clock::now(),
             armed: None,
             unflushed: false,
@@ -202,7 +209,7 @@ impl Connection {
                 Wake::Closed { returning } => {
                     // Like any client frame, it confirms the responses before it.
                     if self.out.held_bytes() == 0 && !self.unflushed {
-                        commands::seen(&mut self);
+                        self.seen(&[]);
                     }
                     // The protocol has no logout command: an unprompted close frame is the logout.
                     let resumes = self
@@ -257,6 +264,25 @@ impl Connection {
         self.live.as_ref().map_or(frame, |live| live.encoding)
     }
 
+    /// Returns the time of the current batch, which ends when the task looks for more work.
+    pub(crate) fn now(&mut self) -> Now {
+        *self.now.get_or_insert_with(Now::read)
+    }
+
+    /// Returns the session and its surroundings, after login.
+    pub(crate) fn session(&mut self) -> Option<(&mut Live, Batch<'_>)> {
+        let now = self.now();
+        let batch = Batch::new(&self.edge, &self.mailbox, &mut self.out, now);
+        Some((self.live.as_mut()?, batch))
+    }
+
+    /// See [`Live::seen`].
+    fn seen(&mut self, confirmed: &[u32]) {
+        if let Some((live, mut batch)) = self.session() {
+            live.seen(&mut batch, confirmed);
+        }
+    }
+
     /// Returns the session's places in its tenant's window, if fairness is on.
     fn turns(&mut self) -> Option<&mut Turns> {
         self.tenant_session.as_mut()?.turns.as_mut()
@@ -264,7 +290,9 @@ impl Connection {
 
     /// [`Self::poll_wake`], and passes the tenant's turn on before the task sleeps.
     fn poll_turn(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {
+        self.now = None;
         let wake = self.poll_wake(socket, context);
+        self.is_drained &= wake.is_ready();
         let messages = self.live.as_ref().map_or(0, |live| live.pending.in_lanes());
         let has_operation = !self.operations.is_empty();
         if let Some(turns) = self.turns().filter(|_| wake.is_pending()) {
@@ -337,12 +365,12 @@ impl Connection {
             self.pause_unfinished();
             return Poll::Pending;
         }
-        self.poll_read(socket, context)
+        self.poll_frames(socket, context)
     }
 
     /// Arms the timer wheel for this connection's next deadline.
     fn arm(&mut self) {
-        let now = clock::now();
+        let now = self.now().moment;
         let deadline = match (&self.live, &self.turned_away) {
             (Some(live), _) => live.deadline(&self.edge),
             (None, Some(turned_away)) => turned_away.closes_at,

@@ -2,6 +2,7 @@
 
 use crate::branding::Branding;
 use crate::fetch_limit::FetchLimit;
+use crate::payloads::Payloads;
 use crate::pool::Pool;
 use crate::small_readers::SmallReaders;
 use crate::wheel::Wheel;
@@ -34,6 +35,7 @@ pub struct Edge {
     pub(crate) inbound: Arc<Pool>,
     /// Frames that clients have not read yet.
     pub(crate) outbound: Arc<Pool>,
+    pub(crate) payloads: Payloads,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) small_readers: SmallReaders,
     pub(crate) fetches: FetchLimit,
@@ -57,6 +59,7 @@ impl Edge {
             wheel: Arc::default(),
             inbound: Pool::new(limits.inbound_bytes_per_node_max as usize),
             outbound: Pool::new(limits.outbound_bytes_per_node_max as usize),
+            payloads: Payloads::default(),
             throttle: Arc::clone(&service.throttle),
             small_readers: SmallReaders::default(),
             fetches: FetchLimit::default(),

@@ -25,8 +25,6 @@ use tower_http::cors::{Any, CorsLayer};
 /// Initial read buffer of one WebSocket, which every idle client has. It does not determine the size of reads
 /// from the socket.
 const READ_BUFFER_BYTES: usize = 128;
-/// Smaller frames are buffered before they are written.
-const WRITE_BUFFER_BYTES: usize = 8 * 1_024;
 
 /// Timeout for reading a request body.
 const BODY_LIMIT: Duration = Duration::from_secs(10);
@@ -114,7 +112,6 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     }
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
-        .write_buffer_size(WRITE_BUFFER_BYTES)
         .max_frame_size(Some(frame_bytes_max))
         .max_message_size(Some(frame_bytes_max));
     let (granted, socket) = upgrade.accept(config);

@@ -17,6 +17,7 @@ mod outbox;
 mod outcomes;
 mod pages;
 mod partial_frame;
+mod payloads;
 mod pool;
 mod probe;
 mod receipt;

@@ -5,11 +5,13 @@
 //! stream or file that is too fast for its receiver therefore does not close the connection, and messages
 //! overtake it.
 
+use crate::receipt;
 use crate::transient_queue::{Lane, TransientQueue};
 use bytes::Bytes;
 use std::collections::VecDeque;
+use tim_node_runtime::listener::Output;
 use tim_node_runtime::session::CloseReason;
-use tim_wire::ServerFrame;
+use tim_wire::frame::FLAG;
 
 /// The frames to write, and whether the connection closes afterwards.
 #[derive(Debug)]
@@ -56,6 +58,16 @@ impl Outbox {
         }
     }
 
+    /// Requests a receipt for all earlier frames, under `sync_id`.
+    pub(crate) fn ask_receipt(&mut self, sync_id: u32) {
+        self.push(receipt::request(sync_id));
+    }
+
+    /// Makes room for the frames of a batch.
+    pub(crate) fn reserve(&mut self, frames: usize) {
+        self.frames.reserve(frames);
+    }
+
     /// Queues a frame of a live stream. Returns the number of frames dropped to make room.
     pub(crate) fn push_stream(&mut self, frame: Bytes) -> u64 {
         self.push_unstored(Lane::Stream, frame)
@@ -98,6 +110,19 @@ impl Outbox {
             self.largest_bytes = 0;
         }
         Some(frame)
+    }
+
+    /// Dequeues the frames of one write.
+    pub(crate) fn pop_output(&mut self) -> Output {
+        let unstored = self.unstored.as_deref().map_or(0, TransientQueue::count);
+        let bytes = self.waiting_bytes + self.unstored_bytes();
+        let mut output = Output::for_queue(self.frames.len() + unstored, bytes);
+        while self.next_bytes().is_some_and(|bytes| output.takes(bytes))
+            && let Some(frame) = self.pop()
+        {
+            receipt::write(frame, &mut output);
+        }
+        output
     }
 
     /// Records that all dequeued frames have been flushed.
@@ -150,8 +175,8 @@ impl Outbox {
 
 /// Returns the ID with which the client confirms a frame.
 fn sync_id(frame: &Bytes) -> Option<u32> {
-    let parsed = ServerFrame::parse(frame.clone()).ok()?;
-    parsed.sync_id.map(i32::cast_unsigned)
+    let [first, sync_id @ ..] = *frame.first_chunk::<5>()?;
+    (first & FLAG != 0).then(|| u32::from_be_bytes(sync_id))
 }
 
 #[cfg(test)]
@@ -187,6 +212,8 @@ mod tests {
         assert_eq!(outbox.first_unwritten(), Some(7), "the socket has not taken it");
         outbox.flushed();
         assert_eq!(outbox.first_unwritten(), None);
+        outbox.ask_receipt(9);
+        assert_eq!(outbox.first_unwritten(), Some(9));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use tim_core::border::clock::{EventClock, Reading};
 use tim_core::time::Moment;
-use tim_environment::clock::{monotonic, unix_time};
+use tim_environment::clock::{monotonic, origin, unix_time};
 use tokio::time::Instant;
 
 /// A larger sudden change in the offset between the two clocks counts as a jump.
@@ -13,7 +13,28 @@ pub const JUMP_MIN: Duration = Duration::from_secs(2);
 
 /// Returns the monotonic time since the clock's first use, as the state machines represent it.
 pub fn now() -> Moment {
-    Moment(u64::try_from(monotonic().as_millis()).unwrap_or(u64::MAX))
+    Now::read().moment
+}
+
+/// One reading of the monotonic clock, which a batch of work shares.
+#[derive(Debug, Clone, Copy)]
+pub struct Now {
+    /// For state machines.
+    pub moment: Moment,
+    /// For latencies.
+    pub instant: Instant,
+}
+
+impl Now {
+    pub fn read() -> Self {
+        let origin = origin();
+        let instant = Instant::now();
+        let millis = instant.saturating_duration_since(origin).as_millis();
+        Self {
+            moment: Moment(u64::try_from(millis).unwrap_or(u64::MAX)),
+            instant,
+        }
+    }
 }
 
 /// Returns the current instant, later than any that this thread got here before, for deciding which of two

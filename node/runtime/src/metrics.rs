@@ -25,6 +25,7 @@ pub struct Metrics {
     pub delivered: Counter,
     pub rejected: Counter,
     pub redelivered: Counter,
+    pub encoded: Counter,
     pub frames_dropped: Counter,
     pub sessions_ended: Counter,
     peer_items: Counter,
@@ -90,6 +91,7 @@ impl Default for Metrics {
             delivered: counter(&names::MESSAGE_DELIVERED),
             rejected: counter(&names::MESSAGE_REJECTED),
             redelivered: counter(&names::MESSAGE_REDELIVERED),
+            encoded: counter(&names::MESSAGE_ENCODED),
             frames_dropped: counter(&names::STREAM_FRAMES_DROPPED),
             sessions_ended: counter(&names::SESSION_ENDED),
             peer_items: counter(&names::PEER_ITEMS),
@@ -154,8 +156,7 @@ impl Metrics {
     }
 
     /// Records the acknowledgement of a stored message that arrived at `since`.
-    pub fn acknowledged(&self, since: Instant) {
-        let now = Instant::now();
+    pub fn acknowledged(&self, since: Instant, now: Instant) {
         let took = now.saturating_duration_since(since);
         self.ack_duration.record(took.as_secs_f64(), &[]);
         self.recent.record(took, now);
@@ -308,7 +309,7 @@ mod tests {
     #[test]
     fn only_server_errors_count_as_failed_messages() {
         let metrics = Metrics::default();
-        metrics.acknowledged(Instant::now());
+        metrics.acknowledged(Instant::now(), Instant::now());
         metrics.rejected_with("storage_unavailable", true);
         metrics.rejected_with("hook_unavailable", true);
         metrics.rejected_with("not_a_pusher", false);

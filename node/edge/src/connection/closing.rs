@@ -2,13 +2,13 @@
 
 use super::{Connection, Rejection, Socket};
 use crate::outbox::Outbox;
-use crate::receipt;
 use crate::unread::Unread;
 use futures::{FutureExt, SinkExt, StreamExt};
 use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 use tim_core::rebalance::SESSION_AGE_MIN_MS;
+use tim_node_runtime::listener::Flow;
 use tim_node_runtime::session::CloseReason;
 use tim_node_runtime::{clock, random};
 use tokio_tungstenite::tungstenite::{Error, Message, protocol::CloseFrame};
@@ -109,7 +109,7 @@ impl Connection {
                 .as_ref()
                 .map_or(Poll::Pending, |place| place.poll_yields(context))
         });
-        let closing = close(&mut socket, &mut self.out, (reason, why));
+        let closing = close(&mut socket, &self.flow, &mut self.out, (reason, why));
         if reason == CloseReason::Yields {
             // It has lost its permit, so write only what the socket accepts at once.
             let _ = closing.now_or_never();
@@ -131,13 +131,16 @@ impl Connection {
 #[crate::boxed]
 async fn close(
     socket: &mut Socket,
+    flow: &Flow,
     out: &mut Outbox,
     (reason, why): (CloseReason, String),
 ) -> Result<(), Error> {
-    while let Some(frame) = out.pop() {
+    while out.next_bytes().is_some() {
+        let output = out.pop_output();
         // A client that does not read would not read these either.
         if reason != CloseReason::TooSlow {
-            socket.feed(receipt::message(frame)).await?;
+            socket.flush().await?;
+            flow.send(output);
         }
     }
     let frame = CloseFrame {

@@ -41,9 +41,13 @@ impl Connection {
         }));
     }
 
-    pub(super) fn frame(&mut self, bytes: Bytes) {
+    pub(super) fn count_frame(&mut self) {
         self.flow.framed();
         self.frame_number += 1;
+    }
+
+    pub(super) fn frame(&mut self, bytes: Bytes) {
+        self.count_frame();
         let Some(mut begun) = self.begun.take() else {
             // The frame is complete. Its handler accounts for its memory from here on.
             self.arriving = None;

@@ -2,10 +2,8 @@
 //! timers.
 
 use super::{Connection, Socket, Wake, commands};
-use crate::edge::Edge;
 use crate::session::frames;
 use bytes::Bytes;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use tim_core::session::Event;
 use tim_node_runtime::clock;
@@ -22,8 +20,8 @@ impl Connection {
         } else {
             self.poll_read(socket, context)
         };
-        if let Some(live) = &mut self.live {
-            live.timer(&self.edge, &self.mailbox, read.is_ready(), &mut self.out);
+        if let Some((live, mut batch)) = self.session() {
+            live.timer(&mut batch, read.is_ready());
         }
         if !matches!(read, Poll::Ready(Wake::Frame(_))) {
             self.give_up_unfinished();
@@ -37,12 +35,11 @@ impl Connection {
 
     /// Handles posted inputs. `inputs` is empty if a timer has fired before the login.
     pub(super) fn inputs(&mut self, inputs: Vec<Input>) {
-        let edge = Arc::clone(&self.edge);
         if self.live.is_none() {
             return self.inputs_before_login(&inputs);
         }
         for input in inputs {
-            self.input(&edge, input);
+            self.input(input);
         }
     }
 
@@ -69,7 +66,7 @@ impl Connection {
         }
     }
 
-    fn input(&mut self, edge: &Edge, input: Input) {
+    fn input(&mut self, input: Input) {
         if matches!(&input, Input::Core(event) if matches!(**event, Event::Registered)) {
             self.registering_until = None;
         }
@@ -96,8 +93,8 @@ impl Connection {
                 let _ = reply.send(());
             }
             other => {
-                if let Some(live) = &mut self.live {
-                    live.input(edge, &self.mailbox, other, &mut self.out);
+                if let Some((live, mut batch)) = self.session() {
+                    live.input(&mut batch, other);
                 }
             }
         }

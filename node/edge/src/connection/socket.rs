@@ -10,7 +10,6 @@ use futures::{Sink, StreamExt};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tim_node_runtime::clock;
-use tim_node_runtime::listener::LARGE_BYTES;
 use tim_node_runtime::session::CloseReason;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -99,30 +98,17 @@ impl Connection {
             // The kernel has yet to send some of it, and the probe's ping is behind that.
             self.probe.waited_for_line(clock::now());
         }
-        while let Some(bytes) = self.out.next_bytes() {
-            // A large frame bypasses the library, after all earlier output has been flushed.
-            let is_large = bytes > LARGE_BYTES;
-            let may_go_on = if is_large {
-                socket.as_mut().poll_flush(context)
-            } else {
-                socket.as_mut().poll_ready(context)
-            };
-            match may_go_on {
+        while self.out.next_bytes().is_some() {
+            // The library may have written a part of a control frame.
+            match socket.as_mut().poll_flush(context) {
                 Poll::Pending => {
-                    self.unflushed |= written || is_large;
+                    self.unflushed = true;
                     return Ok(());
                 }
-                Poll::Ready(ready) => ready?,
+                Poll::Ready(flushed) => flushed?,
             }
-            if is_large {
-                self.out.flushed();
-            }
-            let Some(frame) = self.out.pop() else { break };
-            if is_large {
-                self.flow.send(frame);
-            } else {
-                socket.as_mut().start_send(receipt::message(frame))?;
-            }
+            self.out.flushed();
+            self.flow.send(self.out.pop_output());
             written = true;
         }
         if written || self.unflushed {

@@ -37,8 +37,13 @@ impl Deliveries {
         }
     }
 
+    /// Makes room for the deliveries of a batch.
+    pub(super) fn reserve(&mut self, count: usize) {
+        self.0.get_or_insert_default().in_flight.reserve(count);
+    }
+
     /// Records that a frame was sent under `sync_id`.
-    pub(super) fn sent(&mut self, edge: &Edge, sync_id: u32, key: MessageKey) {
+    pub(super) fn sent(&mut self, edge: &Edge, sync_id: u32, key: MessageKey, now: Instant) {
         let UnderWay { in_flight, traces } = &mut **self.0.get_or_insert_default();
         let span = match traces.iter().position(|(traced, ..)| *traced == key) {
             None => Span::none(),
@@ -48,7 +53,7 @@ impl Deliveries {
             }
         };
         let late = in_flight.front().is_some_and(|oldest| {
-            oldest.since.elapsed().as_millis()
+            now.saturating_duration_since(oldest.since).as_millis()
                 >= u128::from(edge.runtime.config.sessions.confirm_timeout_millis)
         });
         if late {
@@ -64,24 +69,29 @@ impl Deliveries {
         in_flight.push_back(InFlight {
             sync_id,
             key,
-            since: Instant::now(),
+            since: now,
             span,
         });
     }
 
-    /// Records the client's confirmation of `sync_id`.
-    pub(super) fn confirmed(&mut self, edge: &Edge, sync_id: u32) {
+    /// Records the client's confirmations.
+    pub(super) fn confirmed(&mut self, edge: &Edge, sync_ids: &[u32], now: Instant) {
         let Some(under_way) = &mut self.0 else { return };
-        let mut in_flight = under_way.in_flight.iter();
-        if let Some(place) = in_flight.position(|delivery| delivery.sync_id == sync_id)
-            && let Some(mut delivery) = under_way.in_flight.remove(place)
-        {
-            edge.runtime.metrics.delivered.add(1, &[]);
-            edge.runtime
-                .metrics
-                .delivery_duration
-                .record(delivery.since.elapsed().as_secs_f64(), &[]);
-            end(&mut delivery.span, "confirmed");
+        let metrics = &edge.runtime.metrics;
+        let mut count = 0;
+        for sync_id in sync_ids {
+            let mut in_flight = under_way.in_flight.iter();
+            if let Some(place) = in_flight.position(|delivery| delivery.sync_id == *sync_id)
+                && let Some(mut delivery) = under_way.in_flight.remove(place)
+            {
+                count += 1;
+                let latency = now.saturating_duration_since(delivery.since);
+                metrics.delivery_duration.record(latency.as_secs_f64(), &[]);
+                end(&mut delivery.span, "confirmed");
+            }
+        }
+        if count > 0 {
+            metrics.delivered.add(count, &[]);
         }
         if under_way.in_flight.is_empty() && under_way.traces.is_empty() {
             self.0 = None;

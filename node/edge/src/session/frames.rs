@@ -1,6 +1,8 @@
 //! Encodes frames within a client's encoding and size limits.
 
 use super::truncate;
+pub(crate) use crate::payloads::Form;
+use crate::payloads::Payloads;
 use crate::refusal::Refusal;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -18,17 +20,6 @@ use tim_wire::{
 const PING: &[u8] = &[Command::Ping.number()];
 const OFFLINE_END: &[u8] = &[Command::OfflineEnd.number()];
 
-/// A client's encoding and size limits.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Form {
-    /// Chosen at login.
-    pub(crate) encoding: Encoding,
-    /// Largest frame that it accepts.
-    pub(crate) frame_bytes_max: usize,
-    /// Largest text or binary field that it decodes.
-    pub(crate) field_bytes_max: usize,
-}
-
 /// Encodes the response to an operation.
 pub(crate) fn ack(ack: &TimAck, encoding: Encoding) -> Bytes {
     server_frame(Command::Ack, None, &ack.encode_payload(encoding))
@@ -44,22 +35,40 @@ pub(crate) fn offline_end() -> Bytes {
     Bytes::from_static(OFFLINE_END)
 }
 
-/// Encodes an entry, or returns `None` if it has nothing to deliver.
+/// Encodes an entry, or returns `None` if it has nothing to deliver. Calls `encoded` unless an earlier
+/// recipient's payload serves.
 pub(crate) fn entry(
-    entry: &Entry,
-    to: &AccountId,
+    payloads: &Payloads,
+    (conversation, entry): (ConversationId, &Arc<Entry>),
+    (to, form): (&AccountId, Form),
     sync_id: Option<u32>,
-    form: Form,
+    encoded: impl FnOnce(),
 ) -> Result<Option<Bytes>, EnvelopeError> {
     if !entry.kind.has_content() {
         return Ok(None);
     }
-    let payload = Envelope::open(&entry.body)?.payload(entry, to, form.encoding)?;
-    Ok(Some(server_frame(
-        Command::Message,
-        sync_id.map(u32::cast_signed),
-        &for_recipient(payload, entry, to, form)?,
-    )))
+    let encode = || {
+        encoded();
+        let payload = Envelope::open(&entry.body)?.payload(entry, to, form.encoding)?;
+        for_recipient(payload, entry, to, form)
+    };
+    let frame = |payload: &[u8]| {
+        Some(server_frame(
+            Command::Message,
+            sync_id.map(u32::cast_signed),
+            payload,
+        ))
+    };
+    if is_personal(entry, to) {
+        return Ok(frame(&encode()?));
+    }
+    payloads.with((conversation, entry), form, encode, frame)
+}
+
+/// Returns whether a recipient's payload differs from that of the others. A join request names its recipient,
+/// and only its author gets the whole of an edit in a room.
+fn is_personal(entry: &Entry, to: &AccountId) -> bool {
+    entry.kind == EntryKind::RoomApplied || (entry.kind == EntryKind::RoomEdit && entry.sender == *to)
 }
 
 /// Encodes a message for a batch of offline messages.
@@ -171,6 +180,12 @@ mod tests {
         }
     }
 
+    /// Encodes an entry with an empty cache.
+    fn alone(written: &Arc<Entry>, to: &AccountId, sync_id: Option<u32>, form: Form) -> Option<Bytes> {
+        let written = (ConversationId([1; 16]), written);
+        entry(&Payloads::default(), written, (to, form), sync_id, || {}).unwrap()
+    }
+
     /// Returns an entry whose numbers all have their longest encoding.
     fn longest(kind: EntryKind, message: TimMessage, to: Option<Tid>) -> Arc<Entry> {
         let (body, _) = Envelope::seal(message, &Tid::of("a"), to, None);
@@ -186,6 +201,45 @@ mod tests {
             audience: Vec::new(),
             body,
         })
+    }
+
+    #[test]
+    fn recipients_share_one_payload_per_form_unless_theirs_is_personal() {
+        let accounts = ["b", "a", "c"].map(|name| AccountId::new(name).unwrap());
+        let small = Form {
+            field_bytes_max: 100,
+            ..form(Encoding::Thrift)
+        };
+        let forms = [form(Encoding::Thrift), form(Encoding::Json), small];
+        let payloads = Payloads::default();
+        let kinds = (0..=255).filter_map(EntryKind::from_code);
+        for kind in kinds.filter(|kind| kind.has_content()) {
+            let message = TimMessage {
+                data_string: Some("x".repeat(200)),
+                extend: Some([("kind".to_owned(), format!("{kind:?}"))].into()),
+                ..TimMessage::direct("b", 1)
+            };
+            // All of them have the same slot.
+            let written = longest(kind, message, None);
+            let mut encodings = 0;
+            for (sync_id, to) in (1..).zip(&accounts) {
+                for form in forms {
+                    let shared = (ConversationId([1; 16]), &written);
+                    let frame = entry(&payloads, shared, (to, form), Some(sync_id), || encodings += 1);
+                    assert_eq!(
+                        frame.unwrap(),
+                        alone(&written, to, Some(sync_id), form),
+                        "{kind:?}"
+                    );
+                }
+            }
+            let per_form = match kind {
+                EntryKind::RoomApplied => accounts.len(),
+                EntryKind::RoomEdit => 2,
+                _ => 1,
+            };
+            assert_eq!(encodings, per_form * forms.len(), "{kind:?}");
+        }
     }
 
     #[test]
@@ -272,7 +326,7 @@ mod tests {
         let mut shortened = Vec::new();
         for bytes in 7_900..8_300 {
             let written = longest(EntryKind::Message, large(bytes), Some(Tid::of("b")));
-            let live = entry(&written, &to, Some(u32::MAX), small).unwrap().unwrap();
+            let live = alone(&written, &to, Some(u32::MAX), small).unwrap();
             let entries = [(ConversationId([1; 16]), Arc::clone(&written))];
             let batch = offline_batch(&entries, &to, u32::MAX, small);
             assert!(live.len() <= SMALL_FRAME_BYTES && batch.len() <= SMALL_FRAME_BYTES);
@@ -287,11 +341,9 @@ mod tests {
             ..large(1)
         };
         let written = longest(EntryKind::Message, wide, None);
-        let live = entry(&written, &to, None, small).unwrap().unwrap();
+        let live = alone(&written, &to, None, small).unwrap();
         assert!(live.len() <= SMALL_FRAME_BYTES);
-        let whole = entry(&written, &to, None, form(Encoding::Thrift))
-            .unwrap()
-            .unwrap();
+        let whole = alone(&written, &to, None, form(Encoding::Thrift)).unwrap();
         assert!(whole.len() > SMALL_FRAME_BYTES, "others get all of it");
     }
 }

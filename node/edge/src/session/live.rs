@@ -2,7 +2,7 @@
 
 use super::deliveries::Deliveries;
 use super::reads::OpenReads;
-use super::{PendingQueue, frames, truncate};
+use super::{Batch, PendingQueue, frames, truncate};
 use crate::edge::Edge;
 use crate::outbox::Outbox;
 use crate::refusal::Refusal;
@@ -168,45 +168,47 @@ impl Live {
 
     /// Handles a timer, which may be spurious. `has_unread` is set unless all of the client's input has been
     /// handled.
-    pub(crate) fn timer(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, has_unread: bool, out: &mut Outbox) {
-        let now = clock::now();
+    pub(crate) fn timer(&mut self, batch: &mut Batch<'_>, has_unread: bool) {
+        let now = batch.now.moment;
         self.routes.tidy(now);
-        if now.since_ms(self.last_ping) >= edge.runtime.config.sessions.ping_timeout_seconds * 1_000 {
-            out.close(CloseReason::Silent);
+        if now.since_ms(self.last_ping) >= batch.edge.runtime.config.sessions.ping_timeout_seconds * 1_000 {
+            batch.out.close(CloseReason::Silent);
         } else if self.core.deadline().is_some_and(|deadline| deadline <= now) {
             if has_unread {
-                self.handle(edge, mailbox, Event::InputUnread, out);
+                self.handle(batch, Event::InputUnread);
             }
-            if let Some(sync_id) = out.first_unwritten() {
-                self.handle(edge, mailbox, Event::Unwritten(sync_id), out);
+            if let Some(sync_id) = batch.out.first_unwritten() {
+                self.handle(batch, Event::Unwritten(sync_id));
             }
-            self.handle(edge, mailbox, Event::Timer, out);
+            self.handle(batch, Event::Timer);
         }
     }
 
     /// Handles a posted input other than an outcome.
-    pub(crate) fn input(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, input: Input, out: &mut Outbox) {
+    pub(crate) fn input(&mut self, batch: &mut Batch<'_>, input: Input) {
+        let edge = batch.edge;
+        let out = &mut *batch.out;
         match input {
             Input::Pushed {
                 conversation,
                 entries,
                 cursor,
                 traces,
-            } => self.pushed(edge, mailbox, (conversation, entries, traces), cursor, out),
+            } => self.pushed(batch, (conversation, entries, traces), cursor),
             Input::Core(event) => {
                 if let Some(event) = edge.runtime.admit_head(&self.tenant, *event) {
-                    self.handle(edge, mailbox, event, out);
+                    self.handle(batch, event);
                 }
             }
             Input::Relayed(relayed) => self.relayed(edge, &relayed, out),
             Input::Hint(hint) => self.hint(edge, &hint, out),
             Input::Settle(settled) => {
                 self.settled = Some(settled);
-                self.handle(edge, mailbox, Event::StopDelivery, out);
+                self.handle(batch, Event::StopDelivery);
             }
             Input::Resume => {
                 self.settled = None;
-                self.handle(edge, mailbox, Event::ResumeDelivery, out);
+                self.handle(batch, Event::ResumeDelivery);
             }
             Input::LogOut => {
                 edge.runtime.metrics.sessions_ended.add(1, &[]);
@@ -252,12 +254,11 @@ impl Live {
 
     fn pushed(
         &mut self,
-        edge: &Edge,
-        mailbox: &Arc<Mailbox>,
+        batch: &mut Batch<'_>,
         (conversation, entries, traces): (ConversationId, Vec<Arc<Entry>>, Traces),
         cursor: Option<Seq>,
-        out: &mut Outbox,
     ) {
+        let edge = batch.edge;
         for (key, context) in traces {
             self.deliveries.arrived(edge, key, context);
         }
@@ -268,9 +269,9 @@ impl Live {
         };
         if let Some(event) = edge
             .runtime
-            .admit_push((&self.account, &self.tenant), mailbox, event)
+            .admit_push((&self.account, &self.tenant), batch.mailbox, event)
         {
-            self.handle(edge, mailbox, event, out);
+            self.handle(batch, event);
         }
     }
 
@@ -357,25 +358,57 @@ impl Live {
     }
 
     /// Passes an event to the delivery state machine, and carries out its effects.
-    pub(crate) fn handle(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, event: Event, out: &mut Outbox) {
+    pub(crate) fn handle(&mut self, batch: &mut Batch<'_>, event: Event) {
+        self.handle_all(batch, event, &[]);
+    }
+
+    /// Records client activity, and the confirmations that came with it. Any frame confirms the earlier
+    /// responses to the client's own messages.
+    pub(crate) fn seen(&mut self, batch: &mut Batch<'_>, confirmed: &[u32]) {
+        let event = if batch
+            .edge
+            .runtime
+            .databases
+            .is_busy_with_cursors(batch.now.moment)
+        {
+            Event::FrameUnderLoad
+        } else {
+            Event::Frame
+        };
+        if !confirmed.is_empty() {
+            self.deliveries
+                .confirmed(batch.edge, confirmed, batch.now.instant);
+        }
+        self.handle_all(batch, event, confirmed);
+    }
+
+    fn handle_all(&mut self, batch: &mut Batch<'_>, first: Event, confirmed: &[u32]) {
+        let edge = batch.edge;
+        let oldest = self.core.oldest_unconfirmed();
+        self.follow_rewind(batch);
+        self.core.set_journaled(edge.runtime.journal.is_active());
+        let mut effects = match &first {
+            Event::Pushed { entries, .. } => Vec::with_capacity(entries.len()),
+            _ => Vec::new(),
+        };
         // Events that an effect causes are handled after all effects, so that their output comes later.
         let mut following = Vec::new();
-        let mut next = Some(event);
-        let oldest = self.core.oldest_unconfirmed();
-        self.follow_rewind(edge, out);
-        self.core.set_journaled(edge.runtime.journal.is_active());
+        let mut confirmations = confirmed.iter().copied().map(Event::Confirmed);
+        let mut next = Some(first);
         while let Some(event) = next {
-            let mut effects = Vec::new();
             if matches!(event, Event::Abridged { .. }) {
                 edge.runtime.metrics.conversations_read("gap", 1);
             }
             self.reads.close(&event);
-            self.core.handle(clock::now(), event, &mut effects);
-            effects.retain(|effect| self.reads.open(effect));
-            for effect in effects {
-                self.effect(edge, mailbox, effect, &mut following, out);
+            self.core.handle(batch.now.moment, event, &mut effects);
+            if !effects.is_empty() {
+                effects.retain(|effect| self.reads.open(effect));
+                self.reserve(&effects, batch.out);
+                for effect in effects.drain(..) {
+                    self.effect(batch, effect, &mut following);
+                }
             }
-            next = following.pop();
+            next = following.pop().or_else(|| confirmations.next());
         }
         if self.core.oldest_unconfirmed() != oldest {
             edge.runtime
@@ -392,61 +425,70 @@ impl Live {
         }
     }
 
+    /// Allocates once for all deliveries among the effects.
+    fn reserve(&mut self, effects: &[Effect], out: &mut Outbox) {
+        let is_delivery = |effect: &&Effect| matches!(effect, Effect::SendEntry { sync_id: Some(_), .. });
+        let count = effects.iter().filter(is_delivery).count();
+        if count > 1 {
+            out.reserve(count);
+            self.deliveries.reserve(count);
+        }
+    }
+
     /// Discards the session's positions after a rewind, and notifies the client before anything else is
     /// delivered.
-    fn follow_rewind(&mut self, edge: &Edge, out: &mut Outbox) {
+    fn follow_rewind(&mut self, batch: &mut Batch<'_>) {
+        let edge = batch.edge;
         let epoch = edge.runtime.databases.rewind_epoch();
         if std::mem::replace(&mut self.rewind_epoch, epoch) == epoch {
             return;
         }
         self.reads.rewound();
         let check_after_ms = self.id.0 % (1 + edge.runtime.sessions.count() as u64 / SEARCHES_PER_MS);
-        self.core
-            .handle(clock::now(), Event::Rewound { check_after_ms }, &mut Vec::new());
+        self.core.handle(
+            batch.now.moment,
+            Event::Rewound { check_after_ms },
+            &mut Vec::new(),
+        );
         if self.extensions {
-            out.push(frames::rewind(epoch, self.encoding));
+            batch.out.push(frames::rewind(epoch, self.encoding));
         }
     }
 
-    fn effect(
-        &mut self,
-        edge: &Edge,
-        mailbox: &Arc<Mailbox>,
-        effect: Effect,
-        following: &mut Vec<Event>,
-        out: &mut Outbox,
-    ) {
+    fn effect(&mut self, batch: &mut Batch<'_>, effect: Effect, following: &mut Vec<Event>) {
+        let edge = batch.edge;
+        let mailbox = batch.mailbox;
         match effect {
             Effect::SendEntry {
                 sync_id,
                 conversation,
                 entry,
-            } => self.send_entry(edge, sync_id, (conversation, &entry), following, out),
+            } => self.send_entry(batch, sync_id, (conversation, &entry), following),
             // A pong would confirm the copy before the device has stored it.
             Effect::SendCopy {
                 sync_id,
                 conversation,
                 entry,
             } if self.local_store.is_some() => {
-                self.send_entry(edge, Some(sync_id), (conversation, &entry), following, out);
+                self.send_entry(batch, Some(sync_id), (conversation, &entry), following);
             }
             Effect::SendCopy {
                 sync_id,
                 conversation,
                 entry,
             } => {
-                self.send_entry(edge, None, (conversation, &entry), following, out);
-                out.ask_receipt(sync_id);
+                self.send_entry(batch, None, (conversation, &entry), following);
+                batch.out.ask_receipt(sync_id);
             }
             Effect::SendOffline { sync_id, entries } => {
-                out.push(frames::offline_batch(
+                batch.out.push(frames::offline_batch(
                     &entries,
                     &self.account,
                     sync_id,
                     self.form(),
                 ));
             }
-            Effect::SendOfflineEnd => out.push(frames::offline_end()),
+            Effect::SendOfflineEnd => batch.out.push(frames::offline_end()),
             Effect::FetchEntries {
                 conversation,
                 after,
@@ -519,27 +561,30 @@ impl Live {
 
     fn send_entry(
         &mut self,
-        edge: &Edge,
+        batch: &mut Batch<'_>,
         sync_id: Option<u32>,
         (conversation, entry): (ConversationId, &Arc<Entry>),
         following: &mut Vec<Event>,
-        out: &mut Outbox,
     ) {
-        let frame = frames::entry(entry, &self.account, sync_id, self.form()).unwrap_or_else(|error| {
+        let edge = batch.edge;
+        let to = (&self.account, self.form());
+        let encoded = || edge.runtime.metrics.encoded.add(1, &[]);
+        let frame = frames::entry(&edge.payloads, (conversation, entry), to, sync_id, encoded);
+        let frame = frame.unwrap_or_else(|error| {
             tracing::warn!(%conversation, seq = entry.seq.0, %error, "a stored message cannot be delivered");
             None
         });
         if self.extensions && entry.sender != self.account {
             // A timestamp in the future must not suppress later typing.
-            let at_ns = entry.timestamp_ns.min(clock::wall_ns());
+            let at_ns = entry.timestamp_ns.min(batch.wall_ns());
             let room = entry.kind.is_of_room().then_some(conversation);
             self.recent_senders.note(Typed::new(&entry.sender, room, at_ns));
         }
         match (frame, sync_id) {
             (Some(frame), sync_id) => {
-                out.push(frame);
+                batch.out.push(frame);
                 if let Some(sync_id) = sync_id {
-                    self.deliveries.sent(edge, sync_id, entry.key);
+                    self.deliveries.sent(edge, sync_id, entry.key, batch.now.instant);
                 }
             }
             // Confirm an unsent entry here, or it would block everything behind it.
@@ -593,11 +638,5 @@ impl Live {
                 true,
             );
         }
-    }
-
-    /// Handles the client's confirmation of `sync_id`.
-    pub(crate) fn confirmed(&mut self, edge: &Edge, mailbox: &Arc<Mailbox>, sync_id: u32, out: &mut Outbox) {
-        self.deliveries.confirmed(edge, sync_id);
-        self.handle(edge, mailbox, Event::Confirmed(sync_id), out);
     }
 }

@@ -1,6 +1,7 @@
 //! A logged-in connection: drives the delivery state machine (`tim_core::session`) and tracks the session's
 //! own pending messages.
 
+mod batch;
 mod deliveries;
 pub(crate) mod frames;
 mod live;
@@ -9,5 +10,6 @@ mod pending;
 mod reads;
 mod truncate;
 
+pub(crate) use batch::Batch;
 pub(crate) use live::Live;
 pub(crate) use pending::{Pending, PendingQueue};

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::session::Event;
+use tim_core::time::Moment;
 use tim_store::{Advanced, CursorAdvance, PositionQuery, Priority, StoreError, cursor};
 use tokio::time::Instant;
 
@@ -104,14 +105,14 @@ impl Databases {
     }
 
     /// Returns whether the node saves cursors less often because of its load.
-    pub fn is_busy_with_cursors(&self) -> bool {
-        self.cursor_load.is_busy(crate::clock::now())
+    pub fn is_busy_with_cursors(&self, now: Moment) -> bool {
+        self.cursor_load.is_busy(now)
     }
 
     /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at
     /// once.
     fn gather(&self, last: bool) -> Duration {
-        if !last && (self.is_busy_with_cursors() || self.request_load.is_busy()) {
+        if !last && (self.is_busy_with_cursors(crate::clock::now()) || self.request_load.is_busy()) {
             (BUSY_GATHER * self.count() as u32).min(BUSY_PERIOD)
         } else {
             GATHER
@@ -214,10 +215,10 @@ impl Databases {
             };
             notify(&job.mailbox, event);
         }
-        self.cursor_load
-            .record(crate::clock::now(), moved.len(), self.count());
+        let now = crate::clock::now();
+        self.cursor_load.record(now, moved.len(), self.count());
         let delay = self
-            .is_busy_with_cursors()
+            .is_busy_with_cursors(now)
             .then(|| BUSY_PERIOD - self.gather(false));
         report_moved(moved, delay);
     }

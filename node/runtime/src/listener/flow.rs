@@ -2,12 +2,13 @@
 //!
 //! The library assembles frames in buffers that grow to the largest frame and never shrink. This layer counts
 //! the bytes of the incomplete frame, reads no more than a login needs from an unauthenticated client (the
-//! rest stays in the socket), and keeps large frames out of those buffers.
+//! rest stays in the socket), and keeps large frames out of those buffers. Outgoing
+//! messages bypass the library, except its control frames.
 
+use super::output::{Output, Unwritten};
 use super::parts::Parts;
 use super::read_ahead::ReadAhead;
-use bytes::buf::Chain;
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Buf as _;
 use parking_lot::Mutex;
 use std::io;
 use std::pin::Pin;
@@ -17,33 +18,8 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::OwnedSemaphorePermit;
 
-/// Larger outgoing frames bypass the WebSocket library.
-pub const LARGE_BYTES: usize = 4 << 10;
 /// Size of a control frame's header: two bytes and the mask.
 const CONTROL_HEADER_BYTES: usize = 6;
-/// First byte of an unfragmented binary message.
-const WHOLE_BINARY: u8 = 0x82;
-/// Length markers: the real length follows in two or in eight bytes.
-const LENGTH_OF_TWO_BYTES: u8 = 126;
-const LENGTH_OF_EIGHT_BYTES: u8 = 127;
-
-/// Encodes the header of a large frame. Browsers close the connection unless the length has its shortest
-/// encoding (RFC 6455, section 5.2).
-fn header(frame_bytes: usize) -> Bytes {
-    let mut header = BytesMut::with_capacity(10);
-    header.put_u8(WHOLE_BINARY);
-    match u16::try_from(frame_bytes) {
-        Ok(length) => {
-            header.put_u8(LENGTH_OF_TWO_BYTES);
-            header.put_u16(length);
-        }
-        Err(_) => {
-            header.put_u8(LENGTH_OF_EIGHT_BYTES);
-            header.put_u64(frame_bytes as u64);
-        }
-    }
-    header.freeze()
-}
 
 /// State shared between a connection and its socket.
 #[derive(Debug)]
@@ -54,8 +30,8 @@ pub struct Flow {
     most_bytes: AtomicUsize,
     /// Whether the socket has accepted bytes since [`Self::forget_progress`].
     has_written: AtomicBool,
-    /// A large outgoing frame. It is written before any further output of the library.
-    large: Mutex<Option<Box<Chain<Bytes, Bytes>>>>,
+    /// It is written before any further output of the library.
+    output: Mutex<Option<Box<Unwritten>>>,
     /// Kept here, because the flow lives for as long as the socket, whichever protocol has it.
     _socket_permit: Option<OwnedSemaphorePermit>,
 }
@@ -68,7 +44,7 @@ impl Default for Flow {
             unfinished_bytes: AtomicUsize::new(0),
             most_bytes: AtomicUsize::new(usize::MAX),
             has_written: AtomicBool::new(false),
-            large: Mutex::default(),
+            output: Mutex::default(),
             _socket_permit: None,
         }
     }
@@ -121,10 +97,10 @@ impl Flow {
         most.saturating_sub(self.unfinished_bytes())
     }
 
-    /// Queues a large frame. Earlier output must have been flushed. The next flush sends the frame, and later
-    /// writes wait for it.
-    pub fn send(&self, frame: Bytes) {
-        *self.large.lock() = Some(Box::new(header(frame.len()).chain(frame)));
+    /// Queues messages. Earlier output must have been flushed. The next flush sends them, and later writes
+    /// wait for that.
+    pub fn send(&self, output: Output) {
+        *self.output.lock() = Some(Box::new(output.into_unwritten()));
     }
 
     /// Resets [`Self::has_progressed`].
@@ -143,7 +119,10 @@ impl Flow {
 
     /// Returns whether a large frame is still being written.
     pub fn is_sending(&self) -> bool {
-        self.large.lock().is_some()
+        let output = self.output.lock();
+        output
+            .as_ref()
+            .is_some_and(|output| !output.last_ref().is_empty())
     }
 }
 
@@ -280,18 +259,18 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Watched<S> {
-    /// Writes what is left of a large frame.
-    fn poll_large(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut large = self.flow.large.lock();
-        while let Some(frame) = large.as_mut() {
-            let written = ready!(Pin::new(&mut self.socket).poll_write(context, frame.chunk()))?;
+    /// Writes what is left of the queued messages.
+    fn poll_output(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut output = self.flow.output.lock();
+        while let Some(rest) = output.as_mut() {
+            let written = ready!(Pin::new(&mut self.socket).poll_write(context, rest.chunk()))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
             self.flow.note_written();
-            frame.advance(written);
-            if !frame.has_remaining() {
-                *large = None;
+            rest.advance(written);
+            if !rest.has_remaining() {
+                *output = None;
             }
         }
         Poll::Ready(Ok(()))
@@ -301,7 +280,7 @@ impl<S: AsyncWrite + Unpin> Watched<S> {
 impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        ready!(this.poll_large(context))?;
+        ready!(this.poll_output(context))?;
         let written = ready!(Pin::new(&mut this.socket).poll_write(context, bytes))?;
         this.flow.note_written();
         Poll::Ready(Ok(written))
@@ -313,7 +292,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        ready!(this.poll_large(context))?;
+        ready!(this.poll_output(context))?;
         let written = ready!(Pin::new(&mut this.socket).poll_write_vectored(context, parts))?;
         this.flow.note_written();
         Poll::Ready(Ok(written))
@@ -325,7 +304,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        ready!(this.poll_large(context))?;
+        ready!(this.poll_output(context))?;
         Pin::new(&mut this.socket).poll_flush(context)
     }
 

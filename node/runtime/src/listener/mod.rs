@@ -7,6 +7,7 @@ mod admission;
 mod body;
 mod certificate;
 mod flow;
+mod output;
 mod parts;
 mod proxies;
 mod read_ahead;
@@ -14,7 +15,8 @@ mod read_ahead;
 pub use admission::{Admission, Constraint, EvictionSignal, Permit, UnauthenticatedPermit};
 pub use body::read_body;
 pub use certificate::{ListenerTls, ListenersTls};
-pub use flow::{Flow, LARGE_BYTES};
+pub use flow::Flow;
+pub use output::Output;
 pub use proxies::Proxies;
 
 use crate::metrics::Metrics;

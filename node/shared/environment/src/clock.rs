@@ -36,11 +36,11 @@ pub fn unix_time() -> Duration {
 
 /// Returns the monotonic time since an origin that is fixed for the life of the node.
 pub fn monotonic() -> Duration {
+    origin().elapsed()
+}
+
+/// Returns the origin of [`monotonic`].
+pub fn origin() -> Instant {
     static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
-    INSTALLED.with(|installed| {
-        installed
-            .get()
-            .map_or_else(|| *ORIGIN, |(_, origin)| *origin)
-            .elapsed()
-    })
+    INSTALLED.with(|installed| installed.get().map_or_else(|| *ORIGIN, |(_, origin)| *origin))
 }

@@ -18,7 +18,6 @@ use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::{Command, TimMessage};
-use tokio::time::Instant;
 
 pub(super) fn begin(connection: &mut Connection, frame: Command, message: TimMessage) {
     let id = client_id(&message);
@@ -217,6 +216,7 @@ struct Admitted {
 
 /// Adds a draft to the pending queue, or rejects it if it does not fit.
 fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<Admitted> {
+    let now = connection.now().instant;
     let live = connection.live.as_mut()?;
     let submission = &draft.submission;
     let tim_type = frame.tim_type();
@@ -233,7 +233,6 @@ fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<A
         span.set(attribute(&names::MESSAGING_BODY_SIZE, bytes));
     }
     let trace = span.context();
-    let now = Instant::now();
     let pending = Pending {
         key: submission.key,
         tim_type,

@@ -35,11 +35,9 @@ use crate::refusal::Refusal;
 use crate::session::frames;
 use bytes::Bytes;
 use futures::FutureExt as _;
-use std::sync::Arc;
 use std::time::Duration;
 use throttle::Verdict;
 use tim_core::session::Event;
-use tim_node_runtime::clock;
 use tim_node_runtime::session::CloseReason;
 use tim_node_service::tim;
 use tim_wire::structs::message_kind;
@@ -51,7 +49,7 @@ pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: By
     if connection.live.is_none() {
         return before_login(connection, frame);
     }
-    seen(connection);
+    connection.seen(&[]);
     if streamed::try_append(connection, frame) {
         return;
     }
@@ -229,31 +227,17 @@ fn before_login(connection: &mut Connection, frame: &ClientFrame) {
     }
 }
 
-/// Records client activity. Any frame confirms the earlier responses to the client's own messages.
-pub(crate) fn seen(connection: &mut Connection) {
-    let edge = Arc::clone(&connection.edge);
-    if let Some(live) = &mut connection.live {
-        let event = if edge.runtime.databases.is_busy_with_cursors() {
-            Event::FrameUnderLoad
-        } else {
-            Event::Frame
-        };
-        live.handle(&edge, &connection.mailbox, event, &mut connection.out);
-    }
-}
-
 fn after_login(connection: &mut Connection, frame: &ClientFrame, request: ClientRequest) {
-    let edge = Arc::clone(&connection.edge);
-    let Some(live) = &mut connection.live else { return };
-    let mailbox = &connection.mailbox;
-    let out = &mut connection.out;
+    let Some((live, mut batch)) = connection.session() else {
+        return;
+    };
     match request {
-        ClientRequest::Confirm { sync_id } => live.confirmed(&edge, mailbox, sync_id.cast_unsigned(), out),
+        ClientRequest::Confirm { sync_id } => live.seen(&mut batch, &[sync_id.cast_unsigned()]),
         ClientRequest::Ping => {
-            live.last_ping = clock::now();
-            out.push(frames::ping());
+            live.last_ping = batch.now.moment;
+            batch.out.push(frames::ping());
         }
-        ClientRequest::OfflineMessages => live.handle(&edge, mailbox, Event::OfflineRequested, out),
+        ClientRequest::OfflineMessages => live.handle(&mut batch, Event::OfflineRequested),
         ClientRequest::BroadcastPresence(presence) => {
             presence::begin(connection, Command::BroadcastPresence, presence);
         }

@@ -4,7 +4,6 @@ use super::rooms;
 use crate::connection::Connection;
 use crate::refusal::Refusal;
 use crate::session::Pending;
-use std::sync::Arc;
 use tim_core::conversation::{self, Operation};
 use tim_core::id::{ConversationId, MessageKey};
 use tim_core::session::Event;
@@ -23,8 +22,10 @@ pub(crate) fn outcome(
     conversation: ConversationId,
     outcome: Outcome,
 ) {
-    let edge = Arc::clone(&connection.edge);
-    let Some(live) = &mut connection.live else { return };
+    let Some((live, mut batch)) = connection.session() else {
+        return;
+    };
+    let edge = batch.edge;
     let pending = live.pending.take(key);
     match outcome {
         Outcome::Stored {
@@ -39,14 +40,16 @@ pub(crate) fn outcome(
                 cursor,
                 repeated,
             };
-            live.handle(&edge, &connection.mailbox, accepted, &mut connection.out);
+            live.handle(&mut batch, accepted);
             edge.runtime.metrics.accepted(
                 pending
                     .as_ref()
                     .map_or(Operation::Message, |pending| pending.operation),
             );
             if let Some(pending) = pending {
-                edge.runtime.metrics.acknowledged(pending.since);
+                edge.runtime
+                    .metrics
+                    .acknowledged(pending.since, batch.now.instant);
                 edge.service.tenants.limits.committed(pending.submitted);
                 match refusal {
                     Some(refusal) => answer(connection, pending, Error::Rule(refusal)),

@@ -7,7 +7,6 @@ use crate::refusal::Refusal;
 use bytes::Bytes;
 use tim_core::fairness::Grant;
 use tim_core::rate::RateLimited;
-use tim_node_runtime::clock;
 use tim_node_service::Error;
 use tim_wire::extension::COMMAND as EXTENSION;
 use tim_wire::{ClientFrame, Command};
@@ -112,9 +111,9 @@ fn no_room(connection: &Connection, frame: &ClientFrame, whole: &Bytes) -> Optio
 }
 
 fn too_fast(connection: &mut Connection) -> Option<(RateLimited, Refusal)> {
+    let now = connection.now().moment;
     let live = connection.live.as_mut()?;
     let mut account = live.account_meter.lock();
-    let now = clock::now();
     let (limit, too_fast) = connection
         .edge
         .throttle

@@ -1,4 +1,5 @@
 use super::*;
+use bytes::Bytes;
 use futures::{FutureExt, SinkExt, StreamExt};
 use tokio::io::AsyncReadExt;
 use tokio_tungstenite::WebSocketStream;
@@ -60,7 +61,9 @@ async fn large_messages_arrive_in_order_in_both_directions() {
             assert!(server.next().await.unwrap().unwrap() == binary(frame));
         }
         server.send(binary(&sent[0])).await.unwrap();
-        flow.send(large.clone());
+        let mut output = Output::for_queue(1, large.len());
+        output.binary(large.clone());
+        flow.send(output);
         // This must not overtake the large frame.
         server.send(binary(&sent[2])).await.unwrap();
     };

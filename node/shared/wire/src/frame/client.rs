@@ -1,6 +1,6 @@
 //! Frames from clients.
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 
 use super::{FLAG, SYNC_ID_LENGTH};
 use crate::thrift::{Kind, Reader};
@@ -24,17 +24,18 @@ impl ClientFrame {
     ///
     /// # Errors
     /// The frame is empty.
-    pub fn parse(frame: Bytes) -> Result<Self, DecodeError> {
+    pub fn parse(mut frame: Bytes) -> Result<Self, DecodeError> {
         let first = *frame.first().ok_or(DecodeError::FrameTooShort { length: 0 })?;
         let encoding = if first & FLAG == 0 {
             Encoding::Thrift
         } else {
             Encoding::Json
         };
+        frame.advance(1);
         Ok(Self {
             number: first & !FLAG,
             encoding,
-            payload: frame.slice(1..),
+            payload: frame,
         })
     }
 
@@ -96,4 +97,11 @@ pub fn empty_client_frame(command: Command, encoding: Encoding) -> Bytes {
 #[must_use]
 pub fn confirmation_frame(sync_id: i32, encoding: Encoding) -> Bytes {
     client_frame(Command::Ack, encoding, &sync_id.to_be_bytes())
+}
+
+/// Returns the sync ID if the frame is a valid confirmation. It is cheaper than [`ClientFrame::parse`].
+#[must_use]
+pub fn confirmed_by(frame: &[u8]) -> Option<i32> {
+    let [first, sync_id @ ..] = *frame.first_chunk::<{ 1 + SYNC_ID_LENGTH }>()?;
+    (first & !FLAG == Command::Ack.number()).then(|| i32::from_be_bytes(sync_id))
 }

@@ -9,7 +9,7 @@ mod server;
 mod tests;
 
 pub use big_data::{BigData, BigDataAssembler, BigDataPiece};
-pub use client::{ClientFrame, client_frame, confirmation_frame, empty_client_frame};
+pub use client::{ClientFrame, client_frame, confirmation_frame, confirmed_by, empty_client_frame};
 pub use request::ClientRequest;
 pub use server::{ServerFrame, server_frame};
 

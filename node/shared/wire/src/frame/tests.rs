@@ -69,7 +69,10 @@ fn confirmations_of_all_clients_are_read() {
     ] {
         let frame = ClientFrame::parse(Bytes::copy_from_slice(bytes)).unwrap();
         assert_eq!(frame.request(), Ok(ClientRequest::Confirm { sync_id: 1 }));
+        assert_eq!(confirmed_by(bytes), Some(1));
     }
+    assert_eq!(confirmed_by(&[0x0c, 0, 0, 1]), None);
+    assert_eq!(confirmed_by(&[0x0d, 0, 0, 0, 1]), None);
     assert_eq!(
         confirmation_frame(-2, Encoding::Json)[..],
         [0x8c, 0xff, 0xff, 0xff, 0xfe]

@@ -35,6 +35,11 @@ metrics! {
         description: "deliveries resent after a confirmation timeout",
     }
 
+    MESSAGE_ENCODED: Counter = "tim.message.encoded" {
+        unit: "{payload}",
+        description: "payloads encoded for live deliveries and echoes; the recipients on a node share them",
+    }
+
     UNDELIVERED_AGE: Gauge = "tim.undelivered.age" {
         unit: "s",
         description: "age of the oldest unconfirmed delivery to a connected client of this node; 0 if there is none",
