@@ -29,6 +29,7 @@
 )]
 mod statements;
 mod support;
+mod work;
 
 use libtest_mimic::{Arguments, Trial};
 use statements::stage::{Deployment, ENCODINGS, Stage};
@@ -62,7 +63,7 @@ fn main() -> ExitCode {
         .build()
         .unwrap();
     let runtime = Arc::new(runtime);
-    let mut trials = Vec::new();
+    let mut trials = vec![work::trial()];
     // Only its trials hold a deployment, so it stops, and its logs are checked, with the last of them.
     for deployment in Deployment::all().map(Arc::new) {
         for (encoding, encoding_name) in ENCODINGS {

@@ -1,0 +1,92 @@
+//! Pins the encodings and allocations that a message costs. It is not among the scenarios, because counting
+//! allocations would slow them all.
+
+#![allow(clippy::print_stdout, reason = "tests")]
+
+use crate::support::people::{OPEN, People};
+use crate::support::person::befriend;
+use crate::support::virtual_time;
+use libtest_mimic::Trial;
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use std::alloc::System;
+use tim_wire::Command;
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+const NAME: &str = "message_is_encoded_once_per_form_and_allocates_little";
+/// Every second one uses JSON.
+const MEMBERS: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
+const MESSAGES: usize = 32;
+/// Both include the clients and a ping. Each message has a commit and a batch of its own.
+const ALLOCATIONS_PER_DELIVERY_MAX: usize = 15;
+const ALLOCATIONS_PER_DIRECT_MESSAGE_MAX: usize = 365;
+
+pub(crate) fn trial() -> Trial {
+    Trial::test(format!("work::{NAME}"), || {
+        virtual_time::isolate(module_path!(), NAME, || Box::pin(check()));
+        Ok(())
+    })
+}
+
+async fn encodings(people: &People) -> usize {
+    let metrics = people.cluster.metrics(0).await;
+    let mut lines = metrics.lines();
+    let line = lines.find(|line| line.starts_with("tim_message_encoded_total"));
+    line.unwrap().rsplit_once(' ').unwrap().1.parse().unwrap()
+}
+
+/// Lets `a` write to a room, or else to the last reader. Returns the encodings of all messages, and the
+/// allocations of the cheapest one, which no background work has met.
+async fn measure(people: &mut People, room: Option<&str>, readers: &[&str]) -> (usize, usize) {
+    let peer = people.id(readers[readers.len() - 1]);
+    let before = encodings(people).await;
+    let mut allocations = usize::MAX;
+    for _ in 0..MESSAGES {
+        let region = Region::new(ALLOCATOR);
+        match room {
+            Some(room) => people.say("a", room, "hello").await,
+            None => people.at("a").say(&peer, "hello").await,
+        }
+        for reader in readers {
+            let client = people.at(reader);
+            if let Some(sync_id) = client.frame(Command::Message).await.sync_id {
+                client.confirm(sync_id).await;
+            }
+        }
+        // The node handles the confirmations first.
+        for reader in readers {
+            people.at(reader).ping().await;
+        }
+        let change = region.change();
+        allocations = allocations.min(change.allocations + change.reallocations);
+    }
+    (encodings(people).await - before, allocations)
+}
+
+async fn check() {
+    let mut people = People::online(1, &MEMBERS).await;
+    let [small, large] = [people.room("a", OPEN).await, people.room("a", OPEN).await];
+    people.join("b", &small).await;
+    for member in &MEMBERS[1..] {
+        people.join(member, &large).await;
+    }
+    let ids = [people.id("a"), people.id("c")];
+    let mut friend = people.sessions.remove("c").unwrap();
+    befriend((people.at("a"), &ids[0]), (&mut friend, &ids[1])).await;
+    people.sessions.insert("c", friend);
+    people.say("a", &large, "first").await;
+    for client in people.sessions.values_mut() {
+        client.skip_to_text("first").await;
+    }
+
+    let (_, for_two) = measure(&mut people, Some(&small), &MEMBERS[..2]).await;
+    let (encoded, for_all) = measure(&mut people, Some(&large), &MEMBERS).await;
+    assert_eq!(encoded, 2 * MESSAGES, "once in Thrift and once in JSON");
+    let per_delivery = (for_all - for_two) / (MEMBERS.len() - 2);
+    let (encoded, per_direct) = measure(&mut people, None, &["a", "c"]).await;
+    assert_eq!(encoded, MESSAGES, "the echo and the delivery share a payload");
+    println!("allocations: {per_delivery} per delivery, {per_direct} per direct message");
+    assert!(per_delivery <= ALLOCATIONS_PER_DELIVERY_MAX);
+    assert!(per_direct <= ALLOCATIONS_PER_DIRECT_MESSAGE_MAX);
+}
