@@ -1,7 +1,7 @@
 //! Pins the encodings and allocations that a message costs. It is not among the scenarios, because counting
 //! allocations would slow them all.
 
-#![allow(clippy::print_stdout, reason = "tests")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
 use crate::support::people::{OPEN, People};
 use crate::support::person::befriend;
@@ -21,10 +21,20 @@ const MESSAGES: usize = 32;
 /// Both include the clients and a ping. Each message has a commit and a batch of its own.
 const ALLOCATIONS_PER_DELIVERY_MAX: usize = 15;
 const ALLOCATIONS_PER_DIRECT_MESSAGE_MAX: usize = 365;
+/// The ledger of telemetry that this variable enables allocates for each measurement.
+const LEDGER: &str = "TIM_TEST_TELEMETRY";
 
 pub(crate) fn trial() -> Trial {
     Trial::test(format!("work::{NAME}"), || {
-        virtual_time::isolate(module_path!(), NAME, || Box::pin(check()));
+        if std::env::var_os(LEDGER).is_none() {
+            virtual_time::isolate(module_path!(), NAME, || Box::pin(check()));
+            return Ok(());
+        }
+        let mut child = std::process::Command::new(std::env::current_exe()?);
+        let child = child.arg(NAME).env_remove(LEDGER).output()?;
+        let output = String::from_utf8_lossy(&child.stdout).replace('\n', "\n  ");
+        eprint!("{}", String::from_utf8_lossy(&child.stderr));
+        assert!(child.status.success() && output.contains(" 1 passed"), "{output}");
         Ok(())
     })
 }
