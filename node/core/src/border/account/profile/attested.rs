@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn full_profile_takes_an_attestation_and_keeps_it_through_other_changes() {
+    fn profile_at_its_size_limit_takes_an_attestation_and_keeps_it() {
         let attested = Attested {
             locked_name: Some("Carol Jones".to_owned()),
             handle: Some("carol@example.org".to_owned()),
