@@ -36,7 +36,7 @@ mod unauthenticated;
 
 pub use report::BenchDocument;
 
-use crate::arguments::{BenchArguments, BenchClients, BenchLoad, Global};
+use crate::arguments::{BenchArguments, BenchClients, BenchEncoding, BenchLoad, Global};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
@@ -76,17 +76,28 @@ struct Bench<'a> {
     pids: Vec<u32>,
 }
 
+/// Rejects flags that the workload would ignore.
+fn validate(arguments: &BenchArguments) -> Outcome<()> {
+    AppOptions::validate(arguments)?;
+    if arguments.sync_lists && arguments.load != BenchLoad::Reconnect {
+        let failure = Failure::usage("--sync-lists applies only to the reconnect workload");
+        return Err(failure.remedy("run tim bench reconnect, or remove the flag"));
+    }
+    let uses_mailboxes = matches!(arguments.load, BenchLoad::Mailboxes | BenchLoad::Private);
+    if uses_mailboxes && arguments.encoding != BenchEncoding::Thrift {
+        let failure = Failure::usage("the mailboxes and private workloads support only Thrift");
+        return Err(failure.remedy("remove --encoding"));
+    }
+    Ok(())
+}
+
 /// Runs a benchmark and prints its report.
 ///
 /// # Errors
 /// No server responds, the server refuses the accounts, or a message was lost, duplicated or reordered (exit
 /// 1).
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArguments) -> Outcome {
-    AppOptions::validate(arguments)?;
-    if arguments.sync_lists && arguments.load != BenchLoad::Reconnect {
-        let failure = Failure::usage("--sync-lists applies only to the reconnect workload");
-        return Err(failure.remedy("run tim bench reconnect, or remove the flag"));
-    }
+    validate(arguments)?;
     tim_environment::open_files::raise_limit();
     let arguments = &with_rate(arguments);
     let place = Place::find(global, arguments).await?;

@@ -157,6 +157,8 @@ mod tests {
             ("rooms --friends 3", "only to the app", "tim bench app"),
             ("direct --no-probes", "only to the app", "tim bench app"),
             ("direct --then 5:1s", "only to the app", "tim bench app"),
+            ("mailboxes --encoding json", "only Thrift", "remove"),
+            ("private --encoding json", "only Thrift", "remove"),
             ("app --then 300:24h", "deliveries", "lower --rate"),
             ("app --sync-burst first", "do not sync", "--clients bare"),
             ("app --no-friends", "--no-friends does not", "remove it"),
@@ -166,7 +168,7 @@ mod tests {
             ("app --members 1024", "no typing", "at most 1000"),
             ("app --duration 24h", "deliveries", "lower --rate"),
         ] {
-            let text = AppOptions::validate(&parse(words)).unwrap_err().to_string();
+            let text = crate::bench::validate(&parse(words)).unwrap_err().to_string();
             let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
             assert!(text.contains(cause) && text.contains(remedy), "{words}: {text}");
         }
