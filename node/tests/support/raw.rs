@@ -137,6 +137,14 @@ impl Raw {
         self.socket.send(Message::Binary(frame)).await.unwrap();
     }
 
+    /// Sends frames in one write.
+    pub async fn send_together(&mut self, frames: Vec<Bytes>) {
+        for frame in frames {
+            self.socket.feed(Message::Binary(frame)).await.unwrap();
+        }
+        self.socket.flush().await.unwrap();
+    }
+
     /// Sends a frame as a WebSocket text message.
     pub async fn send_as_text(&mut self, frame: &Bytes) {
         let text = std::str::from_utf8(frame).unwrap();

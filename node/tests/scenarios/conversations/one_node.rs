@@ -3,7 +3,7 @@
 use crate::support::{self, TestCluster, http, raw};
 use std::time::Duration;
 use tim_client::SendError;
-use tim_wire::frame::client_frame;
+use tim_wire::frame::{client_frame, confirmation_frame, empty_client_frame};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, TimReq, WireStruct};
 
@@ -41,6 +41,34 @@ async fn redelivery_follows_the_configured_timeout_until_confirmed() {
             .await
     );
     assert!(receiver.offline().await.is_empty());
+}
+
+#[tim_macros::scenario]
+async fn burst_of_confirmations_is_handled_whole() {
+    /// More than a batch of the node.
+    const BURST: usize = 70;
+    let cluster = TestCluster::start(1, &["d0"]).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut sender = cluster.login(0, "alice").await;
+    let mut receiver = cluster.login(0, "bob").await;
+    receiver.offline().await;
+    let mut frames = Vec::new();
+    for number in 0..2 * BURST {
+        sender.say(&bob, "hello").await;
+        sender.message().await;
+        let sync_id = receiver.unconfirmed_message().await.1.unwrap();
+        // The first confirmations widen the window.
+        if number < BURST {
+            receiver.confirm(sync_id).await;
+        } else {
+            frames.push(confirmation_frame(sync_id, Encoding::Thrift));
+        }
+    }
+    frames.push(empty_client_frame(Command::Ping, Encoding::Thrift));
+    receiver.send_together(frames).await;
+    receiver.frame(Command::Ping).await;
+    // Redelivery would happen after ten seconds.
+    assert!(receiver.silent(Command::Message, Duration::from_secs(12)).await);
 }
 
 #[tim_macros::scenario]
