@@ -469,7 +469,7 @@ declare module "released/dist/app/operations" {
 import type { Client } from "released/dist/client";
 import type { AppClient } from "released/dist/app/app_client";
 export const contactCalls: (client: AppClient) => Pick<Client, "addFriend" | "block" | "blocked" | "findAccount" | "friends" | "removeFriend" | "searchPeople">;
-export const roomCalls: (client: AppClient, changed: (room: string) => void) => Pick<Client, "acceptInvitation" | "addMember" | "banned" | "blockedRooms" | "configureRoom" | "createLink" | "createRoom" | "declineInvitation" | "dissolveRoom" | "invitations" | "joinByLink" | "joinRoom" | "leaveRoom" | "muteMember" | "previewLink" | "rejectJoin" | "removeMember" | "removeReaction" | "revokeLinks" | "rooms" | "searchRooms" | "updateRoom">;
+export const roomCalls: (client: AppClient, changed: (room: string) => void) => Pick<Client, "acceptInvitation" | "addMember" | "banned" | "blockedRooms" | "configureRoom" | "continueRoom" | "createLink" | "createRoom" | "declineInvitation" | "dissolveRoom" | "invitations" | "joinByLink" | "joinRoom" | "leaveRoom" | "muteMember" | "previewLink" | "rejectJoin" | "removeMember" | "removeReaction" | "revokeLinks" | "rooms" | "searchRooms" | "updateRoom">;
 export const accountCalls: (client: AppClient, profileChanged: () => void) => Pick<Client, "changePassword" | "createDeviceCredential" | "devices" | "directory" | "hasTemporaryPassword" | "limits" | "pushInfo" | "removeDevice" | "setUnlisted" | "updateProfile">;
 }
 declare module "released/dist/app/options" {
@@ -1176,6 +1176,10 @@ export class Client extends Management {
     createRoom(topic: string, { open }?: {
         open?: boolean | undefined;
     }): Promise<string>;
+    continueRoom(earlier: string): Promise<{
+        room: string;
+        leftOut: string[];
+    }>;
     joinRoom(room: string, text?: string): Promise<void>;
     leaveRoom(room: string, { block }?: {
         block?: boolean | undefined;
@@ -1252,8 +1256,14 @@ export class Connection {
     server?: string;
     rewindEpoch: number;
     generation: number;
+    standby?: {
+        url: string;
+        credential: string;
+    };
+    atStandby?: Connection["standby"];
     constructor(options: ConnectionOptions, listener: Listener);
     get url(): string;
+    get isOpening(): boolean;
     updatePassword(password: string): void;
     updateCredential(credential: string): void;
     skipBackoff(): void;
@@ -1508,6 +1518,7 @@ export interface DirectorySettings {
     enabled: boolean;
     unlisted: boolean;
     nonFriendMessages: boolean;
+    presence?: boolean;
 }
 export interface DirectoryOptions {
     token?: string;
@@ -1624,6 +1635,7 @@ export interface Response {
     tokenHandle?: string;
     tokenSuffix?: string;
     temporaryPassword?: boolean;
+    settings?: string;
     linkPreview?: {
         room: string;
         topic?: string;
@@ -1683,11 +1695,13 @@ export type { Report, ReportReason } from "released/dist/management";
 export type { MessageWriter, StreamOptions } from "released/dist/message_writer";
 export type { ClientOptions } from "released/dist/messaging";
 export { type Attachment, type Content, type Conversation, conversationId, type Edit, type Events, type GrowingMessage, type Member, type Message, mentionsAccount, type Notice, newMessageId, type Presence, type Profile, type Protection, type Reaction, type ReactionChange, type Room, } from "released/dist/model";
-export { isNetworkId, type JoinMode, type Network, type NetworkCluster, type NetworkStatus, } from "released/dist/network";
+export { nameMatcher } from "released/dist/names";
+export { type HostChoice, isNetworkId, type JoinMode, type Network, type NetworkCluster, type NetworkStatus, } from "released/dist/network";
 export type { Fetch, HttpResponse } from "released/dist/platform";
 export type { PrivateContacts } from "released/dist/private_contacts";
 export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "released/dist/private_model";
-export type { SearchCursor, SearchOptions, SearchPage } from "released/dist/search";
+export type { SearchOptions, SearchPage } from "released/dist/search";
+export type { SearchCursor } from "released/dist/search_cursor";
 export { beginSignOn, endSignOn, finishSignOn, type SignedOn, SignOnError, type SignOnLogout, type SignOnProvider, type SignOnRequest, signOnProviders, } from "released/dist/sign_on";
 }
 declare module "released/dist/mailbox_connection" {
@@ -1763,6 +1777,7 @@ export class Management extends Messaging {
     setUnlisted(unlisted: boolean): Promise<DirectorySettings>;
     searchPeople(text?: string, { token, limit }?: DirectoryOptions): Promise<PeoplePage>;
     searchRooms(text?: string, { token, limit }?: DirectoryOptions): Promise<OpenRoomPage>;
+    watchPresence(accounts: string[]): Promise<void>;
     findAccount(name: string, domain?: string): Promise<string | undefined>;
     createDeviceCredential(): Promise<{
         credential: string;
@@ -2121,6 +2136,9 @@ export function toStream({ VNode, fromNode, dtype, body }: Payload): Event;
 export function toPresence({ fromTid, offline, status, show, subStatus, extend }: Payload): Event;
 export {};
 }
+declare module "released/dist/names" {
+export function nameMatcher(query: string): (name: string) => boolean;
+}
 declare module "released/dist/network" {
 import type { DeviceKeys, Host } from "released/dist/device_keys";
 import type { DeviceStore } from "released/dist/device_store";
@@ -2140,6 +2158,15 @@ export interface NetworkStatus {
     files?: number;
     filesCopied?: number;
     filesObstacle?: string;
+    waiting?: string[];
+    partners?: NetworkCluster[];
+    standby?: NetworkCluster;
+    standbyState?: "copying" | "active" | "full" | "ending";
+    unreachable?: string[];
+}
+export interface HostChoice {
+    standby?: string;
+    replace?: string;
 }
 export type JoinMode = "new" | "add" | "only";
 export const isNetworkId: (id: string) => boolean;
@@ -2148,8 +2175,9 @@ export class Network {
     constructor(keys: DeviceKeys, host: Host, store: DeviceStore);
     status(): Promise<NetworkStatus>;
     find(address: string): Promise<NetworkStatus | undefined>;
-    join(recoveryKey: string, mode?: JoinMode, invitation?: string): Promise<NetworkStatus>;
+    join(recoveryKey: string, mode?: JoinMode, invitation?: string, choice?: HostChoice): Promise<NetworkStatus>;
     leave(recoveryKey: string): Promise<NetworkStatus>;
+    forgetStandby(): Promise<void>;
     token(): Promise<string>;
 }
 }
@@ -2296,16 +2324,7 @@ export interface PrivateInviter {
 declare module "released/dist/search" {
 import type { HistoryMessage, HistoryPage } from "released/dist/extension";
 import type { Conversation } from "released/dist/model";
-interface Source {
-    conversation?: Conversation;
-    position?: string | number;
-    newest: number;
-    matches: HistoryMessage[];
-    isExhausted?: boolean;
-}
-export interface SearchCursor {
-    readonly sources: readonly Source[];
-}
+import type { SearchCursor } from "released/dist/search_cursor";
 export interface SearchOptions {
     conversation?: Conversation;
     cursor?: SearchCursor;
@@ -2330,18 +2349,33 @@ type Searched = {
 export const wordsOf: (query: string) => string[];
 export const foldedText: ({ text, attachment }: Searched) => string;
 export function matcher(query: string): (message: Searched) => boolean;
+export function searchPage(host: Host, text: string, cursor: SearchCursor, limit: number): Promise<SearchPage>;
+export {};
+}
+declare module "released/dist/search_cursor" {
+import type { HistoryMessage } from "released/dist/extension";
+import type { Conversation } from "released/dist/model";
+export interface Source {
+    conversation?: Conversation;
+    position?: string | number;
+    newest: number;
+    matches: HistoryMessage[];
+    isExhausted?: boolean;
+}
+export interface SearchCursor {
+    readonly sources: readonly Source[];
+}
 export function checkSearch(text: string, limit: number): void;
 export const startSearch: (sources: {
     conversation?: Conversation;
     timestamp?: number;
 }[]) => SearchCursor;
-export function searchPage(host: Host, text: string, cursor: SearchCursor, limit: number): Promise<SearchPage>;
-export {};
 }
 declare module "released/dist/session" {
 import { type ConnectionOptions, type State } from "released/dist/connection";
 import { type Event, type Events } from "released/dist/model";
 import { type Request } from "released/dist/outbox";
+import type { StandbySession } from "released/dist/standby";
 import { type Payload } from "released/dist/wire";
 export interface SessionOptions extends ConnectionOptions {
     timeoutMs?: number;
@@ -2371,6 +2405,7 @@ export abstract class Session {
     protected abstract rewound(): void;
     protected watchMids(): () => boolean;
     protected repairAfterRewinds(repair: () => Promise<void>): void;
+    protected followStandby(follow: (session: StandbySession) => (request: Request, result: Payload[]) => void): void;
     protected updatePassword(password: string): void;
     protected updateCredential(credential: string): void;
     protected call(request: Request): Promise<Payload[]>;
@@ -2417,11 +2452,13 @@ export type SignOnLogout = Pick<SignedOn, "credentials" | "logoutHint"> & Pick<S
 export class SignOnError extends TimError {
     readonly setting?: string;
     readonly until?: number;
+    readonly user?: string;
     constructor(status: number, body: {
         error: string;
         message: string;
         setting?: string;
         until?: number;
+        user?: string;
     });
 }
 export function signOnProviders(url: string, tenant?: string, options?: HttpOptions): Promise<SignOnProvider[]>;
@@ -2435,6 +2472,28 @@ export function finishSignOn(url: string, request: {
     device: string;
 }, options?: HttpOptions): Promise<SignedOn>;
 export function endSignOn(url: string, login: SignOnLogout, options?: HttpOptions): Promise<string | undefined>;
+}
+declare module "released/dist/standby" {
+import type { Connection } from "released/dist/connection";
+import type { DeviceKeys, Host } from "released/dist/device_keys";
+import type { DeviceStore } from "released/dist/device_store";
+import type { EncryptedMessages } from "released/dist/encrypted_messages";
+import type { Request } from "released/dist/outbox";
+import type { Session } from "released/dist/session";
+import { type Payload } from "released/dist/wire";
+export interface StandbySession {
+    connection: Connection;
+    call(request: Request): Promise<Payload[]>;
+    lost(): void;
+}
+interface StandbyHost extends StandbySession, Host {
+    client: Pick<Session, "on">;
+    keys: Pick<DeviceKeys, "run">;
+    messages: Pick<EncryptedMessages, "inLane">;
+    store: Pick<DeviceStore, "load">;
+}
+export function follow(host: StandbyHost): (request: Request, result: Payload[]) => void;
+export {};
 }
 declare module "released/dist/timeline_state" {
 import type { TimError } from "released/dist/errors";
@@ -2665,6 +2724,7 @@ type Protection = None<TypeBreaks<Released.Protection, Current.Protection, "Prot
 type Reaction = None<TypeBreaks<Released.Reaction, Current.Reaction, "Reaction">>;
 type ReactionChange = None<TypeBreaks<Released.ReactionChange, Current.ReactionChange, "ReactionChange">>;
 type Room = None<TypeBreaks<Released.Room, Current.Room, "Room">>;
+type HostChoice = None<TypeBreaks<Released.HostChoice, Current.HostChoice, "HostChoice">>;
 type JoinMode = None<TypeBreaks<Released.JoinMode, Current.JoinMode, "JoinMode">>;
 type Network = None<TypeBreaks<Released.Network, Current.Network, "Network">>;
 type NetworkCluster = None<TypeBreaks<Released.NetworkCluster, Current.NetworkCluster, "NetworkCluster">>;
@@ -2676,9 +2736,9 @@ type PrivateContact = None<TypeBreaks<Released.PrivateContact, Current.PrivateCo
 type PrivateInvitation = None<TypeBreaks<Released.PrivateInvitation, Current.PrivateInvitation, "PrivateInvitation">>;
 type PrivateInviter = None<TypeBreaks<Released.PrivateInviter, Current.PrivateInviter, "PrivateInviter">>;
 type PrivateMessage = None<TypeBreaks<Released.PrivateMessage, Current.PrivateMessage, "PrivateMessage">>;
-type SearchCursor = None<TypeBreaks<Released.SearchCursor, Current.SearchCursor, "SearchCursor">>;
 type SearchOptions = None<TypeBreaks<Released.SearchOptions, Current.SearchOptions, "SearchOptions">>;
 type SearchPage = None<TypeBreaks<Released.SearchPage, Current.SearchPage, "SearchPage">>;
+type SearchCursor = None<TypeBreaks<Released.SearchCursor, Current.SearchCursor, "SearchCursor">>;
 type SignedOn = None<TypeBreaks<Released.SignedOn, Current.SignedOn, "SignedOn">>;
 type SignOnLogout = None<TypeBreaks<Released.SignOnLogout, Current.SignOnLogout, "SignOnLogout">>;
 type SignOnProvider = None<TypeBreaks<Released.SignOnProvider, Current.SignOnProvider, "SignOnProvider">>;
