@@ -6,6 +6,7 @@
 //! registers again at its next login.
 
 pub mod credential;
+pub mod origin;
 pub mod sign_on;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::DeviceClass;
 use crate::placement;
 use credential::Credentials;
+use origin::Origins;
 use sign_on::SignOns;
 
 /// The maximum length of a device ID in bytes.
@@ -114,6 +116,9 @@ pub struct DeviceList {
     /// Encoded separately too.
     #[serde(skip)]
     pub sign_ons: SignOns,
+    /// Only an address has them. They are encoded separately too, and never replicated.
+    #[serde(skip)]
+    pub origins: Origins,
 }
 
 impl DeviceList {
@@ -223,7 +228,8 @@ impl DeviceList {
         classes
     }
 
-    /// Combines the lists of two data centres. The order does not matter.
+    /// Combines the lists of two data centres. The order does not matter, except that the origins are this
+    /// list's.
     #[must_use]
     pub fn merge(&self, other: &Self) -> Self {
         let mut merged = self.clone();

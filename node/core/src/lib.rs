@@ -61,6 +61,7 @@ pub mod mutation;
 pub mod name_search;
 pub mod placement;
 pub mod presence;
+pub mod proof;
 pub mod push;
 pub mod rate;
 pub mod reachability;

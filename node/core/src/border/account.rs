@@ -19,6 +19,7 @@ use crate::account_keys::AccountKeys;
 use crate::conversation::SentMessages;
 use crate::device::DeviceList;
 use crate::device::credential::{AccessVersion, Credentials};
+use crate::device::origin::Origins;
 use crate::device::sign_on::SignOns;
 use crate::id::{AccountId, DataCenterNumber, DeviceClass};
 use crate::placement;
@@ -283,6 +284,7 @@ impl LiveAccount {
     #[must_use]
     pub fn shared_between_hosts(mut self, created_ns: i64) -> Self {
         self.devices.sign_ons = SignOns::default();
+        self.devices.origins = Origins::default();
         Self {
             stamps: Stamps {
                 profile: self.stamps.profile,
