@@ -100,6 +100,9 @@ pub enum Feature {
     PresenceDigests,
     /// Addresses that are hosted for a partner cluster, without a local account.
     Partners,
+    /// An address's devices record the owner's login that they derive from, and guests their home's last
+    /// confirmation.
+    DerivedAccess,
 }
 
 impl Feature {
@@ -149,6 +152,7 @@ impl Feature {
             | Self::ConcurrentRepartitions
             | Self::PresenceDigests
             | Self::Partners => FeatureLevel(6),
+            Self::DerivedAccess => FeatureLevel(7),
         }
     }
 }
@@ -161,7 +165,7 @@ impl FeatureLevel {
     /// The level of a new database, and of a node that reports none.
     pub const BASE: Self = Self(1);
     /// The highest level that this build can read.
-    pub const SUPPORTED: Self = Self(6);
+    pub const SUPPORTED: Self = Self(7);
 
     /// Converts a stored or received number, clamping it to the valid range.
     #[must_use]

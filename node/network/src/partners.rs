@@ -135,6 +135,7 @@ impl Network {
             is_storage_full: databases.remote_storage.is_full_for(caller),
             has_client_url: self.client_url().is_some(),
             relay: relay.unwrap_or_default(),
+            limits_outages: databases.store().features().enables(Feature::DerivedAccess),
         })
     }
 
@@ -147,13 +148,20 @@ impl Network {
             .unwrap_or_default()
     }
 
+    /// Returns the cause and the remedy of a partner's problem.
+    fn problem(&self, standing: &Standing, partner: &FederationPartner) -> Option<String> {
+        let has_limit = self.runtime.config.federation.standby_outage_seconds > 0;
+        let problem = standing.problem(partner.addresses_max);
+        problem.or_else(|| standing.ignored_limit().filter(|_| has_limit))
+    }
+
     pub(crate) fn partner_statuses(&self) -> Vec<PartnerStatus> {
         let status = |(id, partner): &(ClusterId, FederationPartner)| {
             let standing = self.standing(*id);
             PartnerStatus {
                 id: id.to_string(),
                 state: standing.state().name(),
-                problem: standing.problem(partner.addresses_max),
+                problem: self.problem(&standing, partner),
                 addresses: standing.offer.map_or(0, |offer| offer.addresses.into()),
                 guests: standing.guests,
             }
@@ -196,7 +204,7 @@ impl Network {
             if standing.failure.is_none() {
                 rounds.notified.insert(*id);
             }
-            let problem = standing.problem(partner.addresses_max);
+            let problem = self.problem(&standing, partner);
             if problem.is_none() {
                 rounds.failing_since.remove(id);
             }

@@ -8,6 +8,7 @@ mod copy;
 mod files;
 mod leave;
 mod other_host;
+pub(super) mod resync;
 mod server;
 
 pub(super) use server::service;
@@ -40,9 +41,6 @@ const RETRY_MAX_MS: i64 = 300_000;
 const RETRY_OLD_MS: i64 = 3_600_000;
 /// How long a task waits for a cluster that the user does not control, in milliseconds: 30 days.
 const EXPIRY_MS: i64 = 30 * 24 * 3_600_000;
-/// The interval at which two hosts compare an account that has not changed, in milliseconds. It repairs a
-/// restored host.
-const SYNC_INTERVAL_MS: i64 = 3_600_000;
 
 /// Why a task must be retried.
 #[derive(Debug)]
@@ -50,6 +48,8 @@ struct Retry {
     reason: String,
     /// Whether it needs a cluster that may never return.
     is_waiting: bool,
+    /// When it is due whatever the backoff, in Unix milliseconds.
+    latest_ms: i64,
 }
 
 impl<E: std::fmt::Display> From<E> for Retry {
@@ -57,12 +57,20 @@ impl<E: std::fmt::Display> From<E> for Retry {
         Self {
             reason: reason.to_string(),
             is_waiting: false,
+            latest_ms: i64::MAX,
         }
     }
 }
 
 /// The work that follows a finished task.
 type Followers = Result<Vec<Work>, Retry>;
+
+/// The result of a successful attempt.
+enum Done {
+    Followers(Vec<Work>),
+    /// The task recurs at this time, in Unix milliseconds.
+    RepeatAt(i64),
+}
 
 /// One attempt of a task.
 #[derive(Clone, Copy)]
@@ -148,11 +156,8 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
     let result = timeout(ATTEMPT_TIMEOUT, attempt.perform(&task.work)).await;
     let now_ms = clock::wall_ms();
     let (outcome, next) = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        // A task that names itself as its follower recurs.
-        Ok(work) if work == [Work::Sync] && kind == Kind::Sync => {
-            ("done", Next::RepeatAt(now_ms + SYNC_INTERVAL_MS))
-        }
-        Ok(work) => match &work[..] {
+        Ok(Done::RepeatAt(due_ms)) => ("done", Next::RepeatAt(due_ms)),
+        Ok(Done::Followers(work)) => match &work[..] {
             [next @ Work::Files(pass)] => {
                 let task = Box::new(next.clone().of(address));
                 ("done", Next::ContinueAt(task, now_ms + files::delay_ms(pass)))
@@ -170,14 +175,21 @@ async fn attempt(federation: &Federation, task: &Task, since_ms: i64) -> Next {
             );
             ("expired", Next::Done(Vec::new()))
         }
-        Err(Retry { reason, is_waiting }) => {
+        Err(Retry {
+            reason,
+            is_waiting,
+            latest_ms,
+        }) => {
             tracing::debug!(?kind, reason, "a hosting task will be retried");
             let next = if is_waiting {
                 Next::WaitUntil
             } else {
                 Next::RetryAt
             };
-            ("retried", next(now_ms + retry_delay_ms(now_ms - since_ms)))
+            (
+                "retried",
+                next(latest_ms.min(now_ms + retry_delay_ms(now_ms - since_ms))),
+            )
         }
     };
     counter(&names::FEDERATION_HOSTING_TASKS).add(1, &[attribute(&names::HOSTING_OUTCOME, outcome)]);
@@ -204,9 +216,9 @@ fn retry_delay_ms(age_ms: i64) -> i64 {
 
 impl Attempt<'_> {
     #[crate::boxed]
-    async fn perform(&self, work: &Work) -> Followers {
-        match work {
-            Work::Sync => self.sync().await,
+    async fn perform(&self, work: &Work) -> Result<Done, Retry> {
+        let followers = match work {
+            Work::Sync => return self.sync().await,
             Work::Changed { former } => self.spread_change(former).await,
             Work::Announce(cluster) => self.announce(*cluster).await,
             Work::Log(scope) => self.log(*scope).await,
@@ -222,7 +234,8 @@ impl Attempt<'_> {
             Work::Withdraw(scope, sent) => self.withdraw(*scope, *sent).await,
             Work::Files(pass) => self.offer_files(pass).await,
             Work::Erase => self.erase().await,
-        }
+        };
+        followers.map(Done::Followers)
     }
 
     /// Returns the address's row if this cluster hosts it in one of these states.

@@ -54,7 +54,7 @@ pub(super) enum Compared {
     },
 }
 
-/// Compares all conversations hourly, and sooner while a peer does not answer. Never returns.
+/// Compares all conversations hourly, after a rewind, and while a peer does not answer. Never returns.
 #[crate::boxed]
 pub(super) async fn run(federation: Federation) {
     jobs::repeat(
@@ -78,6 +78,10 @@ impl Job for Sweep<'_> {
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
         sweep(self.0, run)
+    }
+
+    fn trigger(&self) -> u64 {
+        self.0.runtime.databases.rewind_epoch()
     }
 }
 

@@ -20,6 +20,9 @@ pub fn list() -> Vec<Task> {
         Task::driver("federation hosting", "Runs the queued work of hosted addresses")
             .after(|federation| federation.network.until_active())
             .runs(|federation| hosting::run(Federation::clone(federation))),
+        Task::periodic("federation resync", "Compares guests after a start or rewind")
+            .after(|federation| federation.network.until_active())
+            .runs(|federation| hosting::resync::run(federation)),
         Task::driver("federation attachments", "Copies files from other clusters")
             .after(|federation| federation.network.until_active())
             .runs(|federation| attachments::run(Federation::clone(federation))),

@@ -1,5 +1,6 @@
 //! What this node knows about one partner.
 
+use tim_core::feature::Feature;
 use tim_proto::federation::v1::PartnershipReply;
 
 /// Whether a partner can be the standby of this cluster's users.
@@ -44,7 +45,13 @@ pub(crate) struct Standing {
 
 impl Standing {
     pub(super) fn observe(&mut self, result: Result<PartnershipReply, String>) {
-        self.failure = result.map(|offer| self.offer = Some(offer)).err();
+        match result {
+            Ok(offer) => {
+                self.offer = Some(offer);
+                self.failure = None;
+            }
+            Err(failure) => self.failure = Some(failure),
+        }
     }
 
     pub(super) fn state(&self) -> PartnerState {
@@ -67,6 +74,19 @@ impl Standing {
         // It goes into this cluster's record and log.
         let is_valid = relay.len() <= 260 && tim_config::is_host_and_port(relay);
         is_valid.then_some(relay)
+    }
+
+    /// Returns the problem of a standby that would serve guests through an outage of any length.
+    pub(super) fn ignored_limit(&self) -> Option<String> {
+        let offer = self.offer.as_ref()?;
+        let is_standby = offer.addresses > 0 || offer.addresses_max > 0;
+        (is_standby && !offer.limits_outages).then(|| {
+            format!(
+                "it ignores federation.standby_outage_seconds; ask its administrator to upgrade to version 0.8.0 and \
+                 feature level {}",
+                Feature::DerivedAccess.level()
+            )
+        })
     }
 
     /// Returns the cause and the remedy. `guests_max` is this cluster's limit for the partner.

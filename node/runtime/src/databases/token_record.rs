@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use tim_core::device::origin::OwnerLogin;
 use tim_core::id::{NodeName, SessionId};
 use tim_store::SecurityStamp;
 use tim_wire::{Encoding, Tid, TimAuth, WireStruct};
@@ -21,6 +22,9 @@ pub struct TokenState {
     pub stamp: Option<SecurityStamp>,
     /// `None` before the first login and after a logout.
     pub holder: Option<Holder>,
+    /// Set in an address's token if a session of its owner has requested it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<OwnerLogin>,
 }
 
 /// The session that last logged in with a token.
@@ -66,6 +70,7 @@ impl TokenRecord {
         let state = TokenState {
             stamp: Some(stamp),
             holder: None,
+            origin: None,
         };
         Self { owner, state }
     }

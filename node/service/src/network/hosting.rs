@@ -4,6 +4,7 @@
 //! runs them.
 
 mod account;
+mod confirmation;
 mod erase;
 mod events;
 mod guests;
@@ -11,6 +12,8 @@ mod progress;
 mod requests;
 mod standby;
 mod unnamed;
+
+pub use confirmation::CredentialKey;
 
 use super::Addresses;
 use crate::error::Error;

@@ -16,6 +16,7 @@ mod signal_queue;
 mod signals;
 mod status;
 
+pub use hosting::CredentialKey;
 pub use foreign::{FETCH_ADDRESSES_MAX, Part};
 pub(crate) use settings::Settings;
 

@@ -592,4 +592,14 @@ causes! {
         remedy: "as an administrator, unlink the identity from that account; if both are the same person, then link it again",
         severity: Stays,
     }
+
+    GUEST_UNCONFIRMED = "TIM-P212" {
+        name: "guest_unconfirmed",
+        reason: "GuestUnconfirmed",
+        what: "A standby does not serve a user now, because it cannot rely on what the user's home has last confirmed.",
+        why: "The home has been out of contact for longer than its federation.standby_outage_seconds, or the standby was restored and has not compared the user with the home yet.",
+        meaning: "The device keeps its credential, and no message is lost.",
+        remedy: "retry, or log in at the home; if the home is lost, replace it with the recovery key",
+        severity: Retried,
+    }
 }

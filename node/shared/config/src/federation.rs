@@ -11,7 +11,9 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::ops::RangeInclusive;
 
+const STANDBY_OUTAGE_SECONDS: RangeInclusive<u32> = 60..=365 * 86_400;
 const BOOTSTRAP_PEERS_MAX: u64 = 64;
 /// Keeps the cluster record within its 1 KiB.
 const ADVERTISED_BYTES_MAX: usize = 260;
@@ -51,6 +53,9 @@ pub struct Federation {
     /// Both sides must list each other. At most 8. Reloaded when it changes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub partners: Vec<FederationPartner>,
+    /// How long a standby keeps serving this cluster's users after this cluster has last confirmed their
+    /// access: 0 for no limit, or 60 to 31536000. During an outage, no ban or logout reaches the standby.
+    pub standby_outage_seconds: u32,
     /// The addresses in the cluster's record.
     pub advertise: FederationAdvertise,
     /// The quota of each peer.
@@ -115,6 +120,7 @@ impl Default for Federation {
             private_networks: Vec::new(),
             directory_node: String::new(),
             partners: Vec::new(),
+            standby_outage_seconds: 0,
             advertise: FederationAdvertise::default(),
             limits: FederationLimits::default(),
         }
@@ -231,6 +237,12 @@ impl Federation {
             text.parse::<IpNet>().is_ok()
         })?;
         partner::validate(&self.partners)?;
+        let seconds = self.standby_outage_seconds;
+        if seconds != 0 && !STANDBY_OUTAGE_SECONDS.contains(&seconds) {
+            let key = "federation.standby_outage_seconds";
+            let valid = "0 for no limit, or 60 to 31536000";
+            return Err(LoadError::invalid(key, &seconds.to_string(), valid));
+        }
         self.advertise.validate()?;
         self.limits.validate()
     }

@@ -120,6 +120,9 @@ pub struct PartnershipReply {
     /// HOST:PORT of the callee's relay for the caller, if it has one.
     #[prost(string, tag = "6")]
     pub relay: ::prost::alloc::string::String,
+    /// Whether the callee enforces `StandbyRequest.outage_seconds`.
+    #[prost(bool, tag = "7")]
+    pub limits_outages: bool,
 }
 /// Generated client implementations.
 pub mod records_client {
@@ -1653,6 +1656,12 @@ pub struct StandbyRequest {
     /// The address's owner is deleted, so the callee erases its copy.
     #[prost(bool, tag = "2")]
     pub is_deleted: bool,
+    /// Rises with each new key. The standby keeps a key of a higher version. Version 0.7 sends 0, which replaces any key.
+    #[prost(int64, tag = "3")]
+    pub key_version: i64,
+    /// How long the standby may serve the address without a further request. 0 means no limit.
+    #[prost(uint32, tag = "4")]
+    pub outage_seconds: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SyncAccountResponse {
@@ -1673,6 +1682,13 @@ pub struct SyncAccountResponse {
     /// Why the callee has not become the standby.
     #[prost(enumeration = "sync_account_response::Refusal", tag = "6")]
     pub refusal: i32,
+    /// The callee's present key, if the caller hosts the address as its guest. With `is_deleted`, the callee has erased the
+    /// address, and `key_version` is that of its last revocation.
+    #[prost(message, optional, tag = "7")]
+    pub standby: ::core::option::Option<StandbyRequest>,
+    /// The version of the key that the callee keeps, if that is higher than the request's. The caller has lost a revocation.
+    #[prost(int64, tag = "8")]
+    pub newer_key_version: i64,
 }
 /// Nested message and enum types in `SyncAccountResponse`.
 pub mod sync_account_response {

@@ -55,6 +55,12 @@ impl SecurityStamp {
         Self(revoked_ms.max(created_ns / 1_000_000))
     }
 
+    /// Returns the number for records that cannot hold this type. It orders stamps, and is no reliable time.
+    #[must_use]
+    pub fn as_millis(self) -> i64 {
+        self.0
+    }
+
     /// Returns the input for a key that must change with the stamp.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 8] {

@@ -24,14 +24,16 @@ fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     }
 }
 
-/// Decodes the list, its credentials and its sign-ons. A row with sign-ons also names its account, for a
-/// joining data centre's index.
+/// Decodes the list, its credentials, its sign-ons and its origins. A row with sign-ons also names its
+/// account, for a joining data centre's index.
 pub(crate) fn decode(plain: &[u8]) -> postcard::Result<(DeviceList, Option<AccountId>)> {
     let mut fields = Fields(plain);
     let mut list: DeviceList = fields.required()?;
     list.credentials = fields.added()?;
     list.sign_ons = fields.added()?;
-    Ok((list, fields.added()?))
+    let account = fields.added()?;
+    list.origins = fields.added()?;
+    Ok((list, account))
 }
 
 /// Returns the named devices of each account.
@@ -114,9 +116,15 @@ pub(crate) async fn write(
     let [owner, key] = row_keys(&transaction.database, account);
     // The level rises in one data centre after the other, and a credential from one that is ahead must not be
     // lost.
-    let is_enabled = transaction.database.features().enables(Feature::Credentials);
+    let features = transaction.database.features();
+    let is_enabled = features.enables(Feature::Credentials);
     let keys = [&owner, &key];
-    let sealed = if !list.sign_ons.is_empty() {
+    let sealed = if !list.origins.is_empty() && features.enables(Feature::DerivedAccess) {
+        let older = (list, &list.credentials, &list.sign_ons, Some(account));
+        transaction
+            .database
+            .encrypt(place(&keys), &(older, &list.origins))?
+    } else if !list.sign_ons.is_empty() {
         let fields = (list, &list.credentials, &list.sign_ons, Some(account));
         transaction.database.encrypt(place(&keys), &fields)?
     } else if list.credentials.has_issued() || (is_enabled && !list.credentials.is_empty()) {

@@ -6,15 +6,17 @@
 
 mod hosting;
 
-pub use hosting::{Guest, Hosting, HostingState, Owner, Standby, StandbyState};
+pub use hosting::{Confirmation, Guest, Hosting, HostingState, Owner, Standby, StandbyState};
 
 use serde::{Deserialize, Serialize};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 use tim_federation::{Address, HostRecord, Signed};
 
 use crate::sql::admit::Admitted;
 use crate::sql::column::{Flag, KeyedId, RowSlot, Sealed};
+use crate::sql::contents::Fields;
 use crate::sql::entity::{self, HOST};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -123,6 +125,27 @@ impl Contents {
             }) => Self::Address(record, Some((owner, state))),
             Some(hosting) => Self::Partnered(record, hosting),
         }
+    }
+
+    fn guest(&self) -> Option<&Guest> {
+        match self {
+            Self::Partnered(_, hosting) => match &hosting.owner {
+                Owner::Partner(guest) => Some(guest),
+                Owner::Account(_) => None,
+            },
+            Self::Address(..) | Self::Owner(_) => None,
+        }
+    }
+
+    fn decode(plain: &[u8]) -> postcard::Result<Self> {
+        let mut fields = Fields(plain);
+        let mut contents = fields.required()?;
+        if let Self::Partnered(_, hosting) = &mut contents
+            && let Owner::Partner(guest) = &mut hosting.owner
+        {
+            guest.confirmation = fields.added()?;
+        }
+        Ok(contents)
     }
 
     fn is_hosted(&self) -> bool {
@@ -293,7 +316,8 @@ pub async fn count_hosted(database: &Database) -> Result<u64, StoreError> {
 }
 
 fn host_contents(database: &Database, key: &RowKey, sealed: Sealed) -> Result<Contents, StoreError> {
-    database.decrypt(place(&[key]), sealed)
+    let plain = database.open_sealed(place(&[key]), sealed)?;
+    Contents::decode(&plain).map_err(|_| database.undecodable(&HOST))
 }
 
 fn host_of(database: &Database, contents: Contents) -> Result<Option<Host>, StoreError> {
@@ -345,12 +369,19 @@ async fn write_host_row(
     contents: &Contents,
     previous: Option<i64>,
 ) -> Result<(), StoreError> {
-    let key = transaction.database.keys().account(id);
+    let database = &transaction.database;
+    let key = database.keys().account(id);
+    let sealed = match contents.guest() {
+        Some(guest) if database.features().enables(Feature::DerivedAccess) => {
+            database.encrypt(place(&[&key]), &(contents, guest.confirmation))?
+        }
+        _ => database.encrypt(place(&[&key]), contents)?,
+    };
     let row = entity::Host {
         slot: RowSlot(placement::slot(id.as_bytes())),
         account: KeyedId(key),
         hosted: Flag(contents.is_hosted()),
-        sealed: transaction.database.encrypt(place(&[&key]), contents)?,
+        sealed,
         version: previous.map_or(1, |version| version + 1),
     };
     match previous {

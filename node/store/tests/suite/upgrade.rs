@@ -4,6 +4,7 @@
 //! checksum of its migration steps.
 
 mod account_keys;
+mod derived_access;
 mod federation;
 mod level_3;
 mod levels;

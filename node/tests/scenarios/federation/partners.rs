@@ -106,6 +106,7 @@ async fn request_standby(
         standby: Some(StandbyRequest {
             credential_key: vec![7; 32].into(),
             is_deleted,
+            ..StandbyRequest::default()
         }),
         is_guest: true,
         ..SyncAccountRequest::default()

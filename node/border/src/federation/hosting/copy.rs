@@ -105,8 +105,8 @@ impl Attempt<'_> {
             let sources = self.restore(scope, members).await?;
             if !is_complete(&sources, self.age_ms) {
                 return Err(Retry {
-                    reason: format!("the contacts' copies are {sources:?}"),
                     is_waiting: is_waiting(&sources, self.age_ms),
+                    ..Retry::from(format!("the contacts' copies are {sources:?}"))
                 });
             }
             work.extend(sources.contains(&Source::Copied).then_some(Work::Rekey(scope)));

@@ -1,21 +1,30 @@
 //! Calls to an address's other host.
 
-use super::{Attempt, Followers, Retry};
+use super::{Attempt, Done, Retry};
 use crate::federation::Federation;
+use std::time::Duration;
 use tim_core::border::account::AccountRecord;
 use tim_federation::{Address, ClusterId, Conversation, Scope};
 use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_node_runtime::clock;
 use tim_node_service::network::Addresses;
 use tim_peer::shipments::{decode_name, encode_address, encode_name};
 use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_proto::federation::v1::sync_account_response::{Refusal, State};
-use tim_proto::federation::v1::{
-    RequestStatesRequest, StandbyRequest, SyncAccountRequest, SyncAccountResponse,
-};
+use tim_proto::federation::v1::{RequestStatesRequest, SyncAccountRequest, SyncAccountResponse};
 use tim_store::HostingState::{Active, Copying, Leaving};
-use tim_store::hosting_task::Work;
 use tim_store::{Host, StandbyState};
+use tokio::time::timeout;
 use tonic::transport::Channel;
+
+/// The interval at which two hosts compare an account that has not changed, in milliseconds.
+const SYNC_INTERVAL_MS: i64 = 3_600_000;
+/// The syncs within `federation.standby_outage_seconds`. An outage can begin just before one is due.
+const CONFIRMATIONS_PER_OUTAGE: i64 = 4;
+/// A silent host must delay neither the checks at the providers nor the guests of a restored standby.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a restored standby tries to reach a guest's home before it serves the guest, in milliseconds.
+const HOME_DOWN_AFTER_MS: i64 = 10_000;
 
 /// The other host's response to a sync.
 pub(super) struct Synced {
@@ -27,17 +36,46 @@ pub(super) struct Synced {
 }
 
 impl Attempt<'_> {
+    /// Compares the address with its other host, and checks the logins behind its devices.
     #[crate::boxed]
-    pub(super) async fn sync(&self) -> Followers {
+    pub(super) async fn sync(&self) -> Result<Done, Retry> {
+        let Federation { runtime, service, .. } = self.federation;
+        let addresses = &service.addresses;
+        // Before the row is read, so that a later rewind is not taken for compared.
+        let epoch = runtime.databases.rewind_epoch();
         let host = self.host_in(&[Copying, Active, Leaving]).await?;
-        let other = host
-            .as_ref()
-            .and_then(|host| self.federation.service.addresses.other_host(host));
+        let other = host.as_ref().and_then(|host| addresses.other_host(host));
         let Some((host, other)) = host.zip(other) else {
-            return Ok(Vec::new());
+            return Ok(Done::Followers(Vec::new()));
         };
-        let addresses = &self.federation.service.addresses;
-        let synced = self.sync_with(&host, other, false).await?;
+        let synced = match timeout(SYNC_TIMEOUT, self.sync_with(&host, other, false)).await {
+            Ok(synced) => synced,
+            Err(elapsed) => Err(elapsed.into()),
+        };
+        if synced.is_ok() || self.age_ms >= HOME_DOWN_AFTER_MS {
+            addresses.note_comparison(&host, epoch).await?;
+        }
+        let due_ms = clock::wall_ms() + self.sync_interval_ms(&host);
+        let followed = async { self.follow_sync(&host, other, synced?).await };
+        match followed.await {
+            Ok(()) => Ok(Done::RepeatAt(due_ms)),
+            Err(retry) => Err(Retry {
+                latest_ms: due_ms,
+                ..retry
+            }),
+        }
+    }
+
+    fn sync_interval_ms(&self, host: &Host) -> i64 {
+        let outage_ms = 1_000 * i64::from(self.federation.runtime.config.federation.standby_outage_seconds);
+        if outage_ms == 0 || host.standby().is_none() {
+            return SYNC_INTERVAL_MS;
+        }
+        SYNC_INTERVAL_MS.min(outage_ms / CONFIRMATIONS_PER_OUTAGE)
+    }
+
+    #[crate::boxed]
+    async fn follow_sync(&self, host: &Host, other: ClusterId, synced: Synced) -> Result<(), Retry> {
         if host.standby().is_some() && synced.state == State::None {
             return Err("the standby does not host the address".into());
         }
@@ -47,9 +85,9 @@ impl Attempt<'_> {
         }
         // A guest's last copy is never given up.
         if synced.state == State::Active {
-            addresses.follow_partnership(&host).await?;
+            self.federation.service.addresses.follow_partnership(host).await?;
         }
-        Ok(vec![Work::Sync])
+        Ok(())
     }
 
     /// Makes the standby of a deleted user erase its copy.
@@ -76,10 +114,7 @@ impl Attempt<'_> {
     ) -> Result<SyncAccountRequest, Retry> {
         let addresses = &self.federation.service.addresses;
         let account = addresses.shared_account(&self.address).await?;
-        let standby = addresses.credential_key(host).await?.map(|key| StandbyRequest {
-            credential_key: key.to_vec().into(),
-            is_deleted: false,
-        });
+        let standby = addresses.confirmation(host).await?;
         Ok(SyncAccountRequest {
             record: host.record.bytes().clone(),
             account: account.ok_or("the address has no account")?.encode().into(),
@@ -110,6 +145,15 @@ impl Attempt<'_> {
             if record.address == self.address && network.learn(&record).await? {
                 return Err("the other host has a newer record".into());
             }
+        }
+        if let Some(standby) = &response.standby {
+            service.addresses.follow_home(host, other, standby).await?;
+        }
+        if host.standby().is_some() && response.newer_key_version > 0 {
+            service
+                .addresses
+                .restore_revocation(&self.address, response.newer_key_version)
+                .await?;
         }
         let state = standby_state(&response);
         service

@@ -5,17 +5,17 @@ use crate::federation::{Federation, caller, states};
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::border::account::AccountRecord;
-use tim_federation::Address;
+use tim_federation::{Address, HostRecord, Signed};
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
-use tim_node_service::network::Addresses;
+use tim_node_service::network::{Addresses, CredentialKey};
 use tim_peer::shipments::{decode_address, decode_name, encode_name};
 use tim_proto::federation::v1::hosting_server::{Hosting, HostingServer};
 use tim_proto::federation::v1::sync_account_response::State;
 use tim_proto::federation::v1::{
     ConversationName, OfferFilesRequest, OfferFilesResponse, RequestStatesRequest, RequestStatesResponse,
-    SyncAccountRequest, SyncAccountResponse,
+    StandbyRequest, SyncAccountRequest, SyncAccountResponse,
 };
-use tim_store::hosting_task::{Kind, Task};
+use tim_store::hosting_task::{Kind, Task, Work};
 use tim_store::{Host, HostingState};
 use tonic::{Request, Response, Status};
 
@@ -46,9 +46,7 @@ impl Hosting for Handler {
             network.learn(&record).await?;
         }
         if let Some(standby) = &request.standby {
-            let key = standby.credential_key[..]
-                .try_into()
-                .map_err(|_| invalid("a credential key has 32 bytes"))?;
+            let key = CredentialKey::of(standby).ok_or_else(|| invalid("a credential key has 32 bytes"))?;
             let addresses = &service.addresses;
             if standby.is_deleted {
                 addresses
@@ -59,7 +57,7 @@ impl Hosting for Handler {
             }
             response.set_refusal(
                 addresses
-                    .host_guest(peer, &record, key)
+                    .host_guest(peer, &record, key, standby.outage_seconds)
                     .await
                     .map_err(Error::Storage)?,
             );
@@ -73,6 +71,15 @@ impl Hosting for Handler {
         }
         if host.record.hosts.contains(&peer) {
             response.is_guest = host.guest().is_some();
+            if let Some((guest, standby)) = host.guest().zip(request.standby.as_ref())
+                && (1..guest.confirmation.key_version).contains(&standby.key_version)
+            {
+                response.newer_key_version = guest.confirmation.key_version;
+            }
+            if request.is_guest {
+                let confirmed = self.confirm_guest(&host, &record).await;
+                response.standby = confirmed.map_err(Error::Storage)?;
+            }
             if !request.is_guest && host.standby().is_some() {
                 let observed = service.addresses.observe_other_host(&host, peer, (None, false));
                 observed.await.map_err(Error::Storage)?;
@@ -117,6 +124,28 @@ impl Hosting for Handler {
 }
 
 impl Handler {
+    /// Returns what a standby must know of its guest's access. `record` is the standby's.
+    #[crate::boxed]
+    async fn confirm_guest(
+        &self,
+        host: &Host,
+        record: &Signed<HostRecord>,
+    ) -> Result<Option<StandbyRequest>, Report> {
+        let Federation { runtime, service, .. } = &self.0;
+        let address = host.record.address;
+        // With another record, the address has moved, or this cluster has gone back to an earlier one.
+        if host.hosting.is_none() && host.record == *record {
+            return service.addresses.deletion_notice(&address).await;
+        }
+        let confirmation = service.addresses.confirmation(host).await?;
+        if confirmation.as_ref().is_some_and(|one| one.outage_seconds > 0) {
+            // The standby may have been restored with a deadline that has passed.
+            let task = Work::Sync.of(address);
+            runtime.databases.queue_hosting_task(&task).await?;
+        }
+        Ok(confirmation)
+    }
+
     #[crate::boxed]
     async fn sync(
         &self,

@@ -1,5 +1,6 @@
 //! Guests: the addresses that this cluster hosts for a partner, without an account for their users.
 
+use super::confirmation::{CredentialKey, deadline_ms};
 use crate::error::Error;
 use crate::network::Addresses;
 use tim_catalogue::{Report, node as causes};
@@ -9,7 +10,7 @@ use tim_node_network::HostChange;
 use tim_node_runtime::clock;
 use tim_proto::federation::v1::sync_account_response::Refusal;
 use tim_store::hosting_task::Work;
-use tim_store::{Guest, Host, Hosting, HostingState, Owner};
+use tim_store::{Confirmation, Guest, Host, Hosting, HostingState, Owner};
 
 /// How long a guest stays after the end of the partnership, in milliseconds: 30 days.
 const NOTICE_MS: i64 = 30 * 24 * 3_600_000;
@@ -17,14 +18,15 @@ const NOTICE_MS: i64 = 30 * 24 * 3_600_000;
 const EVENT_BYTES: u64 = 2 << 10;
 
 impl Addresses {
-    /// Handles a cluster's request to be the standby of an address. A guest gets the new credential key, and
-    /// an unknown address becomes a guest if the caller is a partner with room in its quota.
+    /// Handles a cluster's request to be the standby of an address. A guest gets the new credential key and
+    /// deadline, and an unknown address becomes a guest if the caller is a partner with room in its quota.
     #[crate::boxed]
     pub async fn host_guest(
         &self,
         caller: ClusterId,
         record: &Signed<HostRecord>,
-        key: [u8; 32],
+        key: CredentialKey,
+        outage_seconds: u32,
     ) -> Result<Refusal, Report> {
         let Some(network) = self
             .network
@@ -42,14 +44,15 @@ impl Addresses {
         {
             return Ok(Refusal::None);
         }
+        let deadline_ms = deadline_ms(outage_seconds);
         match stored.as_ref().filter(|host| host.hosting.is_some()) {
             Some(host) => {
                 let Some(guest) = host.guest() else {
                     return Ok(Refusal::None);
                 };
-                if (guest.issuer, guest.credential_key) != (caller, key) {
-                    self.replace_credential_key(record.address, caller, key).await?;
-                }
+                self.adopt_key(host, caller, key).await?;
+                self.change_confirmation(host, &|confirmation| confirmation.deadline_ms = deadline_ms)
+                    .await?;
                 let is_ending = network.has_partnership_ended(guest.sponsor) == Some(true);
                 Ok(if is_ending {
                     Refusal::NotPartner
@@ -58,7 +61,7 @@ impl Addresses {
                 })
             }
             None => match network.guest_limit(caller) {
-                Some(limit) => self.admit_guest(caller, newest, key, limit).await,
+                Some(limit) => self.admit_guest(caller, newest, key, deadline_ms, limit).await,
                 None => Ok(Refusal::NotPartner),
             },
         }
@@ -69,7 +72,8 @@ impl Addresses {
         &self,
         sponsor: ClusterId,
         record: &Signed<HostRecord>,
-        credential_key: [u8; 32],
+        key: CredentialKey,
+        deadline_ms: Option<i64>,
         limit: usize,
     ) -> Result<Refusal, Report> {
         let databases = &self.runtime.databases;
@@ -88,8 +92,13 @@ impl Addresses {
             let guest = Guest {
                 sponsor,
                 issuer: sponsor,
-                credential_key,
+                credential_key: key.bytes,
                 ending_since_ms: None,
+                confirmation: Confirmation {
+                    key_version: key.version,
+                    deadline_ms,
+                    epoch: databases.rewind_epoch(),
+                },
             };
             *host = Some(Host {
                 record: record.clone(),
@@ -117,24 +126,6 @@ impl Addresses {
             });
         }
         Ok(Refusal::None)
-    }
-
-    /// The first logout makes a retry repeat a failed one. The second ends the sessions that began in
-    /// between.
-    #[crate::boxed]
-    async fn replace_credential_key(
-        &self,
-        address: Address,
-        issuer: ClusterId,
-        key: [u8; 32],
-    ) -> Result<(), Report> {
-        self.log_out_address(&address).await?;
-        self.change_guest(address, &|guest, _| {
-            (guest.issuer, guest.credential_key) = (issuer, key);
-            Vec::new()
-        })
-        .await?;
-        self.log_out_address(&address).await
     }
 
     /// Erases a guest whose user the other host has deleted.
@@ -209,7 +200,7 @@ impl Addresses {
     }
 
     #[crate::boxed]
-    async fn change_guest(
+    pub(super) async fn change_guest(
         &self,
         address: Address,
         change: &(dyn Fn(&mut Guest, &mut HostingState) -> Vec<Work> + Send + Sync),

@@ -1,6 +1,5 @@
 //! The standby of a local user's address: the other host, at which the address is a guest.
 
-use crate::accounts::standby_credentials;
 use crate::error::Error;
 use crate::network::Addresses;
 use crate::principal::Principal;
@@ -12,23 +11,6 @@ use tim_store::{Host, HostingState, Standby, StandbyState};
 use tim_wire::complete::standby;
 
 impl Addresses {
-    /// Returns the key with which the address's standby verifies credentials, if it has one.
-    #[crate::boxed]
-    pub async fn credential_key(&self, host: &Host) -> Result<Option<[u8; 32]>, Report> {
-        let Some(standby) = host.standby() else {
-            return Ok(None);
-        };
-        let account = [host.record.address.account()];
-        let stamp = self
-            .runtime
-            .databases
-            .security_stamps(&account)
-            .await?
-            .pop()
-            .flatten();
-        Ok(stamp.map(|stamp| standby_credentials::key(standby, stamp)))
-    }
-
     /// Returns the credential of the caller's device for its address's standby, if it has one.
     #[crate::boxed]
     pub(crate) async fn standby_credential(&self, principal: &Principal) -> Result<Option<String>, Error> {

@@ -43,6 +43,20 @@ pub struct Guest {
     pub credential_key: [u8; 32],
     /// When the user's other host was first notified that the partnership has ended, in Unix milliseconds.
     pub ending_since_ms: Option<i64>,
+    /// Stored after the row's other fields, from `Feature::DerivedAccess` on.
+    #[serde(skip)]
+    pub confirmation: Confirmation,
+}
+
+/// What a standby knows of a guest's access at its home. The fields are fixed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Confirmation {
+    /// The version of the credential key, or 0 if the home sends none.
+    pub key_version: i64,
+    /// When access stops unless the home confirms it again, in Unix milliseconds.
+    pub deadline_ms: Option<i64>,
+    /// This cluster's rewind epoch when it last compared the guest with its home, or found that to be down.
+    pub epoch: u64,
 }
 
 /// The host at which an address of a local account is a guest.

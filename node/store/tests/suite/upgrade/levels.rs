@@ -53,6 +53,9 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
         if level >= FeatureLevel(6) {
             partners::is_as_filled(&database).await;
         }
+        if level >= FeatureLevel(7) {
+            derived_access::is_as_filled(&database).await;
+        }
         let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
             .await
             .unwrap();
@@ -80,6 +83,7 @@ async fn fill_a_database_of_each_new_level() {
         vote::fill(&database).await;
         crate::names::fill(&fresh).await;
         partners::fill(&database).await;
+        derived_access::fill(&database).await;
         fill(&database, schema).await;
         let mut text = format!("-- schema {schema}\n");
         for table in TABLES {

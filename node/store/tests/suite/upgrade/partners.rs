@@ -1,6 +1,6 @@
 //! Pins the stored form of a guest, of an address with a standby, and of a partner's guests.
 
-use tim_store::{Guest, Host, Hosting, HostingState, Owner, Standby, StandbyState, host, peer};
+use tim_store::{Confirmation, Guest, Host, Hosting, HostingState, Owner, Standby, StandbyState, host, peer};
 
 use super::*;
 use crate::federation::cluster::{cluster_id, user};
@@ -16,6 +16,7 @@ fn hosts() -> [Host; 2] {
         issuer: cluster_id(3),
         credential_key: [4; 32],
         ending_since_ms: Some(5),
+        confirmation: Confirmation::default(),
     };
     let standby = Standby {
         cluster: partner,

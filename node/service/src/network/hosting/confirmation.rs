@@ -1,0 +1,186 @@
+//! How a guest's home confirms its access at the standby, and how either host recovers the revocations that a
+//! restore has lost.
+//!
+//! Every sync carries the home's credential key, in whichever direction it runs. The key's *version* is the
+//! address's security stamp, which each revocation raises. The standby never goes back to a lower version.
+
+use crate::accounts::standby_credentials;
+use crate::network::Addresses;
+use tim_catalogue::Report;
+use tim_core::feature::Feature;
+use tim_federation::{Address, ClusterId};
+use tim_node_runtime::{clock, random};
+use tim_proto::federation::v1::StandbyRequest;
+use tim_store::{Account, Confirmation, Host};
+
+/// A credential key as its home has sent it.
+#[derive(Clone, Copy)]
+pub struct CredentialKey {
+    pub(super) bytes: [u8; 32],
+    /// 0 if the home is older than 0.8.0.
+    pub(super) version: i64,
+}
+
+impl CredentialKey {
+    /// Returns `None` unless the key has 32 bytes.
+    pub fn of(request: &StandbyRequest) -> Option<Self> {
+        Some(Self {
+            bytes: request.credential_key[..].try_into().ok()?,
+            version: request.key_version,
+        })
+    }
+}
+
+/// Returns until when a standby serves a guest whose home confirms it now.
+pub(super) fn deadline_ms(outage_seconds: u32) -> Option<i64> {
+    (outage_seconds > 0).then(|| clock::wall_ms() + 1_000 * i64::from(outage_seconds))
+}
+
+impl Addresses {
+    pub(super) fn stores_confirmations(&self) -> bool {
+        let features = self.runtime.databases.store().features();
+        features.enables(Feature::DerivedAccess)
+    }
+
+    /// Returns the confirmation for an address's standby, if it has one.
+    #[crate::boxed]
+    pub async fn confirmation(&self, host: &Host) -> Result<Option<StandbyRequest>, Report> {
+        let Some(standby) = host.standby() else {
+            return Ok(None);
+        };
+        let account = [host.record.address.account()];
+        let mut stamps = self.runtime.databases.security_stamps(&account).await?;
+        Ok(stamps.pop().flatten().map(|stamp| StandbyRequest {
+            credential_key: standby_credentials::key(standby, stamp).to_vec().into(),
+            is_deleted: false,
+            key_version: stamp.as_millis(),
+            outage_seconds: self.runtime.config.federation.standby_outage_seconds,
+        }))
+    }
+
+    /// Returns the notice for a standby that still has an address whose hosting has ended here. Erasing an
+    /// address revokes its access, which tells it from one that this cluster has lost in a restore.
+    #[crate::boxed]
+    pub async fn deletion_notice(&self, address: &Address) -> Result<Option<StandbyRequest>, Report> {
+        let account = self.runtime.databases.find_account(&address.account()).await?;
+        let revoked = account.filter(|account| account.revoked_ms > 0);
+        Ok(revoked.map(|account| StandbyRequest {
+            credential_key: random::bytes::<32>().to_vec().into(),
+            is_deleted: true,
+            key_version: account.revoked_ms,
+            outage_seconds: 0,
+        }))
+    }
+
+    /// Applies what a guest's home has responded. It does not extend the guest's deadline, because only the
+    /// home's own calls show that it checks its users.
+    #[crate::boxed]
+    pub async fn follow_home(
+        &self,
+        host: &Host,
+        home: ClusterId,
+        response: &StandbyRequest,
+    ) -> Result<(), Report> {
+        let guest = host.guest().filter(|guest| guest.issuer == home);
+        let (Some(guest), Some(key)) = (guest, CredentialKey::of(response)) else {
+            return Ok(());
+        };
+        let known_version = guest.confirmation.key_version;
+        if key.version <= known_version || !self.stores_confirmations() {
+            return Ok(());
+        }
+        let address = host.record.address;
+        self.adopt_key(host, home, key).await?;
+        // Without a version to compare, the revocation could be older than the guest, whose copy may be the
+        // last one.
+        if response.is_deleted && known_version > 0 {
+            self.erase_guest(address, home).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores a guest's credential key, unless the guest has a newer one from the same home.
+    ///
+    /// The first logout makes a retry repeat a failed one. The second ends the sessions that began in
+    /// between.
+    #[crate::boxed]
+    pub(super) async fn adopt_key(
+        &self,
+        host: &Host,
+        issuer: ClusterId,
+        key: CredentialKey,
+    ) -> Result<(), Report> {
+        let is_outdated = |guest: &tim_store::Guest| {
+            guest.issuer == issuer && (1..guest.confirmation.key_version).contains(&key.version)
+        };
+        let Some(guest) = host.guest().filter(|guest| !is_outdated(guest)) else {
+            return Ok(());
+        };
+        let address = host.record.address;
+        let is_new = (guest.issuer, guest.credential_key) != (issuer, key.bytes);
+        if is_new {
+            self.log_out_address(&address).await?;
+        } else if guest.confirmation.key_version == key.version || !self.stores_confirmations() {
+            return Ok(());
+        }
+        self.change_guest(address, &|guest, _| {
+            if !is_outdated(guest) {
+                guest.issuer = issuer;
+                guest.credential_key = key.bytes;
+                guest.confirmation.key_version = key.version;
+            }
+            Vec::new()
+        })
+        .await?;
+        if is_new {
+            self.log_out_address(&address).await?;
+        }
+        Ok(())
+    }
+
+    /// Records that a guest has been compared with its home under a rewind epoch, or that the home is down.
+    #[crate::boxed]
+    pub async fn note_comparison(&self, host: &Host, epoch: u64) -> Result<(), Report> {
+        self.change_confirmation(host, &|confirmation| confirmation.epoch = epoch)
+            .await
+    }
+
+    #[crate::boxed]
+    pub(super) async fn change_confirmation(
+        &self,
+        host: &Host,
+        change: &(dyn Fn(&mut Confirmation) + Send + Sync),
+    ) -> Result<(), Report> {
+        let Some(guest) = host.guest().filter(|_| self.stores_confirmations()) else {
+            return Ok(());
+        };
+        let mut changed = guest.confirmation;
+        change(&mut changed);
+        if changed == guest.confirmation {
+            return Ok(());
+        }
+        self.change_guest(host.record.address, &|guest, _| {
+            change(&mut guest.confirmation);
+            Vec::new()
+        })
+        .await
+    }
+
+    /// Gives an address the stamp of its standby's key, if a rewind has lost that revocation here. The
+    /// credentials that were issued since then stay valid.
+    #[crate::boxed]
+    pub async fn restore_revocation(&self, address: &Address, key_version: i64) -> Result<(), Report> {
+        // A partner must not move the stamp far ahead. A later sync restores what a fast clock has written.
+        let revoked_ms = key_version.min(clock::wall_ms());
+        let raise = |account: &mut Account| {
+            let is_lost = account.security_stamp().as_millis() < revoked_ms;
+            if is_lost {
+                account.revoked_ms = revoked_ms;
+            }
+            is_lost
+        };
+        let databases = &self.runtime.databases;
+        databases.change_account(&address.account(), &raise).await?;
+        Ok(())
+    }
+}
