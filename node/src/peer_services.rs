@@ -13,7 +13,7 @@ use tim_node_runtime::peers::{LOOKUPS_MAX, Peers, caller, convert, malformed};
 use tim_node_runtime::random;
 use tim_node_runtime::session::{Input as SessionInput, SessionTable};
 use tim_node_service::Service;
-use tim_node_service::accounts::{blocks, deletion, online};
+use tim_node_service::accounts::online;
 use tim_node_service::presence::feed::PresenceChange;
 use tim_peer::online::{OnlinePart, list_reply};
 use tim_peer::{passwords, presence, relays};
@@ -372,11 +372,14 @@ impl Delivery for Services {
         let request = request.into_inner();
         let account = AccountId::new(&request.account).map_err(|_| malformed())?;
         let ended = if request.deleted {
-            deletion::end_here(&self.service.accounts, &account)
+            self.service.accounts.endings.end_deleted_here(&account)
         } else if request.log_out_only {
-            online::log_out_here(&self.service.accounts, &account, None)
+            self.service.accounts.endings.log_out_here(&account, None)
         } else {
-            blocks::end_here(&self.service.accounts, &account, request.until_ms)
+            self.service
+                .accounts
+                .endings
+                .end_blocked_here(&account, request.until_ms)
         };
         let sessions = u32::try_from(ended).unwrap_or(u32::MAX);
         Ok(Response::new(peer::EndAccountReply { sessions }))

@@ -5,14 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use tim_e2e::generate::repository_root;
 
 const STORE: &str = "node/store/src/";
+const SERVICE: &str = "node/service/src/";
+const ACCOUNTS: &str = "crate::accounts";
+const ACCOUNTS_TOP_LAYER: usize = 3;
 
 /// The modules whose children must not form a cycle, as (source directory, module).
-const ACYCLIC: [(&str, &str); 11] = [
+const ACYCLIC: [(&str, &str); 12] = [
     ("node/src/", "crate"),
     ("node/border/src/", "crate"),
     ("node/border/src/", "crate::datacenters"),
     ("node/runtime/src/", "crate"),
-    ("node/service/src/", "crate"),
+    (SERVICE, "crate"),
+    (SERVICE, ACCOUNTS),
     ("node/edge/src/", "crate"),
     ("node/admin/src/", "crate"),
     (STORE, "crate::system"),
@@ -106,6 +110,16 @@ impl Module {
         }
         module
     }
+
+    /// Returns its `impl` blocks without a trait, as (type, body).
+    fn inherent_impls(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.code.split("\nimpl ").skip(1).filter_map(|block| {
+            let (header, rest) = block.split_once(" {")?;
+            let body = rest.split("\n}").next()?;
+            let name = identifiers(header).next()?;
+            (!header.contains(" for ")).then_some((name, body))
+        })
+    }
 }
 
 /// The modules of a crate, by paths such as `crate::sql::fence`.
@@ -171,6 +185,28 @@ impl Crate {
         modules.collect()
     }
 
+    /// Returns the modules whose methods of `Accounts` are called in `module`. Such a call needs no import.
+    fn called_through_accounts(&self, module: &str) -> BTreeSet<String> {
+        let code: String = self.0[module].code.split_whitespace().collect();
+        let mut called = BTreeSet::new();
+        if !is_within(module, ACCOUNTS) || !identifiers(&self.0[module].code).any(|word| word == "Accounts") {
+            return called;
+        }
+        for other in self.within(ACCOUNTS) {
+            let blocks = self.0[other]
+                .inherent_impls()
+                .filter(|(name, _)| *name == "Accounts");
+            for function in blocks.flat_map(|(_, body)| body.split(" fn ").skip(1)) {
+                let method = identifiers(function).next().unwrap_or_default();
+                if code.contains(&format!("self.{method}(")) || code.contains(&format!("accounts.{method}("))
+                {
+                    called.insert(other.clone());
+                }
+            }
+        }
+        called
+    }
+
     fn within<'a>(&'a self, ancestor: &'a str) -> impl Iterator<Item = &'a String> {
         self.0.keys().filter(move |module| is_within(module, ancestor))
     }
@@ -185,7 +221,9 @@ fn top_level_modules_have_no_cycles() {
         let node = |module: &str| module.split("::").take(depth + 1).collect::<Vec<_>>().join("::");
         let mut graph: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for module in modules.within(parent) {
-            let others = modules.dependencies(module).into_iter().map(|other| node(&other));
+            let mut others = modules.dependencies(module);
+            others.extend(modules.called_through_accounts(module));
+            let others = others.into_iter().map(|other| node(&other));
             let others = others.filter(|other| *other != node(module));
             graph.entry(node(module)).or_default().extend(others);
         }
@@ -258,6 +296,71 @@ fn only_the_sql_layer_defines_methods_of_the_stores_handles() {
         with_methods.is_empty(),
         "write functions instead of methods in {with_methods:#?}"
     );
+}
+
+/// Returns the layer of each child of `crate::accounts`, from the headings between its `mod` declarations.
+fn layers_of_accounts() -> BTreeMap<String, usize> {
+    let path = repository_root().join(SERVICE).join("accounts/mod.rs");
+    let mut layers = BTreeMap::new();
+    let mut layer = 0;
+    for line in std::fs::read_to_string(path).unwrap().lines() {
+        if line.starts_with("// Layer ") {
+            layer += 1;
+        } else if let Some((_, name)) = line.strip_suffix(';').and_then(|line| line.split_once("mod ")) {
+            assert!(layer > 0, "{name} is declared before the first layer");
+            layers.insert(format!("{ACCOUNTS}::{name}"), layer);
+        }
+    }
+    assert_eq!(layer, ACCOUNTS_TOP_LAYER);
+    layers
+}
+
+#[test]
+fn modules_of_accounts_import_no_higher_layer() {
+    let modules = Crate::read(SERVICE);
+    let layers = layers_of_accounts();
+    let mut forbidden = Vec::new();
+    for (child, layer) in &layers {
+        let higher: Vec<&String> = layers.keys().filter(|other| layers[*other] > *layer).collect();
+        for module in modules.within(child) {
+            for other in modules.dependencies(module) {
+                if higher.iter().any(|higher| is_within(&other, higher)) {
+                    forbidden.push(format!("{module} imports {other}"));
+                }
+            }
+        }
+    }
+    assert!(forbidden.is_empty(), "{forbidden:#?}");
+}
+
+/// Otherwise method calls would hide dependencies from the tests above.
+#[test]
+fn lower_layers_of_accounts_know_no_accounts_and_extend_only_their_own_types() {
+    let modules = Crate::read(SERVICE);
+    let mut forbidden = Vec::new();
+    for (child, layer) in layers_of_accounts() {
+        let is_top = layer == ACCOUNTS_TOP_LAYER;
+        let is_defined = |name: &str| {
+            modules.within(&child).any(|module| {
+                let words: Vec<&str> = identifiers(&modules.0[module].code).collect();
+                words
+                    .windows(2)
+                    .any(|pair| pair == ["struct", name] || pair == ["enum", name])
+            })
+        };
+        for path in modules.within(&child) {
+            let module = &modules.0[path];
+            if !is_top && identifiers(&module.code).any(|word| word == "Accounts") {
+                forbidden.push(format!("{path} uses Accounts; pass the structs that it needs"));
+            }
+            for (name, _) in module.inherent_impls() {
+                if name != "Accounts" && !is_defined(name) {
+                    forbidden.push(format!("{path} extends {name}, which {child} does not define"));
+                }
+            }
+        }
+    }
+    assert!(forbidden.is_empty(), "{forbidden:#?}");
 }
 
 #[test]

@@ -61,7 +61,7 @@ async fn offers(State(state): State<AdminState>) -> Response {
     let offers = state
         .service
         .get()
-        .map(|service| service.accounts.console_offers());
+        .map(|service| service.accounts.sign_on.console_offers());
     respond(Ok(json!({"providers": offers.unwrap_or_default()})))
 }
 
@@ -75,6 +75,7 @@ async fn begin(State(state): State<AdminState>, request: Request) -> Result<Resp
     Ok(respond(
         service
             .accounts
+            .sign_on
             .begin_console_sign_on(&tenant, &provider, fresh)
             .await,
     ))
@@ -87,6 +88,7 @@ async fn finish(State(state): State<AdminState>, request: Request) -> Result<Res
     let Finish { flow, response } = decode(body, &state).await?;
     let token = service
         .accounts
+        .sign_on
         .finish_console_sign_on(&flow, &response, requester)
         .await;
     Ok(respond(token.map(|token| json!({"token": token}))))
@@ -96,6 +98,7 @@ async fn end(State(state): State<AdminState>, headers: header::HeaderMap) -> Res
     let service = started(&state)?;
     let ended = service
         .accounts
+        .sign_on
         .end_console_sign_on(bearer(&headers).unwrap_or_default())
         .await;
     Ok(respond(ended.map(|()| json!({}))))

@@ -99,7 +99,7 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
     let config = &edge.runtime.config;
     let tenant = sign_on::tenant(&uri);
     let entry = config.tenants.find(&tenant);
-    let needs_code = edge.service.accounts.needs_invitation_code(&tenant).ok();
+    let needs_code = edge.service.accounts.records.needs_invitation_code(&tenant).ok();
     let members = Arc::clone(&edge.runtime.members.borrow());
     let nodes = members.nodes().keys().map(|name| NamedNode {
         name: name.to_string(),

@@ -49,7 +49,10 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
 
 async fn token(edge: &Edge, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
     let accounts = &edge.service.accounts;
-    let verified = edge.watch("checkPassword", accounts.verify(auth, Requester::client(from)));
+    let verified = edge.watch(
+        "checkPassword",
+        accounts.passwords.verify(auth, Requester::client(from)),
+    );
     let Some(verified) = verified.await? else {
         return Err(Refusal::plain(ErrorCode::NoPass, Error::WrongPassword.name()));
     };
@@ -58,7 +61,9 @@ async fn token(edge: &Edge, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refu
         extend: auth.extend.clone(),
         ..Tid::of(verified.account.as_str())
     };
-    let (token, _) = edge.watch("token", accounts.make_token(&verified, owner)).await?;
+    let (token, _) = edge
+        .watch("token", accounts.login_tokens.make_token(&verified, owner))
+        .await?;
     // Set both forms, one for each generation of clients.
     Ok(TimAck {
         t: Some(token.number()),

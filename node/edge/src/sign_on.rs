@@ -46,7 +46,7 @@ pub(crate) struct Offer<'a> {
 
 /// Returns the providers of the tenant in a request's query.
 pub(crate) fn offers<'a>(edge: &'a Edge, uri: &Uri) -> Vec<Offer<'a>> {
-    let providers = edge.service.accounts.sign_on_providers(&tenant(uri));
+    let providers = edge.service.accounts.providers.configs_of(&tenant(uri));
     let offers = providers.into_iter().map(|provider| Offer {
         id: &provider.id,
         label: &provider.label,
@@ -116,7 +116,7 @@ async fn begin(
     let _busy = arrival.busy();
     let requester = Requester::client(arrival.remote.ip());
     Ok(respond(
-        edge.service.accounts.begin_sign_on(request, requester).await?,
+        edge.service.accounts.sign_on.begin(request, requester).await?,
     ))
 }
 
@@ -129,7 +129,7 @@ async fn finish(
     let _busy = arrival.busy();
     let requester = Requester::client(arrival.remote.ip());
     Ok(respond(
-        edge.service.accounts.finish_sign_on(request, requester).await?,
+        edge.service.accounts.sign_on.finish(request, requester).await?,
     ))
 }
 
@@ -142,7 +142,7 @@ async fn end(
     let _busy = arrival.busy();
     let requester = Requester::client(arrival.remote.ip());
     Ok(respond(
-        edge.service.accounts.end_sign_on(request, requester).await?,
+        edge.service.accounts.sign_on.end(request, requester).await?,
     ))
 }
 
@@ -157,6 +157,7 @@ async fn back_channel_logout(
     let Parameters { tenant, provider } = parameters(&uri);
     edge.service
         .accounts
+        .sign_on
         .back_channel_logout(&tenant, &provider, &form)
         .await?;
     Ok(respond(json!({})))

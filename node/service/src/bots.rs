@@ -16,6 +16,7 @@ impl Service {
     pub async fn authenticate_bot(&self, token: &str, from: IpAddr) -> Result<Principal, Error> {
         let holder = self
             .accounts
+            .credentials
             .verify_bot_credential(token, Requester::client(from))
             .await?;
         let tenant = self
@@ -28,7 +29,7 @@ impl Service {
             domain: recorded.or(holder.domain),
             ..Tid::of(holder.account.as_str())
         });
-        let is_bot = self.accounts.is_bot(&holder.account).await?;
+        let is_bot = self.accounts.records.is_bot(&holder.account).await?;
         let bot = Principal::user(holder.account, &sender, holder.class);
         Ok(bot.with_bot(is_bot).in_tenant(tenant))
     }

@@ -92,7 +92,7 @@ impl Presence {
         let offline = found.iter().filter(|(_, sessions)| sessions.is_empty());
         let offline = offline.map(|(account, _)| account.clone()).collect();
         self.fan_out(found, Some(&from.account), &presence).await?;
-        let all_exist = are_all_known && self.accounts.all_exist(offline).await?;
+        let all_exist = are_all_known && self.accounts.records.all_exist(offline).await?;
         all_exist.then_some(()).ok_or(Error::NoSuchAccount)
     }
 

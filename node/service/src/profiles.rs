@@ -23,7 +23,7 @@ impl Service {
         };
         let given = given.encode_payload(Encoding::Thrift);
         match self.runtime.databases.update_profile(account, &given).await? {
-            ProfileUpdate::Changed => self.accounts.profile_changed(account),
+            ProfileUpdate::Changed => self.accounts.profiles.profile_changed(account),
             ProfileUpdate::Unchanged => {}
             ProfileUpdate::TooLarge => {
                 return Err(Error::Invalid(format!(

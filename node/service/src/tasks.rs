@@ -47,20 +47,20 @@ pub fn list() -> Vec<Task> {
             .runs(|service| revocation::follow(&service.accounts)),
         Task::periodic("lease renewal", "Renews the token leases of open sessions")
             .only_if(|service| token_sessions::has_leases(&service.runtime))
-            .runs(|service| token_sessions::renew_leases(&service.accounts)),
+            .runs(|service| token_sessions::renew_leases(&service.accounts.token_sessions)),
         Task::periodic("lease release", "Ends the token leases of logged-out sessions")
             .only_if(|service| token_sessions::has_leases(&service.runtime))
-            .runs(|service| token_sessions::release_leases(&service.accounts)),
+            .runs(|service| token_sessions::release_leases(&service.accounts.token_sessions)),
         Task::periodic("storage ceiling", "Measures the size of files and mailboxes")
             .runs(|service| Arc::clone(service).measure_ceilings()),
         Task::periodic("offline sign-ons", "Checks offline users with their provider")
-            .only_if(|service| service.accounts.shows_deactivated())
+            .only_if(|service| service.accounts.providers.shows_deactivated())
             .after(may_change_data)
-            .runs(|service| sign_on::check_offline_users(&service.accounts)),
+            .runs(|service| sign_on::check_offline_users(&service.accounts.sign_on)),
         Task::driver("sign-ons", "Checks sessions with their sign-on provider")
-            .runs(|service| sign_on::follow(Arc::clone(&service.accounts))),
+            .runs(|service| sign_on::follow(Arc::clone(&service.accounts.sign_on))),
         Task::driver("password cache", "Shares verified passwords' tags with peers")
-            .runs(|service| password_cache::run(Arc::clone(&service.accounts))),
+            .runs(|service| password_cache::run(&service.runtime, &service.accounts.password_cache)),
         Task::driver("default rooms", "Adds accounts to their default rooms")
             .runs(|service| Arc::clone(&service.default_rooms).run()),
         Task::driver("client events", "Notifies clients of changes, pins and reads")

@@ -295,7 +295,7 @@ impl Access {
             let token = self.by_token(service, bearer(headers), from)?;
             return Ok((token.name, token.role, token.tenant));
         };
-        match service.accounts.administrator_of(token).await {
+        match service.accounts.sign_on.administrator_of(token).await {
             Ok(person) => Ok((person.name, person.role, person.tenant)),
             Err(Error::WrongToken) => {
                 self.failures.take(from, &service.runtime.metrics)?;
@@ -366,9 +366,11 @@ impl Access {
             self.failures.take(from, &service.runtime.metrics)?;
         }
         let stored = user.map(|user| user.configured.password_hash.clone());
-        let fits = service
-            .accounts
-            .verify_hash(Requester::client(from), password.to_owned(), stored);
+        let fits =
+            service
+                .accounts
+                .passwords
+                .verify_hash(Requester::client(from), password.to_owned(), stored);
         if fits.await?
             && let Some(user) = user
         {

@@ -179,9 +179,11 @@ pub(super) async fn issue(
     let owner = account.clone();
     let work = async move {
         let seconds = given.seconds.unwrap_or(LIFETIME_SECONDS_MAX);
-        let issued = service
-            .accounts
-            .issue_bot_credential(&owner, given.domain, &given.device, seconds);
+        let issued =
+            service
+                .accounts
+                .credentials
+                .issue_bot_credential(&owner, given.domain, &given.device, seconds);
         Ok(issued.await?)
     };
     let issued = caller.change("issue_bot_credential", &account, work).await?;

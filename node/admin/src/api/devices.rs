@@ -70,7 +70,7 @@ pub(super) async fn list(
         online: sessions.iter().any(|session| session.class == class),
         credential_expires_unix_millis: list
             .credential_of(class)
-            .and_then(|credential| service.accounts.credential_expiry_ms(credential)),
+            .and_then(|credential| service.accounts.credentials.credential_expiry_ms(credential)),
         bot: list
             .credential_of(class)
             .is_some_and(|credential| credential.purpose == Purpose::Bot),

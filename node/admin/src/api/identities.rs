@@ -85,9 +85,9 @@ pub(super) async fn list(
     };
     let (found, list) = caller.read("list_identities", work).await?;
     let domain = found.and_then(|found| found.domain).unwrap_or_default();
-    let providers = service.accounts.sign_on_providers(&domain);
+    let providers = service.accounts.providers.configs_of(&domain);
     Ok(Json(LinkedIdentities {
-        without_auth_time: service.accounts.providers_without_auth_time(&domain).await,
+        without_auth_time: service.accounts.providers.without_auth_time(&domain).await,
         identities: list
             .sign_ons
             .links()
@@ -118,6 +118,7 @@ pub(super) async fn link(
         let issuer = given.issuer.as_deref();
         let identity = service
             .accounts
+            .links
             .link_subject(&owner, provider, issuer, given.claim.as_deref(), &given.subject)
             .await?;
         Ok(Json(LinkedIdentity::from(&identity)))
@@ -161,6 +162,7 @@ pub(super) async fn unlink(
         };
         service
             .accounts
+            .links
             .unlink_identity(&owner, &link.identity.key())
             .await?;
         Ok(StatusCode::NO_CONTENT)

@@ -10,7 +10,7 @@ use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::id::AccountId;
-use tim_node_service::accounts::contested;
+use tim_node_service::accounts::blocks;
 use tim_node_service::rewinds::{self, Refused};
 use utoipa::ToSchema;
 
@@ -71,7 +71,7 @@ fn ids(accounts: &[AccountId]) -> Vec<String> {
 pub(super) async fn accounts(caller: Caller<Read>) -> Result<Json<RewoundAccounts>, Problem> {
     let runtime = Arc::clone(&caller.service.runtime);
     let work = async move {
-        let (lost, contested) = join(runtime.databases.list_lost(), contested::list(&runtime)).await;
+        let (lost, contested) = join(runtime.databases.list_lost(), blocks::list_contested(&runtime)).await;
         let lost = ids(&lost.map_err(Problem::database)?);
         let contested = ids(&contested.map_err(Problem::database)?);
         Ok(RewoundAccounts { lost, contested })

@@ -60,7 +60,7 @@ pub(super) async fn resolve(
     domain: Option<&str>,
 ) -> Result<AccountId, Problem> {
     let name = login_name(service, name, domain).ok_or_else(Problem::no_such_account)?;
-    Ok(service.accounts.resolve(name).await?)
+    Ok(service.accounts.records.resolve(name).await?)
 }
 
 pub(super) fn credentials(name: String, password: String, domain: Option<String>) -> TimAuth {
@@ -78,7 +78,11 @@ pub(super) async fn register(service: Arc<Service>, auth: TimAuth) -> Result<Acc
 
 /// Returns the account that a login name and password belong to.
 pub(super) async fn owner(service: &Service, auth: &TimAuth) -> Result<Option<Verified>, Problem> {
-    Ok(service.accounts.verify(auth, Requester::Administrator).await?)
+    Ok(service
+        .accounts
+        .passwords
+        .verify(auth, Requester::Administrator)
+        .await?)
 }
 
 pub(super) async fn find(service: &Service, name: &LoginName) -> Result<Account, Problem> {
@@ -106,7 +110,7 @@ pub(super) async fn profile(service: &Service, account: &AccountId) -> Result<Ti
     if let Some(found) = found.map_err(Problem::database)? {
         return Ok(profiles::profile(&found));
     }
-    let is_elsewhere = service.accounts.is_external_user(account).await?;
+    let is_elsewhere = service.accounts.records.is_external_user(account).await?;
     is_elsewhere
         .then(TimUserBean::default)
         .ok_or_else(Problem::no_such_account)
@@ -121,7 +125,7 @@ pub(super) async fn change_profile(
 ) -> Result<TimUserBean, Problem> {
     let store = || service.update_profile(&account, &given);
     let mut stored = store().await;
-    if stored == Err(Error::NoSuchAccount) && service.accounts.introduce(&account).await? {
+    if stored == Err(Error::NoSuchAccount) && service.accounts.records.introduce(&account).await? {
         stored = store().await;
     }
     stored?;
@@ -152,7 +156,7 @@ pub(super) async fn make_token(
         domain,
         ..Tid::of(verified.account.as_str())
     };
-    Ok(service.accounts.make_token(&verified, owner).await?)
+    Ok(service.accounts.login_tokens.make_token(&verified, owner).await?)
 }
 
 /// Validates the end of a block, given in Unix seconds.

@@ -212,7 +212,7 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
 async fn named(service: &Service, name: &str, domain: Option<&str>) -> Result<AccountId, Problem> {
     let is_login = operations::login_name(service, name, domain).is_some();
     match operations::account("name", name) {
-        Ok(account) if !is_login || service.accounts.exists(&account).await? => Ok(account),
+        Ok(account) if !is_login || service.accounts.records.exists(&account).await? => Ok(account),
         Err(problem) if !is_login => Err(problem),
         // Login names may be longer than ids.
         _ => operations::resolve(service, name, domain).await,

@@ -11,7 +11,7 @@ use tim_core::border::registration::{self, Message as _};
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_node_runtime::datacenters::MESSAGE_BYTES_MAX;
 use tim_node_service::Service;
-use tim_node_service::accounts::{Accounts, replication};
+use tim_node_service::accounts::replication::{self, Replication};
 use tim_proto::border::v1::accounts_server::{self, AccountsServer};
 use tim_proto::border::v1::{
     CreateAccountRequest, CreateAccountResponse, FetchAccountRequest, FetchAccountResponse,
@@ -25,10 +25,11 @@ const RECORDS_MAX: u32 = 256;
 const MERGES_AT_ONCE: usize = 8;
 
 #[derive(Debug)]
-pub(crate) struct Handler(Arc<Accounts>);
+pub(crate) struct Handler(Arc<Replication>);
 
 pub(crate) fn service(service: &Service) -> AccountsServer<Handler> {
-    AccountsServer::new(Handler(Arc::clone(&service.accounts))).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    let handler = Handler(Arc::clone(&service.accounts.replication));
+    AccountsServer::new(handler).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 /// Sends owed accounts to every peer. Never returns.
@@ -40,7 +41,7 @@ pub(super) async fn run(border: &Border) {
 
 /// Returns the error, or an empty string.
 async fn merge(
-    accounts: Arc<Accounts>,
+    accounts: Arc<Replication>,
     (record, additions): (Bytes, Bytes),
     from: DataCenterNumber,
 ) -> String {

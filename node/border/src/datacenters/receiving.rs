@@ -171,7 +171,13 @@ impl Shared {
         }
         accounts.sort_unstable();
         accounts.dedup();
-        let deleted = self.border.service.accounts.deleted_among(&accounts).await?;
+        let deleted = self
+            .border
+            .service
+            .accounts
+            .existing
+            .deleted_among(&accounts)
+            .await?;
         for arrival in &mut *arrivals {
             arrival.remove_accounts(&deleted);
         }

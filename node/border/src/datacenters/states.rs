@@ -138,7 +138,7 @@ pub(crate) async fn receive<T>(
     let mut accounts: Vec<AccountId> = items.iter().map(|item| subject_of(item).1.clone()).collect();
     accounts.sort_unstable();
     accounts.dedup();
-    let deleted = border.service.accounts.deleted_among(&accounts).await;
+    let deleted = border.service.accounts.existing.deleted_among(&accounts).await;
     let deleted = deleted.map_err(|report| crate::status(&report))?;
     let mut received = Received {
         merged: Vec::new(),

@@ -28,7 +28,7 @@ impl AccessControl {
     pub async fn is_within(&self, tenant: &Tenant, named: &Chat) -> Result<bool, Error> {
         match named {
             _ if !self.has_tenants() => Ok(true),
-            Chat::Peer(account) => self.accounts.belongs_to(tenant, account).await,
+            Chat::Peer(account) => self.accounts.records.belongs_to(tenant, account).await,
             Chat::Room(room) => {
                 let conversation = placement::room_conversation(room);
                 Ok(self.runtime.databases.is_room_in(tenant, &conversation).await?)

@@ -4,13 +4,14 @@
 //! It is revoked by whatever revokes a login token: a higher security stamp, the removal of the device, or
 //! the account's deletion.
 
-use super::{Accounts, revocation};
+use super::addresses::has_valid_owner;
+use super::{Accounts, stamps, standby_credentials};
 use crate::error::Error;
 use crate::principal::Principal;
 use serde::{Deserialize, Serialize};
 use tim_core::device;
 use tim_core::id::{AccountId, DeviceClass};
-use tim_store::SecurityStamp;
+use tim_store::{SecurityStamp, Standby};
 
 /// An account's access at one time. It is stored with postcard, so fields are only added at the end.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -29,15 +30,15 @@ impl Accounts {
         let mut stamp = principal.session.and_then(|session| self.grants.stamp(session));
         if stamp.is_none() {
             // An external user may not have logged in yet, and needs a row for the stamp.
-            self.introduce(account).await?;
-            stamp = revocation::current_stamp(&self.runtime, account).await?;
+            self.records.introduce(account).await?;
+            stamp = stamps::current_stamp(&self.runtime, account).await?;
         }
         stamp.ok_or(Error::NoSuchAccount)
     }
 
     /// Returns whether an account has been deleted, or has had its access revoked, since it had this stamp.
     pub(crate) async fn is_outdated(&self, account: &AccountId, stamp: SecurityStamp) -> Result<bool, Error> {
-        let current = revocation::current_stamp(&self.runtime, account).await?;
+        let current = stamps::current_stamp(&self.runtime, account).await?;
         Ok(current.is_none_or(|current| stamp < current))
     }
 
@@ -61,6 +62,15 @@ impl Accounts {
         })
     }
 
+    /// Issues the credential with which the caller's device logs in at its address's standby.
+    pub(crate) async fn issue_standby_credential(
+        &self,
+        principal: &Principal,
+        standby: &Standby,
+    ) -> Result<String, Error> {
+        standby_credentials::issue(&self.runtime, &self.grants, principal, standby).await
+    }
+
     /// [`Self::is_revoked`] for the access of a session, which a later login of its device does not end.
     #[crate::boxed]
     pub(crate) async fn is_logged_out(&self, account: &AccountId, access: Access) -> Result<bool, Error> {
@@ -78,7 +88,7 @@ impl Accounts {
     #[crate::boxed]
     pub(crate) async fn is_revoked(&self, account: &AccountId, access: Access) -> Result<bool, Error> {
         if self.is_outdated(account, access.stamp).await?
-            || (self.is_address(account) && !self.has_valid_owner(account).await?)
+            || (self.is_address(account) && !has_valid_owner(&self.runtime, account).await?)
         {
             return Ok(true);
         }

@@ -8,26 +8,18 @@
 //! A notification applies only to logins that were in progress when it arrived. Later logins query the
 //! database, which also reflects unblocks that this node has missed.
 
-use super::{deletion, revocation, users};
-use crate::accounts::Accounts;
+use super::endings::log_out_sessions;
+use super::features::replicates;
+use super::{Accounts, contested, records, revocation, stamps};
 use crate::error::Error;
 use crate::withdrawal;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::id::{AccountId, NodeName, SessionId};
-use tim_node_runtime::expiring::ExpiringCache;
-use tim_node_runtime::peers::Ending;
+use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::periodic::Periodic;
-use tim_node_runtime::session::Input;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Block;
-use tokio::time::Instant;
 
-/// How many notifications are cached, and for how long: longer than any login takes.
-const NOTICES_MAX: u64 = 100_000;
-const NOTICE_LIFETIME: Duration = Duration::from_secs(120);
-/// Timeout for another node to end an account's sessions.
-const NOTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Mean interval between polls for blocks whose notification was missed.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// A poll reads the blocks written within this time, which allows for clock skew and database outages.
@@ -52,29 +44,6 @@ pub enum BlockError {
     CreatedTwice,
 }
 
-/// Recent block notifications: when each block ends, and when this node was notified.
-#[derive(Debug)]
-pub struct BlockNotices(ExpiringCache<AccountId, (i64, Instant)>);
-
-impl Default for BlockNotices {
-    fn default() -> Self {
-        Self(ExpiringCache::new(NOTICES_MAX, NOTICE_LIFETIME))
-    }
-}
-
-impl BlockNotices {
-    /// Records a stored block that ends at `until_ms`, in Unix milliseconds.
-    fn record(&self, account: &AccountId, until_ms: i64) {
-        self.0.insert(account.clone(), (until_ms, clock::ordered_now()));
-    }
-
-    /// Returns when an account's block ends, if this node was notified of it after a login had `begun`.
-    pub fn until(&self, account: &AccountId, begun: Instant) -> Option<i64> {
-        let (until_ms, notified) = self.0.get(account)?;
-        (notified >= begun && until_ms > clock::wall_ms()).then_some(until_ms)
-    }
-}
-
 /// Blocks an account until `until_ms`, in Unix milliseconds. Returns the nodes that could not be notified,
 /// which find the block by polling.
 #[crate::boxed]
@@ -88,6 +57,7 @@ pub async fn block(
     }
     if until_ms <= clock::wall_ms()
         && accounts
+            .replication
             .is_duplicate(account)
             .await
             .map_err(BlockError::Database)?
@@ -103,13 +73,13 @@ pub async fn block(
     // Login tokens must not become valid again when the block ends.
     let is_blocked = until_ms > clock::wall_ms();
     let revoked = if is_blocked {
-        revocation::raise_stamp(&accounts.runtime, account).await
+        stamps::raise_stamp(&accounts.runtime, account).await
     } else {
         Ok(())
     };
-    let unreached = notify_all(accounts, account, until_ms).await;
-    if accounts.shows_deactivated() {
-        accounts.profile_changed(account);
+    let unreached = accounts.endings.notify_blocked(account, until_ms).await;
+    if accounts.providers.shows_deactivated() {
+        accounts.profiles.profile_changed(account);
     }
     revoked.map_err(BlockError::Database)?;
     if is_blocked {
@@ -122,6 +92,7 @@ pub async fn block(
 /// Returns whether the account exists. An external user has no row before its first login.
 async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, BlockError> {
     if accounts
+        .replication
         .find(account)
         .await
         .map_err(BlockError::Database)?
@@ -129,12 +100,12 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
     {
         return Ok(true);
     }
-    let is_elsewhere = accounts.is_external_user(account).await;
+    let is_elsewhere = accounts.records.is_external_user(account).await;
     let is_elsewhere = is_elsewhere.map_err(BlockError::Users)?;
-    if is_elsewhere && accounts.replicates() {
+    if is_elsewhere && replicates(&accounts.runtime) {
         // A block is replicated with its account's row. Rows without a password cannot conflict, so a block
         // need not wait for other data centres.
-        let row = users::without_password(account);
+        let row = records::without_password(account);
         let created = accounts.runtime.databases.create_account(&row).await;
         created.map_err(BlockError::Database)?;
     }
@@ -159,60 +130,6 @@ pub async fn list(runtime: &Runtime) -> Result<Vec<Block>, Report> {
     Ok(all)
 }
 
-#[crate::boxed]
-pub(super) async fn notify_all(accounts: &Accounts, account: &AccountId, until_ms: i64) -> Vec<NodeName> {
-    end_here(accounts, account, until_ms);
-    let unreached = notify_peers(&accounts.runtime, account, Ending::Blocked { until_ms }).await;
-    if until_ms > clock::wall_ms() {
-        accounts.revoke_address(account).await;
-    }
-    unreached
-}
-
-/// Notifies every node that an account is deleted. Returns the nodes that could not be reached.
-#[crate::boxed]
-pub async fn notify_deleted(accounts: &Accounts, account: &AccountId) -> Vec<NodeName> {
-    // Before the deletion task wakes, because it releases the address.
-    accounts.revoke_address(account).await;
-    deletion::end_here(accounts, account);
-    notify_peers(&accounts.runtime, account, Ending::Deleted).await
-}
-
-async fn notify_peers(runtime: &Runtime, account: &AccountId, ending: Ending) -> Vec<NodeName> {
-    // Includes leaving nodes, which have sessions until they have left.
-    let others: Vec<NodeName> = runtime.members.borrow().nodes().keys().cloned().collect();
-    let notified = others
-        .into_iter()
-        .filter(|name| *name != runtime.name)
-        .map(|name| async move {
-            let request = runtime.peers.end_account(&name, account, ending);
-            match tokio::time::timeout(NOTIFY_TIMEOUT, request).await {
-                Ok(Some(_)) => None,
-                _ => Some(name),
-            }
-        });
-    let notified = futures::future::join_all(notified).await;
-    notified.into_iter().flatten().collect()
-}
-
-/// Handles a block notification by logging out the account's sessions on this node. Returns their number.
-pub fn end_here(accounts: &Accounts, account: &AccountId, until_ms: i64) -> usize {
-    accounts.block_notices.record(account, until_ms);
-    if until_ms <= clock::wall_ms() {
-        return 0;
-    }
-    let sessions = accounts.runtime.local_accounts.sessions_of(account);
-    log_out(&accounts.runtime, &sessions);
-    sessions.len()
-}
-
-fn log_out(runtime: &Runtime, sessions: &[SessionId]) {
-    for session in sessions {
-        // The session may have closed already.
-        let _ = runtime.sessions.post(*session, Input::LogOut);
-    }
-}
-
 /// Logs out the local sessions of an account that a poll found blocked. It queries the database again after
 /// listing the sessions, because the block may have been lifted and the account may have logged in since.
 async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
@@ -221,7 +138,7 @@ async fn end_if_blocked(runtime: &Runtime, account: &AccountId) {
         return;
     }
     if let Ok(Some(_)) = runtime.databases.blocked_until(account).await {
-        log_out(runtime, &sessions);
+        log_out_sessions(runtime, &sessions);
     }
 }
 
@@ -257,25 +174,10 @@ async fn poll(runtime: &Runtime) -> Result<(), Report> {
     result
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn block_notice_applies_only_to_logins_in_progress() {
-        let notices = BlockNotices::default();
-        let account = AccountId::new("bob").unwrap();
-        let until_ms = clock::wall_ms() + 3_600_000;
-        let before = clock::ordered_now();
-        notices.record(&account, until_ms);
-        assert_eq!(notices.until(&account, before), Some(until_ms));
-        let after = clock::ordered_now();
-        assert_eq!(
-            notices.until(&account, after),
-            None,
-            "a later login reads the database"
-        );
-        notices.record(&account, 0);
-        assert_eq!(notices.until(&account, before), None, "lifted");
-    }
+/// Returns the contested accounts that are still blocked, sorted by ID.
+#[crate::boxed]
+pub async fn list_contested(runtime: &Runtime) -> Result<Vec<AccountId>, Report> {
+    let mut all = list(runtime).await?;
+    all.retain(|block| block.until_ms == contested::BLOCKED_UNTIL_MS);
+    Ok(all.into_iter().map(|block| block.account).collect())
 }

@@ -1,7 +1,8 @@
 //! Bot accounts, which an administrator creates and which have only bot credentials.
 
 use super::credentials::{Issued, LIFETIME_SECONDS_MAX};
-use super::{Accounts, parameters, verification};
+use super::input::parameters;
+use super::{Accounts, verification};
 use crate::error::Error;
 use tim_core::border::account::profile::MAX_BYTES;
 use tim_core::feature::Feature;
@@ -12,10 +13,6 @@ use tim_wire::{Encoding, TimAuth, TimUserBean, WireStruct as _};
 
 /// The device of a bot's first credential.
 const FIRST_DEVICE: &str = "bot";
-
-pub(crate) fn is_bot(account: &Account) -> bool {
-    account.password_hash == BOT_CREDENTIAL
-}
 
 impl Accounts {
     /// Creates a bot account, and returns its ID and first credential.
@@ -53,24 +50,14 @@ impl Accounts {
             name: login.binding(),
             domain: login.domain().map(str::to_owned),
         };
-        if self.create_account(&account).await? == Created::Exists {
+        if self.records.create_account(&account).await? == Created::Exists {
             return Err(Error::AccountExists);
         }
-        self.cache_existing(&account.id, true);
+        self.existing.cache_existing(&account.id, true);
         let issued = self
+            .credentials
             .issue_bot_credential(&account.id, auth.domain, FIRST_DEVICE, LIFETIME_SECONDS_MAX)
             .await?;
         Ok((account.id, issued))
-    }
-
-    /// Fails for a bot account, whose sessions must all begin with a bot credential. `secret` is a noun.
-    pub(super) async fn refuse_bot(&self, account: &AccountId, secret: &str) -> Result<(), Error> {
-        if self.is_bot(account).await? {
-            Err(Error::not_for_bots(&format!(
-                "a bot has no {secret}: issue a bot credential instead"
-            )))
-        } else {
-            Ok(())
-        }
     }
 }

@@ -3,7 +3,8 @@
 //! A stored profile has no use for its `createtime`. An imported one holds its own hash there, which shows a
 //! later change.
 
-use super::{CREDENTIAL_BYTES_MAX, LoginName, imported, passwords};
+use super::input::CREDENTIAL_BYTES_MAX;
+use super::{LoginName, imported, passwords};
 use bytes::Bytes;
 use tim_core::border::account::profile::{MAX_BYTES, is_unlisted, unlisted};
 use tim_core::device::sign_on::{BINDINGS_MAX, Identity, LINKS_MAX};

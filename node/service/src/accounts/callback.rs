@@ -3,9 +3,9 @@
 //! It receives every name and password, whether for a login or for a login token, and every JWT. It is not
 //! called for the cluster's own login tokens, which were checked when they were issued.
 
+use super::Requester;
 use super::jwt::Identity;
-use super::requester::Secret;
-use super::{Accounts, Requester};
+use super::requester::{LoginLimits, Secret};
 use crate::error::Error;
 use crate::outgoing::Outgoing;
 use hyper::Request;
@@ -26,24 +26,24 @@ const NO: [u16; 2] = [401, 403];
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// The client of the login callback.
-pub(super) struct Callback {
+pub(super) struct Endpoint {
     url: String,
     outgoing: Outgoing,
     places: Semaphore,
     health: Arc<HealthRegistry>,
 }
 
-impl std::fmt::Debug for Callback {
+impl std::fmt::Debug for Endpoint {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let shown = shown_address(&self.url);
         formatter
-            .debug_struct("Callback")
+            .debug_struct("Endpoint")
             .field("url", &shown)
             .finish_non_exhaustive()
     }
 }
 
-impl Callback {
+impl Endpoint {
     /// Returns `None` if no callback is configured.
     pub(super) fn new(config: &LoginCallback, health: Arc<HealthRegistry>) -> Option<Self> {
         (!config.url.is_empty()).then(|| Self {
@@ -98,10 +98,22 @@ impl Callback {
     }
 }
 
-impl Accounts {
+/// Asks the login callback, and counts its refusals.
+#[derive(Debug)]
+pub(super) struct Callback {
+    pub(super) limits: Arc<LoginLimits>,
+    /// Present if a login callback is configured.
+    pub(super) endpoint: Option<Endpoint>,
+}
+
+impl Callback {
+    pub(super) fn is_configured(&self) -> bool {
+        self.endpoint.is_some()
+    }
+
     /// Whether the callback, if there is one, approves a name and password. A token in the request is
     /// unverified, so it is left out: the callback may rely on any token that it receives.
-    pub(super) async fn callback_agrees(&self, auth: &TimAuth, requester: Requester) -> Result<bool, Error> {
+    pub(super) async fn agrees(&self, auth: &TimAuth, requester: Requester) -> Result<bool, Error> {
         let shown = || TimAuth {
             token: None,
             ..auth.clone()
@@ -109,9 +121,9 @@ impl Accounts {
         self.ask_callback(shown, requester, Secret::Password).await
     }
 
-    /// Like [`Self::callback_agrees`], for a verified JWT. Its claims replace the name and domain that the
+    /// Like [`Self::agrees`], for a verified JWT. Its claims replace the name and domain that the
     /// client gave.
-    pub(super) async fn callback_agrees_to_jwt(
+    pub(super) async fn agrees_to_jwt(
         &self,
         (auth, identity): (&TimAuth, &Identity),
         requester: Requester,
@@ -131,13 +143,13 @@ impl Accounts {
         requester: Requester,
         secret: Secret,
     ) -> Result<bool, Error> {
-        let Some(callback) = &self.callback else {
+        let Some(endpoint) = &self.endpoint else {
             return Ok(true);
         };
-        self.check_login_limit(requester, secret)?;
-        let agrees = Box::pin(async move { callback.ask(&shown()).await }).await?;
+        self.limits.check_login_limit(requester, secret)?;
+        let agrees = Box::pin(async move { endpoint.ask(&shown()).await }).await?;
         if !agrees {
-            self.count_failed_login(requester, secret);
+            self.limits.count_failed_login(requester, secret);
         }
         Ok(agrees)
     }

@@ -4,7 +4,7 @@
 //! again and the newer database returns, the first owner would inherit the second one's conversations. Such
 //! an account is blocked instead.
 
-use super::{Accounts, blocks};
+use super::endings::Endings;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_catalogue::storage::REWOUND;
@@ -16,7 +16,7 @@ use tim_node_runtime::Runtime;
 use tim_store::{ADDRESS_CREDENTIAL, Account, Block, ChangedConversation, Created};
 
 /// The end of the block, in the year 9999. It tells the block from all others.
-const BLOCKED_UNTIL_MS: i64 = DUPLICATE_BLOCKED_UNTIL_MS - 1;
+pub(super) const BLOCKED_UNTIL_MS: i64 = DUPLICATE_BLOCKED_UNTIL_MS - 1;
 
 /// Creates an account here. If its database may be a copy, another one records that first.
 #[crate::boxed]
@@ -72,24 +72,25 @@ pub(super) async fn check_login(runtime: &Runtime, account: &AccountId) -> Resul
 /// Blocks the contested accounts of a scanned page, which begins at `slot`.
 #[crate::boxed]
 pub(super) async fn block_among(
-    accounts: &Accounts,
+    runtime: &Runtime,
+    endings: &Endings,
     slot: Slot,
     found: &[ChangedConversation],
 ) -> Result<(), Report> {
-    let databases = &accounts.runtime.databases;
-    let map = accounts.runtime.databases.map();
+    let databases = &runtime.databases;
+    let map = runtime.databases.map();
     let named: BTreeSet<&AccountId> = found.iter().map(|one| &one.account).collect();
     for account in named {
         // In the account's own database, the conversations are those of the first owner.
         let is_elsewhere =
             map.range_of(placement::slot(account.as_bytes())).database != map.range_of(slot).database;
-        if is_elsewhere && had_second_owner(&accounts.runtime, account).await? {
+        if is_elsewhere && had_second_owner(runtime, account).await? {
             let block = Block {
                 account: account.clone(),
                 until_ms: BLOCKED_UNTIL_MS,
             };
             databases.block_account(&block).await?;
-            blocks::notify_all(accounts, account, BLOCKED_UNTIL_MS).await;
+            endings.notify_blocked(account, BLOCKED_UNTIL_MS).await;
             databases.dismiss_creation_record(account).await?;
             tracing::warn!(
                 code = REWOUND.code,
@@ -98,12 +99,4 @@ pub(super) async fn block_among(
         }
     }
     Ok(())
-}
-
-/// Returns the contested accounts that are still blocked, sorted by ID.
-#[crate::boxed]
-pub async fn list(runtime: &Runtime) -> Result<Vec<AccountId>, Report> {
-    let mut all = blocks::list(runtime).await?;
-    all.retain(|block| block.until_ms == BLOCKED_UNTIL_MS);
-    Ok(all.into_iter().map(|block| block.account).collect())
 }

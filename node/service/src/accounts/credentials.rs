@@ -3,11 +3,17 @@
 //! A token holds a random secret, its account and its domain. The account's device list stores the token's
 //! hash; see [`tim_core::device::credential`].
 
-use super::grants::Proof;
-use super::login::Authenticated;
+use super::addresses::refuse_address;
+use super::callback::Callback;
+use super::features::replicates;
+use super::grants::{Grants, Proof};
+use super::input::CREDENTIAL_BYTES_MAX;
 use super::named_devices::LoginDevice;
-use super::requester::Secret;
-use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, devices, revocation};
+use super::records::Records;
+use super::replication::Replication;
+use super::requester::{LoginLimits, Secret};
+use super::users::Users;
+use super::{Requester, devices, stamps};
 use crate::error::Error;
 use crate::principal::Principal;
 use base64::Engine as _;
@@ -15,15 +21,15 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::future::{OptionFuture, join};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use tim_catalogue::{node, protocol};
 use tim_core::device::DeviceList;
 use tim_core::device::credential::{Credential, Lookup, Purpose};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
-use tim_node_runtime::databases::token_record::named_device;
-use tim_node_runtime::{clock, random};
+use tim_node_runtime::{Runtime, clock, random};
 use tim_store::SecurityStamp;
-use tim_wire::{ErrorCode, TimAuth};
+use tim_wire::ErrorCode;
 use tokio::time::Instant;
 
 /// A bot's token begins with this.
@@ -95,12 +101,24 @@ fn refused(code: ErrorCode, detail: &str) -> Error {
     Error::refused(code, &protocol::REFUSED_BY_A_RULE, detail)
 }
 
-impl Accounts {
+/// Issues and verifies credentials.
+#[derive(Debug)]
+pub struct Credentials {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) users: Arc<Users>,
+    pub(super) grants: Arc<Grants>,
+    pub(super) limits: Arc<LoginLimits>,
+    pub(super) replication: Arc<Replication>,
+    pub(super) records: Arc<Records>,
+    pub(super) callback: Arc<Callback>,
+}
+
+impl Credentials {
     /// Issues a login credential for the caller's device, in place of its earlier one.
     #[crate::boxed]
     pub(crate) async fn issue_device_credential(&self, principal: &Principal) -> Result<Issued, Error> {
         let account = &principal.account;
-        self.refuse_address(account, "a device credential")?;
+        refuse_address(&self.runtime, account, "a device credential")?;
         let seconds = self.login_lifetime_seconds()?;
         let granted = principal.session.and_then(|session| self.grants.login(session));
         let Some((stamp, proof, true)) = granted else {
@@ -143,7 +161,7 @@ impl Accounts {
         {
             return Err(Error::FeatureLevelTooLow(Feature::Credentials.level()));
         }
-        self.refuse_address(account, "a bot credential")?;
+        refuse_address(&self.runtime, account, "a bot credential")?;
         if !(1..=LIFETIME_SECONDS_MAX).contains(&seconds) {
             let detail = format!("seconds: {seconds}; must be 1 to {LIFETIME_SECONDS_MAX}");
             return Err(Error::Invalid(detail));
@@ -156,8 +174,8 @@ impl Accounts {
                 "domain: longer than {CREDENTIAL_BYTES_MAX} bytes"
             )));
         }
-        self.require(account).await?;
-        self.introduce(account).await?;
+        self.records.require(account).await?;
+        self.records.introduce(account).await?;
         let named = LoginDevice::bot(&self.runtime, account, device).await?;
         let class = match named.register(&self.runtime, account, Proof::Token).await {
             Err(Error::WrongPassword) => return Err(Error::NoSuchAccount),
@@ -169,7 +187,7 @@ impl Accounts {
             device: device.to_owned(),
             class,
         };
-        let is_bot = self.is_bot(account).await?;
+        let is_bot = self.records.is_bot(account).await?;
         let issued = self.issue(holder, Purpose::Bot, seconds, None).await?;
         if is_bot {
             // The session of the replaced credential.
@@ -181,17 +199,17 @@ impl Accounts {
     /// Checks a bot's token against the database, so that a revocation applies to the next request.
     #[crate::boxed]
     pub async fn verify_bot_credential(&self, token: &str, requester: Requester) -> Result<Holder, Error> {
-        self.check_login_limit(requester, Secret::Token)?;
+        self.limits.check_login_limit(requester, Secret::Token)?;
         let databases = &self.runtime.databases;
         // With data centres, the verification can fetch the account and its block, which is therefore read
         // afterwards.
-        let claimed = claims(Purpose::Bot, token).filter(|_| !self.replicates());
+        let claimed = claims(Purpose::Bot, token).filter(|_| !replicates(&self.runtime));
         let block = OptionFuture::from(
             claimed
                 .as_ref()
                 .map(|(account, _)| databases.blocked_until(account)),
         );
-        let (verified, block) = join(self.verify_credential(Purpose::Bot, token, requester), block).await;
+        let (verified, block) = join(self.verify(Purpose::Bot, token, requester), block).await;
         let (holder, ..) = verified?;
         let block = match block {
             Some(block) => block,
@@ -200,70 +218,10 @@ impl Accounts {
         if let Some(until_ms) = block? {
             return Err(Error::Banned { until_ms });
         }
-        if self.users.are_external() && !self.exists(&holder.account).await? {
+        if self.users.are_external() && !self.records.exists(&holder.account).await? {
             return Err(Error::WrongToken);
         }
         Ok(holder)
-    }
-
-    /// Authenticates a login by its device credential.
-    #[crate::boxed]
-    pub(super) async fn by_credential(
-        &self,
-        (auth, token): (&TimAuth, &str),
-        requester: Requester,
-    ) -> Result<Authenticated, Error> {
-        if token.starts_with(super::standby_credentials::PREFIX) {
-            return self.by_standby_credential((auth, token), requester).await;
-        }
-        let is_sign_on = token.starts_with(SIGN_ON_PREFIX);
-        let purpose = if is_sign_on {
-            Purpose::SignOn
-        } else {
-            Purpose::Login
-        };
-        let (holder, stamp, read) = self.verify_credential(purpose, token, requester).await?;
-        if named_device(auth) != Some(holder.device.as_str()) {
-            self.count_failed_login(requester, Secret::Token);
-            return Err(Error::WrongToken);
-        }
-        let signed_on = if is_sign_on {
-            Some(self.confirm_sign_on(&holder.account, token).await?)
-        } else {
-            self.record_credential_domain(&holder.account, holder.domain.as_deref())
-                .await?;
-            None
-        };
-        Ok(Authenticated {
-            signed_on,
-            domain: holder.domain,
-            stamp: Some(stamp),
-            reread: Some(read),
-            proof: Proof::Credential,
-            ..Authenticated::new(holder.account, auth)
-        })
-    }
-
-    /// Authenticates the login of a bot account. The credential of an ordinary account's bot must not read
-    /// its messages.
-    #[crate::boxed]
-    pub(super) async fn by_bot_credential(
-        &self,
-        (auth, token): (&TimAuth, &str),
-        requester: Requester,
-    ) -> Result<Authenticated, Error> {
-        let (holder, stamp, read) = self.verify_credential(Purpose::Bot, token, requester).await?;
-        if !self.is_bot(&holder.account).await? {
-            return Err(Error::WrongToken);
-        }
-        Ok(Authenticated {
-            domain: holder.domain,
-            stamp: Some(stamp),
-            reread: Some(read),
-            proof: Proof::Credential,
-            bot_device: Some(holder.device),
-            ..Authenticated::new(holder.account, auth)
-        })
     }
 
     /// Fails if login credentials are disabled, or if another system decides about each login.
@@ -272,7 +230,7 @@ impl Accounts {
             0 => {
                 "device credentials are disabled (accounts.device_credential_seconds): log in with a password or token"
             }
-            _ if self.users.are_external() || self.callback.is_some() => {
+            _ if self.users.are_external() || self.callback.is_configured() => {
                 "an external system checks each login (accounts.users or accounts.callback), so there are no device \
                  credentials: log in with a password or token"
             }
@@ -313,7 +271,7 @@ impl Accounts {
         let is_issued = Box::pin(databases.change_devices(account, &issue)).await? == Some(true);
         // A revocation after the write revokes the credential. After an earlier revocation, the token must
         // not be returned.
-        if !is_issued || revocation::current_stamp(&self.runtime, account).await? != Some(access.stamp) {
+        if !is_issued || stamps::current_stamp(&self.runtime, account).await? != Some(access.stamp) {
             return Err(match granted {
                 Some(_) => Error::WrongToken,
                 None => Error::overloaded("the account's access was revoked during this request: repeat it"),
@@ -324,19 +282,19 @@ impl Accounts {
     }
 
     #[crate::boxed]
-    pub(super) async fn verify_credential(
+    pub(super) async fn verify(
         &self,
         purpose: Purpose,
         token: &str,
         requester: Requester,
     ) -> Result<(Holder, SecurityStamp, Instant), Error> {
-        self.check_login_limit(requester, Secret::Token)?;
+        self.limits.check_login_limit(requester, Secret::Token)?;
         let mut checked = Checked::Refused;
         let mut refreshed = Ok(());
         if let Some(claims) = claims(purpose, token) {
             checked = self.check_credential(purpose, token, &claims).await?;
-            if matches!(checked, Checked::Unknown) && self.replicates() {
-                refreshed = self.refresh(&claims.0).await;
+            if matches!(checked, Checked::Unknown) && replicates(&self.runtime) {
+                refreshed = self.replication.refresh(&claims.0).await;
                 checked = self.check_credential(purpose, token, &claims).await?;
             }
         }
@@ -345,7 +303,7 @@ impl Accounts {
         }
         // A sign-on that has ended is no guess, and a provider may end those of a whole office overnight.
         if purpose != Purpose::SignOn || matches!(checked, Checked::Unknown) {
-            self.count_failed_login(requester, Secret::Token);
+            self.limits.count_failed_login(requester, Secret::Token);
         }
         // A client discards a credential that is refused, so an outage must not look like that.
         if matches!(checked, Checked::Unknown) && refreshed.is_err() {

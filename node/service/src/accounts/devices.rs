@@ -5,7 +5,6 @@
 //! reconnects at once gets a moment for its old session to end. A client that has changed networks leaves a
 //! half-open session behind, which is pinged.
 
-use super::named_devices::LoginDevice;
 use crate::error::{Error, Limit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -37,20 +36,22 @@ pub fn limits(config: &tim_config::Sessions) -> DeviceLimits {
 }
 
 /// Checks the session limits, waiting briefly for sessions that are ending. Returns the login time in Unix
-/// milliseconds, which orders the account's sessions.
+/// milliseconds, which orders the account's sessions. A new device has no `known_class`, and with
+/// `is_explicit` the client has chosen the device's ID.
 #[crate::boxed]
 pub(super) async fn admit(
     runtime: &Runtime,
     account: &AccountId,
-    device: &LoginDevice,
+    known_class: Option<DeviceClass>,
+    is_explicit: bool,
 ) -> Result<u64, Error> {
     let mut limits = limits(&runtime.config.sessions);
-    let class = device.known_class().unwrap_or_else(|| {
+    let class = known_class.unwrap_or_else(|| {
         // A new device gets a class that has no session.
         limits.per_class = usize::MAX;
         DeviceClass(0)
     });
-    let replaced = device.known_class().filter(|_| device.is_explicit());
+    let replaced = known_class.filter(|_| is_explicit);
     let until = clock::now().plus_ms(ENDING_LIMIT_MS);
     let mut has_asked = false;
     loop {

@@ -1,6 +1,8 @@
 //! Finds an account by its exact login name, for users.
 
-use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Users, jwt};
+use super::input::CREDENTIAL_BYTES_MAX;
+use super::users::Users;
+use super::{Accounts, LoginName, jwt};
 use crate::error::{Error, Limit};
 use crate::principal::Principal;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
@@ -35,10 +37,11 @@ impl Accounts {
         }
         self.count_lookup(&caller.account)?;
         let ids = &self.runtime.ids;
-        let name = match &self.users {
-            Users::Database(external, ..) if external.finds_by_name() => {
-                external.find_by_name(self, name).await?.map(LoginName::from)
-            }
+        let name = match &*self.users {
+            Users::Database(external, ..) if external.finds_by_name() => external
+                .find_by_name(&self.runtime, name)
+                .await?
+                .map(LoginName::from),
             Users::Database(..) => {
                 return Err(unsupported(
                     "the external user database needs a password to find a name (accounts.database.login): \
@@ -53,15 +56,16 @@ impl Accounts {
             return Ok(None);
         };
         let exists = if self.users.are_external() {
-            self.exists(&name.id).await?
+            self.records.exists(&name.id).await?
         } else {
-            self.find(&name.id)
+            self.replication
+                .find(&name.id)
                 .await?
                 .is_some_and(|account| name.matches(&account))
         };
         // Also for a missing account, so that it takes as long as a foreign one.
-        let is_own =
-            !self.runtime.config.tenants.enabled || self.belongs_to(caller.tenant(), &name.id).await?;
+        let is_own = !self.runtime.config.tenants.enabled
+            || self.records.belongs_to(caller.tenant(), &name.id).await?;
         Ok((exists && is_own).then_some(name.id))
     }
 

@@ -1,12 +1,12 @@
 //! Accounts imported with upstream tim's password hashes, which are replaced with argon2id at the first
 //! login.
 
-use super::{Accounts, LoginName, Requester, passwords};
-use crate::error::Error;
+use super::Requester;
+use super::passwords::{self, PasswordWorkers};
 use tim_core::border::account::CredentialChange;
 use tim_core::id::AccountId;
-use tim_node_runtime::{Runtime, clock};
-use tim_store::{Account, Created};
+use tim_node_runtime::Runtime;
+use tim_store::Account;
 use tim_wire::{StoredPassword, UnknownForm};
 
 /// Returns the prefix that upstream tim hashes before a password: the ID's eight bytes, the salt and, since
@@ -26,7 +26,8 @@ pub(super) fn before_password(runtime: &Runtime, account: &AccountId, domain: &s
 /// Replaces an outdated hash after its password has been verified, unless it has changed meanwhile. Returns
 /// the resulting hash.
 pub(super) async fn renewed(
-    accounts: &Accounts,
+    runtime: &Runtime,
+    workers: &PasswordWorkers,
     account: &AccountId,
     stored: String,
     (requester, password): (Requester, &str),
@@ -34,7 +35,7 @@ pub(super) async fn renewed(
     if !passwords::is_outdated(&stored) {
         return stored;
     }
-    let Ok(fresh) = accounts.workers.hash(requester, password.to_owned()).await else {
+    let Ok(fresh) = workers.hash(requester, password.to_owned()).await else {
         // The next login retries.
         return stored;
     };
@@ -45,7 +46,7 @@ pub(super) async fn renewed(
         }
         present
     };
-    let databases = &accounts.runtime.databases;
+    let databases = &runtime.databases;
     match databases
         .change_account_as(account, CredentialChange::Rehash, &change)
         .await
@@ -74,58 +75,6 @@ pub(super) async fn stored(text: String) -> Result<String, String> {
                 .and_then(Result::ok)
                 .ok_or_else(|| UnknownForm.to_string())
         }
-    }
-}
-
-impl Accounts {
-    /// Creates an account with an imported hash. An existing account is left unchanged.
-    #[crate::boxed]
-    pub async fn import(
-        &self,
-        name: &LoginName,
-        password_hash: String,
-        profile: Vec<u8>,
-    ) -> Result<Created, Error> {
-        self.users.refuse_changes()?;
-        if !self.runtime.ids.is_valid(name.id.as_str()) {
-            return Err(super::parameters(
-                "account: not a valid account ID for this cluster",
-            ));
-        }
-        if name
-            .domain()
-            .is_some_and(|domain| domain.len() > super::CREDENTIAL_BYTES_MAX)
-        {
-            let detail = format!("domain: longer than {} bytes", super::CREDENTIAL_BYTES_MAX);
-            return Err(super::parameters(&detail));
-        }
-        let stored = stored(password_hash).await;
-        let password_hash = stored.map_err(|error| super::parameters(&format!("passwordHash: {error}")))?;
-        let made = Account {
-            id: name.id.clone(),
-            password_hash,
-            created_ns: clock::wall_ns(),
-            profile,
-            revoked_ms: 0,
-            name: name.binding(),
-            domain: name.domain().map(str::to_owned),
-        };
-        let created = self.create_account(&made).await?;
-        if created == Created::Exists
-            && self.runtime.databases.account_row(&made.id).await? == tim_store::AccountRow::Missing
-        {
-            let detail = "the ID is reserved for a lost account until the rewind is acknowledged".to_owned();
-            return Err(Error::Unavailable(
-                &tim_catalogue::storage::REWIND_UNCONFIRMED,
-                detail,
-            ));
-        }
-        if created == Created::Exists && self.is_taken(name).await? {
-            return Err(super::parameters(
-                "name: another name has the same account ID; choose a different one",
-            ));
-        }
-        Ok(created)
     }
 }
 

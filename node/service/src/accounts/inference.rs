@@ -64,7 +64,7 @@ impl Accounts {
             let Some(domain) = domains.first() else { continue };
             let is_certain = domains.len() == 1;
             let is_recorded =
-                is_certain && !is_dry_run && self.record_missing_domain(&account, domain).await?;
+                is_certain && !is_dry_run && self.records.record_missing_domain(&account, domain).await?;
             inferred.push(Inferred {
                 account,
                 domains,

@@ -2,8 +2,9 @@
 //!
 //! A code with a tenant admits to that domain only, and one without to all.
 
+use super::input::{CREDENTIAL_BYTES_MAX, parameters};
 use super::requester::Secret;
-use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, parameters};
+use super::{Accounts, Requester};
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
 use tim_catalogue::administration::{NO_SUCH_INVITATION_CODE, TOO_MANY_INVITATION_CODES};
@@ -55,7 +56,7 @@ impl Accounts {
         seconds: u64,
         note: String,
     ) -> Result<(String, Code), Error> {
-        self.refuse_registration()?;
+        self.records.refuse_registration()?;
         if let Some(tenant) = tenant {
             self.admit_tenant_code(tenant)?;
         }
@@ -155,7 +156,7 @@ impl Accounts {
         domain: &str,
         requester: Requester,
     ) -> Result<CheckedCode, Error> {
-        self.check_login_limit(requester, Secret::Token)?;
+        self.limits.check_login_limit(requester, Secret::Token)?;
         let mut tenant = None;
         let mut codes = self.runtime.databases.invitation_codes(None).await?;
         if !codes.contains(hash) {
@@ -163,7 +164,7 @@ impl Accounts {
             codes = self.runtime.databases.invitation_codes(tenant.as_ref()).await?;
         }
         if codes.check(hash, clock::wall_ms()) == Err(Refusal::Invalid) {
-            self.count_failed_login(requester, Secret::Token);
+            self.limits.count_failed_login(requester, Secret::Token);
             return Err(refused(Refusal::Invalid));
         }
         let mut overdue = codes.overdue(hash, clock::wall_ms());
@@ -206,7 +207,7 @@ impl Accounts {
             return Err(refused(refusal.unwrap_or(Refusal::Busy)));
         }
         // After an error here or below, the account may exist. A later registration settles the reservation.
-        let created = self.create_account(account).await?;
+        let created = self.records.create_account(account).await?;
         let is_created = created == Created::New;
         if let Err(error) = self
             .settle_reservation(tenant, reservation.attempt, is_created)
@@ -219,7 +220,7 @@ impl Accounts {
 
     #[crate::boxed]
     async fn was_created(&self, account: &AccountId) -> Result<bool, Error> {
-        let exists = self.find(account).await?.is_some();
+        let exists = self.replication.find(account).await?.is_some();
         Ok(exists || self.runtime.databases.is_deleted(account).await?)
     }
 

@@ -1,68 +1,23 @@
 //! Authenticates and admits logins.
 
-use super::credentials::BOT_PREFIX;
+use super::authenticated::Authenticated;
+use super::credentials::{BOT_PREFIX, SIGN_ON_PREFIX};
 use super::grants::{Grant, Proof};
 use super::named_devices::LoginDevice;
-use super::sign_on::SignedOn;
-use super::token_sessions::Presented;
-use super::{Requester, Verified, contested, devices, revocation};
-use crate::accounts::Accounts;
+use super::requester::Secret;
+use super::{Accounts, Requester, Verified, devices, revocation, stamps, standby_credentials};
 use crate::error::Error;
 use crate::principal::local_store::LocalStore;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use tim_core::device::credential::Purpose;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
-use tim_store::SecurityStamp;
+use tim_node_runtime::databases::token_record::named_device;
 use tim_wire::extension::login;
 use tim_wire::{TimAuth, Token};
 use tokio::time::Instant;
-
-/// An authenticated account, with the details that other users see.
-#[derive(Debug)]
-pub(super) struct Authenticated {
-    pub(super) account: AccountId,
-    pub(super) domain: Option<String>,
-    pub(super) extend: Option<BTreeMap<String, String>>,
-    /// The stamp under which the credential was checked; `None` for the current one.
-    pub(super) stamp: Option<SecurityStamp>,
-    /// See [`Verified::reread`].
-    pub(super) reread: Option<Instant>,
-    /// The login token, which is claimed only after every other check has passed.
-    pub(super) token: Option<Presented>,
-    pub(super) proof: Proof,
-    /// Set for a bot: the device of its credential, which replaces any that the login names.
-    pub(super) bot_device: Option<String>,
-    /// Set if a provider must keep confirming the user.
-    pub(super) signed_on: Option<SignedOn>,
-}
-
-impl Authenticated {
-    /// Takes the domain and `extend` from the login request.
-    pub(super) fn new(account: AccountId, auth: &TimAuth) -> Self {
-        Self {
-            account,
-            domain: auth.domain.clone(),
-            extend: auth.extend.clone(),
-            stamp: None,
-            reread: None,
-            token: None,
-            proof: Proof::Token,
-            bot_device: None,
-            signed_on: None,
-        }
-    }
-
-    fn verified(verified: Verified, auth: &TimAuth) -> Self {
-        Self {
-            stamp: verified.stamp,
-            reread: verified.reread,
-            proof: Proof::Password,
-            ..Self::new(verified.account, auth)
-        }
-    }
-}
 
 /// An accepted login.
 #[derive(Debug)]
@@ -93,7 +48,7 @@ pub struct LoggedIn {
 pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
     let requester = Requester::client(from);
     if let Some(credential) = credential_of(auth) {
-        let principal = accounts.by_credential((auth, credential), requester).await?;
+        let principal = by_credential(accounts, (auth, credential), requester).await?;
         return admit(accounts, auth, principal).await;
     }
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
@@ -106,12 +61,10 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
     if let Token::Text(text) = token
         && text.starts_with(BOT_PREFIX)
     {
-        let principal = accounts
-            .by_bot_credential((auth, text.as_str()), requester)
-            .await?;
+        let principal = by_bot_credential(accounts, (auth, text.as_str()), requester).await?;
         return admit(accounts, auth, principal).await;
     }
-    let by_token = accounts.by_token((auth, token), requester);
+    let by_token = by_token(accounts, (auth, token), requester);
     if let Some(principal) = by_token.await? {
         match admit(accounts, auth, principal).await {
             // Another login claimed the token first, perhaps from this client before its connection broke.
@@ -140,9 +93,9 @@ pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> 
     let requester = Requester::client(from);
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
     let principal = match (credential_of(auth), token) {
-        (Some(credential), _) => accounts.by_credential((auth, credential), requester).await?,
+        (Some(credential), _) => by_credential(accounts, (auth, credential), requester).await?,
         (None, Some(token)) if matches!(token, Token::Text(text) if text.contains('.')) => {
-            let found = accounts.by_token((auth, token), requester).await?;
+            let found = by_token(accounts, (auth, token), requester).await?;
             found
                 .filter(|principal| principal.token.is_none())
                 .ok_or(Error::WrongToken)?
@@ -156,9 +109,9 @@ pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> 
             Authenticated::verified(verified.ok_or(Error::WrongPassword)?, auth)
         }
     };
-    check_access(accounts, &principal.account).await?;
+    accounts.records.check_access(&principal.account).await?;
     if principal.stamp.is_none() {
-        revocation::current_stamp(&accounts.runtime, &principal.account)
+        stamps::current_stamp(&accounts.runtime, &principal.account)
             .await?
             .ok_or(Error::WrongPassword)?;
     }
@@ -189,29 +142,10 @@ async fn by_password(
     auth: &TimAuth,
     requester: Requester,
 ) -> Result<Option<Verified>, Error> {
-    match accounts.verify(auth, requester).await {
+    match accounts.passwords.verify(auth, requester).await {
         Err(Error::Invalid(_)) => Ok(None),
         verified => verified,
     }
-}
-
-/// Fails if the account is blocked, or is an address without a valid owner.
-#[crate::boxed]
-pub(super) async fn check_access(accounts: &Accounts, account: &AccountId) -> Result<(), Error> {
-    contested::check_login(&accounts.runtime, account).await?;
-    let mut blocked = accounts.runtime.databases.blocked_until(account).await?;
-    if blocked.is_some() && accounts.replicates() {
-        // Another data centre may have lifted the block. If it does not respond, the block stands.
-        _ = accounts.refresh(account).await;
-        blocked = accounts.runtime.databases.blocked_until(account).await?;
-    }
-    if let Some(until_ms) = blocked {
-        return Err(Error::Banned { until_ms });
-    }
-    if accounts.is_address(account) && !accounts.has_valid_owner(account).await? {
-        return Err(Error::WrongToken);
-    }
-    Ok(())
 }
 
 /// Checks blocks and session limits, registers the device and claims the token.
@@ -230,11 +164,11 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     } = principal;
     let has_store = LocalStore::is_requested(auth)?;
     let load = async {
-        let tenant = accounts.tenant_at_login(&account).await?;
+        let tenant = accounts.records.tenant_at_login(&account).await?;
         let stamp_read = stamp.is_none().then(clock::ordered_now).or(reread);
         let stamp = match stamp {
             Some(stamp) => stamp,
-            None => revocation::current_stamp(&accounts.runtime, &account)
+            None => stamps::current_stamp(&accounts.runtime, &account)
                 .await?
                 .ok_or(Error::WrongPassword)?,
         };
@@ -244,12 +178,17 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         };
         Ok::<_, Error>((tenant, stamp_read, stamp, device))
     };
-    let (access, loaded) = Box::pin(futures::future::join(check_access(accounts, &account), load)).await;
+    let (access, loaded) = Box::pin(futures::future::join(
+        accounts.records.check_access(&account),
+        load,
+    ))
+    .await;
     let (tenant, stamp_read, stamp, device) = access.and(loaded)?;
     if let Some(token) = &token {
-        token.check(accounts, &device).await?;
+        token.check(&accounts.token_sessions, &device).await?;
     }
-    let logged_in_ms = devices::admit(&accounts.runtime, &account, &device).await?;
+    let known_class = device.known_class();
+    let logged_in_ms = devices::admit(&accounts.runtime, &account, known_class, device.is_explicit()).await?;
     let class = device.register(&accounts.runtime, &account, proof).await?;
     let grant = accounts.grants.grant(
         account.clone(),
@@ -280,4 +219,100 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         is_resumed: token.is_some_and(|token| token.previous.is_some()),
         is_bot: bot_device.is_some(),
     })
+}
+
+/// Authenticates a login by its device credential.
+#[crate::boxed]
+async fn by_credential(
+    accounts: &Accounts,
+    (auth, token): (&TimAuth, &str),
+    requester: Requester,
+) -> Result<Authenticated, Error> {
+    if token.starts_with(standby_credentials::PREFIX) {
+        return standby_credentials::authenticate(
+            &accounts.runtime,
+            &accounts.limits,
+            (auth, token),
+            requester,
+        )
+        .await;
+    }
+    let is_sign_on = token.starts_with(SIGN_ON_PREFIX);
+    let purpose = if is_sign_on {
+        Purpose::SignOn
+    } else {
+        Purpose::Login
+    };
+    let (holder, stamp, read) = accounts.credentials.verify(purpose, token, requester).await?;
+    if named_device(auth) != Some(holder.device.as_str()) {
+        accounts.limits.count_failed_login(requester, Secret::Token);
+        return Err(Error::WrongToken);
+    }
+    let signed_on = if is_sign_on {
+        Some(accounts.sign_on.confirm(&holder.account, token).await?)
+    } else {
+        accounts
+            .records
+            .record_credential_domain(&holder.account, holder.domain.as_deref())
+            .await?;
+        None
+    };
+    Ok(Authenticated {
+        signed_on,
+        domain: holder.domain,
+        stamp: Some(stamp),
+        reread: Some(read),
+        proof: Proof::Credential,
+        ..Authenticated::new(holder.account, auth)
+    })
+}
+
+/// Authenticates the login of a bot account. The credential of an ordinary account's bot must not read
+/// its messages.
+#[crate::boxed]
+async fn by_bot_credential(
+    accounts: &Accounts,
+    (auth, token): (&TimAuth, &str),
+    requester: Requester,
+) -> Result<Authenticated, Error> {
+    let (holder, stamp, read) = accounts
+        .credentials
+        .verify(Purpose::Bot, token, requester)
+        .await?;
+    if !accounts.records.is_bot(&holder.account).await? {
+        return Err(Error::WrongToken);
+    }
+    Ok(Authenticated {
+        domain: holder.domain,
+        stamp: Some(stamp),
+        reread: Some(read),
+        proof: Proof::Credential,
+        bot_device: Some(holder.device),
+        ..Authenticated::new(holder.account, auth)
+    })
+}
+
+/// Authenticates a login by its token. Returns `None` for an unknown or expired token.
+///
+/// # Errors
+/// The token's account may not log in or is not the one that the login names, or a dependency is
+/// unavailable.
+#[crate::boxed]
+async fn by_token(
+    accounts: &Accounts,
+    (auth, token): (&TimAuth, &Token),
+    requester: Requester,
+) -> Result<Option<Authenticated>, Error> {
+    if let Token::Text(text) = token
+        && text.contains('.')
+        && let Some(tokens) = accounts
+            .issuers
+            .for_token(text, auth.domain.as_deref().unwrap_or_default())
+    {
+        return accounts
+            .jwt_logins
+            .authenticate(tokens, (auth, text), requester)
+            .await;
+    }
+    accounts.login_tokens.authenticate((auth, token), requester).await
 }

@@ -1,33 +1,44 @@
-//! Login tokens: the cluster's own, which open one session, and JWTs from an external issuer.
+//! The cluster's own login tokens, each of which opens one session.
 
+use super::authenticated::Authenticated;
 use super::grants::Proof;
-use super::login::Authenticated;
-use super::requester::Secret;
-use super::token_sessions::Presented;
-use super::{Accounts, LoginName, Requester, Verified, jwt, revocation};
+use super::records::Records;
+use super::token_sessions::{Presented, TokenSessions};
+use super::users::Users;
+use super::{LoginName, Requester, Verified, stamps};
 use crate::error::Error;
+use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_node_runtime::databases::token_record::TokenRecord;
 use tim_node_runtime::session::Sender;
-use tim_node_runtime::{clock, random};
+use tim_node_runtime::{Runtime, clock, random};
 use tim_wire::{LoginToken, Tid, TimAuth, Token};
 
-impl Accounts {
+/// Issues and looks up login tokens.
+#[derive(Debug)]
+pub struct LoginTokens {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) users: Arc<Users>,
+    pub(super) records: Arc<Records>,
+    pub(super) token_sessions: Arc<TokenSessions>,
+}
+
+impl LoginTokens {
     /// Issues a login token, and returns it with its expiry in Unix milliseconds. The login takes its domain
     /// and `extend` from `owner`.
     #[crate::boxed]
     pub async fn make_token(&self, verified: &Verified, owner: Tid) -> Result<(LoginToken, i64), Error> {
         // An account whose password was checked is no bot.
         if verified.stamp.is_none() {
-            self.refuse_bot(&verified.account, "login token").await?;
+            self.records.refuse_bot(&verified.account, "login token").await?;
         }
         // An external user may not have logged in yet, and needs a row for the stamp.
         if self.users.are_external() {
-            self.ensure(&verified.account).await?;
+            self.records.ensure(&verified.account).await?;
         }
         let stamp = match verified.stamp {
             Some(stamp) => Some(stamp),
-            None => revocation::current_stamp(&self.runtime, &verified.account).await?,
+            None => stamps::current_stamp(&self.runtime, &verified.account).await?,
         };
         let stamp = stamp.ok_or(Error::NoSuchAccount)?;
         let record = TokenRecord::new(Sender::bounded(owner), stamp);
@@ -42,81 +53,9 @@ impl Accounts {
         Ok((token, expires_ms))
     }
 
-    /// Authenticates a login by its token. Returns `None` for an unknown or expired token.
-    ///
-    /// # Errors
-    /// The token's account may not log in or is not the one that the login names, or a dependency is
-    /// unavailable.
-    #[crate::boxed]
-    pub(super) async fn by_token(
-        &self,
-        (auth, token): (&TimAuth, &Token),
-        requester: Requester,
-    ) -> Result<Option<Authenticated>, Error> {
-        if let Token::Text(text) = token
-            && text.contains('.')
-            && let Some(tokens) = self
-                .issuers
-                .for_token(text, auth.domain.as_deref().unwrap_or_default())
-        {
-            return self.by_foreign_token(tokens, (auth, text), requester).await;
-        }
-        self.by_own_token((auth, token), requester).await
-    }
-
-    /// Authenticates by a JWT, and creates the account if necessary.
-    #[crate::boxed]
-    async fn by_foreign_token(
-        &self,
-        tokens: &jwt::Tokens,
-        (auth, token): (&TimAuth, &str),
-        requester: Requester,
-    ) -> Result<Option<Authenticated>, Error> {
-        self.check_login_limit(requester, Secret::Token)?;
-        let identity = match tokens.identity(token).await {
-            Ok(identity) => identity,
-            Err(jwt::Denied::NoKeys) => {
-                return Err(Error::Unavailable(
-                    &tim_catalogue::node::ISSUER_KEYS_UNREADABLE,
-                    "the JWT issuer's keys are unavailable".to_owned(),
-                ));
-            }
-            // No guess: many clients behind one address resend expired tokens when a node restarts.
-            Err(jwt::Denied::Expired | jwt::Denied::LacksClaim) => return Ok(None),
-            Err(jwt::Denied::Wrong) => {
-                self.count_failed_login(requester, Secret::Token);
-                return Ok(None);
-            }
-        };
-        let wrong = || {
-            self.count_failed_login(requester, Secret::Token);
-            Error::WrongToken
-        };
-        let name = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;
-        let domain = identity.domain.as_deref().unwrap_or_default();
-        // Names in different domains can have the same ID, so the account's own tenant counts too.
-        if !self.issuers.serves(tokens, domain) || !self.is_served_by(tokens, &name.id, false).await? {
-            return Err(wrong());
-        }
-        if !self.callback_agrees_to_jwt((auth, &identity), requester).await? {
-            return Err(Error::RejectedByCallback);
-        }
-        let account = self
-            .account_of_jwt(tokens, token, &identity, name)
-            .await?
-            .ok_or_else(wrong)?;
-        if self.is_jwt_revoked(tokens, token, &account).await? {
-            return Ok(None);
-        }
-        Ok(Some(Authenticated {
-            domain: identity.domain,
-            ..Authenticated::new(account, auth)
-        }))
-    }
-
     /// Authenticates by one of the cluster's tokens: an unused one, or a used one that resumes its session.
     #[crate::boxed]
-    async fn by_own_token(
+    pub(super) async fn authenticate(
         &self,
         (auth, token): (&TimAuth, &Token),
         requester: Requester,
@@ -133,7 +72,11 @@ impl Accounts {
                     return Err(Error::WrongToken);
                 }
             }
-            None => match self.find_resumable((auth, token), requester).await? {
+            None => match self
+                .token_sessions
+                .find_resumable((auth, token), requester)
+                .await?
+            {
                 Some(record) => record,
                 None => return Ok(None),
             },
@@ -143,16 +86,16 @@ impl Accounts {
         if self.users.are_external() {
             let usable = match (state.stamp, &state.holder) {
                 // Older nodes issue tokens without a stamp, and without creating the row.
-                (None, _) => self.ensure(&account).await?,
+                (None, _) => self.records.ensure(&account).await?,
                 // The external system may have removed the user since the first login.
-                (Some(_), Some(_)) => self.exists(&account).await?,
+                (Some(_), Some(_)) => self.records.exists(&account).await?,
                 (Some(_), None) => true,
             };
             if !usable {
                 return Err(Error::WrongToken);
             }
         }
-        let current = revocation::current_stamp(&self.runtime, &account).await?;
+        let current = stamps::current_stamp(&self.runtime, &account).await?;
         let current = current.ok_or(Error::WrongToken)?;
         // The token's domain and `extend` were checked when it was issued. The login supplies only the
         // missing ones.
@@ -186,7 +129,7 @@ impl Accounts {
         }
         let domain = auth.domain.as_deref().filter(given);
         match LoginName::new(&self.runtime.ids, name, domain.or(owner.domain.as_deref())) {
-            Some(name) if name.id.as_str() == owner.node => self.confirm_name(&name).await,
+            Some(name) if name.id.as_str() == owner.node => self.records.confirm_name(&name).await,
             _ => Ok(false),
         }
     }

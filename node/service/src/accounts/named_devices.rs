@@ -1,7 +1,7 @@
-//! Maps a login to its device's class, and removes devices. The rules are in [`tim_core::device`].
+//! Maps a login to its device's class. The rules are in [`tim_core::device`].
 
+use super::devices;
 use super::grants::Proof;
-use super::{Accounts, devices};
 use crate::error::Error;
 use crate::principal::local_store::LocalStore;
 use std::collections::BTreeSet;
@@ -169,61 +169,6 @@ fn no_free_class() -> Error {
     let detail = "termtyp: the values 64 to 127, which named devices need, are all taken by this account's \
                   clients or sessions.shared_cursors; log in without naming the device";
     Error::Invalid(detail.to_owned())
-}
-
-impl Accounts {
-    /// Removes a named device and logs it out. Returns false if the account has no record of it. `caller` is
-    /// the class of the session that requests it.
-    ///
-    /// If the account's address has a standby, it loses the device with that ID too, because the standby does
-    /// not check the account.
-    #[crate::boxed]
-    pub async fn remove_device(
-        &self,
-        account: &AccountId,
-        id: &str,
-        caller: Option<DeviceClass>,
-    ) -> Result<bool, Error> {
-        if self.runtime.ids.has_addresses() && !self.is_address(account) {
-            let host = self.runtime.databases.owned_host(account).await?;
-            if let Some(host) = host.filter(|host| host.standby().is_some()) {
-                self.remove_own_device(&host.record.address.account(), id, None)
-                    .await?;
-            }
-        }
-        self.remove_own_device(account, id, caller).await
-    }
-
-    #[crate::boxed]
-    async fn remove_own_device(
-        &self,
-        account: &AccountId,
-        id: &str,
-        caller: Option<DeviceClass>,
-    ) -> Result<bool, Error> {
-        let has_jwts = self.has_revocable_jwts(account).await?;
-        let now_ms = clock::wall_ms();
-        let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
-            // The SDKs log out by removing their own device, which must not affect the others.
-            let is_other = list.class_of(id).is_some_and(|class| Some(class) != caller);
-            // A lost device also has its JWT or the provider's cookie, and could return under another ID.
-            if list.has_signed_on(id) || (has_jwts && is_other) {
-                list.sign_ons.require_authentication(now_ms);
-            }
-            let classes = list.remove(id, now_ms);
-            list.was_removed(id).then_some(classes)
-        };
-        let removed = Box::pin(self.runtime.databases.change_devices(account, &remove)).await?;
-        let Some(classes) = removed.ok_or(Error::NoSuchAccount)? else {
-            return Ok(false);
-        };
-        devices::log_out_classes(&self.runtime, account, &classes).await;
-        self.runtime
-            .databases
-            .removed_devices
-            .push(account.clone(), |()| {});
-        Ok(true)
-    }
 }
 
 /// Returns the `termtyp` behind each class, or the class itself if the account's database does not respond.

@@ -1,14 +1,12 @@
 //! Lists, pings and logs out sessions across the cluster. Every node is queried, because each is
 //! authoritative for its own sessions.
 
-use crate::accounts::Accounts;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::{AccountId, NodeName, SessionId};
 use tim_node_runtime::Runtime;
-use tim_node_runtime::peers::Ending;
 use tim_node_runtime::session::{Input, part_of};
 use tim_peer::online::OnlinePart;
 use tim_wire::Tid;
@@ -38,53 +36,6 @@ pub struct LoggedOut {
     pub sessions: u64,
     /// Nodes that did not respond. Their sessions may still be open.
     pub missing: Vec<NodeName>,
-}
-
-/// Logs out an account's sessions on this node, except `kept`. Returns their number.
-pub fn log_out_here(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> usize {
-    // First: a login in progress either sees this, or its session is found below.
-    accounts.grants.note_revocation(account);
-    let mut sessions = accounts.runtime.local_accounts.sessions_of(account);
-    sessions.retain(|session| Some(*session) != kept);
-    for session in &sessions {
-        // The session may have closed already.
-        let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
-    }
-    sessions.len()
-}
-
-/// Ends the sessions of an account on every node, except `kept` on this one, and those of its address. It may
-/// log in again at once.
-pub(super) async fn log_out(accounts: &Accounts, account: &AccountId, kept: Option<SessionId>) -> LoggedOut {
-    let ended = end_sessions(accounts, account, kept).await;
-    accounts.revoke_address(account).await;
-    ended
-}
-
-/// Like [`log_out`], without the address.
-pub(super) async fn end_sessions(
-    accounts: &Accounts,
-    account: &AccountId,
-    kept: Option<SessionId>,
-) -> LoggedOut {
-    let mut ended = LoggedOut {
-        sessions: log_out_here(accounts, account, kept) as u64,
-        missing: Vec::new(),
-    };
-    let asked = others(&accounts.runtime).into_iter().map(|name| async move {
-        let asking = accounts
-            .runtime
-            .peers
-            .end_account(&name, account, Ending::LoggedOut);
-        (within_limit(asking).await, name)
-    });
-    for (answer, name) in futures::future::join_all(asked).await {
-        match answer {
-            Some(sessions) => ended.sessions += u64::from(sessions),
-            None => ended.missing.push(name),
-        }
-    }
-    ended
 }
 
 /// Pings the accounts' clients on this node. Returns their number.
@@ -206,14 +157,14 @@ fn merge(answers: Vec<(Option<OnlinePart>, NodeName)>, limit: usize) -> OnlinePa
     page
 }
 
-fn others(runtime: &Runtime) -> Vec<NodeName> {
+pub(super) fn others(runtime: &Runtime) -> Vec<NodeName> {
     let members = runtime.members.borrow();
     // Includes leaving nodes, which have sessions until they have left.
     let names = members.nodes().keys().filter(|name| **name != runtime.name);
     names.cloned().collect()
 }
 
-async fn within_limit<T>(asking: impl Future<Output = Option<T>>) -> Option<T> {
+pub(super) async fn within_limit<T>(asking: impl Future<Output = Option<T>>) -> Option<T> {
     tokio::time::timeout(RESPONSE_TIMEOUT, asking)
         .await
         .ok()

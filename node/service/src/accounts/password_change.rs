@@ -1,9 +1,11 @@
 //! Password changes by the user, and resets by an administrator. The same write revokes the account's
 //! sessions and login tokens.
 
+use super::features::replicates;
+use super::input::{CREDENTIAL_BYTES_MAX, parameters};
 use super::passwords::{Stored, flags};
 use super::requester::Secret;
-use super::{Accounts, CREDENTIAL_BYTES_MAX, Requester, imported, online, parameters};
+use super::{Accounts, Requester, imported, stamps};
 use crate::error::Error;
 use crate::withdrawal;
 use tim_core::border::account::{CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
@@ -78,14 +80,14 @@ impl Accounts {
                 new.len()
             )));
         }
-        self.refuse_bot(account, "password").await?;
-        if self.replicates() && self.find(account).await?.is_none() {
+        self.records.refuse_bot(account, "password").await?;
+        if replicates(&self.runtime) && self.replication.find(account).await?.is_none() {
             return Ok(false);
         }
         // The reset then also outranks the resets that have not arrived yet.
-        _ = self.refresh(account).await;
+        _ = self.replication.refresh(account).await;
         let fresh = self.workers.hash(Requester::Administrator, new).await?;
-        let mut fresh = self.approved_by_administrator(account, fresh).await?;
+        let mut fresh = self.jwt_logins.approved_by_administrator(account, fresh).await?;
         if is_temporary {
             fresh = flags::temporary(fresh);
         }
@@ -120,14 +122,14 @@ impl Accounts {
         if old.len() > CREDENTIAL_BYTES_MAX {
             return Ok(PasswordChange::WrongPassword);
         }
-        self.check_login_limit(requester, Secret::Password)?;
-        let refreshed = self.refresh(account).await;
+        self.limits.check_login_limit(requester, Secret::Password)?;
+        let refreshed = self.replication.refresh(account).await;
         // Knowing one of the two passwords does not decide whose account it is.
-        if self.is_duplicate(account).await? {
+        if self.replication.is_duplicate(account).await? {
             let until_ms = DUPLICATE_BLOCKED_UNTIL_MS;
             return Err(Error::Banned { until_ms });
         }
-        let found = self.find(account).await?;
+        let found = self.replication.find(account).await?;
         let Some(stored) = found.map(|account| account.password_hash) else {
             return Ok(PasswordChange::WrongPassword);
         };
@@ -136,7 +138,7 @@ impl Accounts {
         });
         let stays_temporary = old == new && flags::is_temporary(&stored);
         if !self.workers.verify(requester, old, Some(present)).await? {
-            self.count_failed_login(requester, Secret::Password);
+            self.limits.count_failed_login(requester, Secret::Password);
             return refreshed.map(|()| PasswordChange::WrongPassword);
         }
         let mut fresh = flags::replacing(&stored, self.workers.hash(requester, new).await?);
@@ -169,7 +171,7 @@ async fn replace_hash(
         }
         is_expected
     };
-    super::revocation::require_authentication(&accounts.runtime, account).await?;
+    stamps::require_authentication(&accounts.runtime, account).await?;
     let grants = &accounts.grants;
     if let Some(session) = kept {
         grants.begin_password_change(session);
@@ -189,7 +191,7 @@ async fn replace_hash(
     }
     let is_changed = stamp?.is_some();
     if is_changed {
-        online::log_out(accounts, account, kept).await;
+        accounts.endings.log_out(account, kept).await;
     }
     Ok(is_changed)
 }

@@ -12,6 +12,8 @@ pub(crate) use hashes::{
 };
 
 use super::Requester;
+use super::input::CREDENTIAL_BYTES_MAX;
+use crate::error::Error;
 use argon2::{Block, Params};
 use fair_queue::{FairQueue, Purpose};
 use hashes::{HASH_BYTES, hash, verify};
@@ -182,9 +184,9 @@ impl PasswordWorkers {
 pub fn hash_once(password: &str) -> anyhow::Result<String> {
     let length = password.len();
     anyhow::ensure!(
-        (1..=super::CREDENTIAL_BYTES_MAX).contains(&length),
+        (1..=CREDENTIAL_BYTES_MAX).contains(&length),
         "the first line of standard input is {length} bytes; a password must be 1 to {} bytes",
-        super::CREDENTIAL_BYTES_MAX
+        CREDENTIAL_BYTES_MAX
     );
     let config = Passwords::default();
     let params = Params::new(config.memory_kib, config.iterations, 1, Some(HASH_BYTES));
@@ -211,6 +213,15 @@ fn worker(waiting: &Waiting, params: &Params) {
         };
         // The caller may be gone.
         let _ = job.reply.send(outcome);
+    }
+}
+
+impl From<HashError> for Error {
+    fn from(error: HashError) -> Self {
+        match error {
+            HashError::Busy => Self::overloaded("too many logins are waiting for a password worker"),
+            HashError::Malformed => Self::DamagedCredential,
+        }
     }
 }
 

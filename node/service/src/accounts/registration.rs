@@ -1,13 +1,12 @@
 //! Account registration.
 
+use super::input::{CREDENTIAL_BYTES_MAX, parameters};
 use super::invitation_codes::CheckedCode;
 use super::verification::credentials;
-use super::{Accounts, Requester, password_cache};
+use super::{Accounts, LoginName, Requester, imported, password_cache};
 use crate::error::Error;
-use crate::tenants::limits::require_listed;
 use std::net::IpAddr;
-use tim_catalogue::protocol::{INVITATION_CODE_REQUIRED, REGISTRATION_CLOSED};
-use tim_config::Registration;
+use tim_catalogue::protocol::INVITATION_CODE_REQUIRED;
 use tim_core::id::AccountId;
 use tim_core::invitation_code::CodeHash;
 use tim_node_runtime::clock;
@@ -31,58 +30,20 @@ fn presented_code(auth: &TimAuth) -> Result<CodeHash, Error> {
 }
 
 impl Accounts {
-    /// Refuses if other systems give out the names of every domain.
-    pub(super) fn refuse_registration(&self) -> Result<(), Error> {
-        self.users.refuse_changes()?;
-        if self.issuers.any_allows_registration() {
-            Ok(())
-        } else {
-            Err(Error::RegistrationDisabled)
-        }
-    }
-
-    /// Returns whether a client needs an invitation code to register in a domain. Fails if clients cannot
-    /// register there.
-    pub fn needs_invitation_code(&self, domain: &str) -> Result<bool, Error> {
-        let config = &self.runtime.config;
-        self.users.refuse_changes()?;
-        require_listed(config, domain)?;
-        // Clients could take the names of an issuer's users.
-        if self
-            .issuers
-            .of(domain)
-            .is_some_and(|tokens| !tokens.allows_registration())
-        {
-            return Err(Error::RegistrationDisabled);
-        }
-        let own = config.tenants.find(domain).and_then(|entry| entry.registration);
-        match own.unwrap_or(config.accounts.registration) {
-            Registration::Open => Ok(false),
-            Registration::Invitation => Ok(true),
-            Registration::Closed => Err(Error::refused(
-                ErrorCode::Interface,
-                &REGISTRATION_CLOSED,
-                format!(
-                    "registration is closed ({}): ask an administrator for an account",
-                    own.map_or("accounts.registration", |_| "tenants.list.registration")
-                ),
-            )),
-        }
-    }
-
     /// Creates an account for a client. Every other path is the decision of an administrator or an external
     /// user system.
     #[crate::boxed]
     pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
         let domain = auth.domain.as_deref().unwrap_or_default();
-        let hash = if self.needs_invitation_code(domain)? {
+        let hash = if self.records.needs_invitation_code(domain)? {
             Some(presented_code(auth)?)
         } else {
             None
         };
         // Validates first, so that a malformed request does not count against the rate limit.
         credentials(&self.runtime, auth)?;
-        self.address_rates
+        self.limits
+            .address_rates
             .registrations
             .take(from, &self.runtime.metrics)?;
         let requester = Requester::client(from);
@@ -128,7 +89,7 @@ impl Accounts {
         self.users.refuse_changes()?;
         let (name, password) = credentials(&self.runtime, auth)?;
         let id = name.id.clone();
-        if self.has_row(&id).await? {
+        if self.records.has_row(&id).await? {
             return Err(Error::AccountExists);
         }
         let account = Account {
@@ -142,16 +103,64 @@ impl Accounts {
         };
         let created = match &code {
             Some(code) => self.create_invited(&account, code).await?,
-            None => self.create_account(&account).await?,
+            None => self.records.create_account(&account).await?,
         };
         match created {
             Created::New => {
                 // The user is likely to log in with this password next.
                 let tag = self.password_cache.tag(&id, &account.password_hash, password);
-                password_cache::publish(self, &id, tag);
+                password_cache::publish(&self.password_cache, &id, tag);
                 Ok(id)
             }
             Created::Exists => Err(Error::AccountExists),
         }
+    }
+
+    /// Creates an account with an imported hash. An existing account is left unchanged.
+    #[crate::boxed]
+    pub async fn import(
+        &self,
+        name: &LoginName,
+        password_hash: String,
+        profile: Vec<u8>,
+    ) -> Result<Created, Error> {
+        self.users.refuse_changes()?;
+        if !self.runtime.ids.is_valid(name.id.as_str()) {
+            return Err(parameters("account: not a valid account ID for this cluster"));
+        }
+        if name
+            .domain()
+            .is_some_and(|domain| domain.len() > CREDENTIAL_BYTES_MAX)
+        {
+            let detail = format!("domain: longer than {} bytes", CREDENTIAL_BYTES_MAX);
+            return Err(parameters(&detail));
+        }
+        let stored = imported::stored(password_hash).await;
+        let password_hash = stored.map_err(|error| parameters(&format!("passwordHash: {error}")))?;
+        let made = Account {
+            id: name.id.clone(),
+            password_hash,
+            created_ns: clock::wall_ns(),
+            profile,
+            revoked_ms: 0,
+            name: name.binding(),
+            domain: name.domain().map(str::to_owned),
+        };
+        let created = self.records.create_account(&made).await?;
+        if created == Created::Exists
+            && self.runtime.databases.account_row(&made.id).await? == tim_store::AccountRow::Missing
+        {
+            let detail = "the ID is reserved for a lost account until the rewind is acknowledged".to_owned();
+            return Err(Error::Unavailable(
+                &tim_catalogue::storage::REWIND_UNCONFIRMED,
+                detail,
+            ));
+        }
+        if created == Created::Exists && self.records.is_taken(name).await? {
+            return Err(parameters(
+                "name: another name has the same account ID; choose a different one",
+            ));
+        }
+        Ok(created)
     }
 }

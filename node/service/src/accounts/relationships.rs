@@ -1,8 +1,10 @@
 //! An account's friends, blocks and rooms, from the external user database if it has them.
 
 use super::Accounts;
+use super::users::Users;
 use crate::error::Error;
-use tim_core::conversation::Standing;
+use crate::listing::list_both;
+use tim_core::conversation::{Standing, may_send_preauthorised};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_node_runtime::databases::Acquaintance;
@@ -70,4 +72,79 @@ impl Accounts {
             .map(|(room, _)| room)
             .collect())
     }
+
+    /// Fails unless `from` may message `to`. On success, their conversation is durably in both conversation
+    /// lists.
+    #[crate::boxed]
+    pub async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
+        if let Some(known) = self.users.cached_permission(from, to) {
+            return known;
+        }
+        let (permissions, answer) = match &*self.users {
+            Users::Own(None) => return Ok(()),
+            Users::Own(Some(permissions)) | Users::Anyone(permissions) => {
+                (permissions, not_blocked(self, from, to).await)
+            }
+            Users::Database(external, permissions, _) => (permissions, external.may_message(from, to).await),
+        };
+        let answer = match answer {
+            Ok(()) => list_both(&self.runtime.databases, from, to).await,
+            refused => refused,
+        };
+        // Temporary errors are not cached.
+        let is_answer = |error: &Error| !error.is_temporary();
+        if answer.as_ref().err().is_none_or(is_answer) {
+            let key = (from.clone(), to.clone());
+            permissions.insert(key, answer.clone().err());
+        }
+        answer
+    }
+
+    /// Synchronises a room that the external user database defines. Returns whether the room may exist.
+    pub async fn align_room(&self, room: &RoomId) -> Result<bool, Error> {
+        if self.runtime.ids.is_network_room(room.as_str()) {
+            return Ok(true);
+        }
+        match self.users.knows_room(room) {
+            Some(exists) => Ok(exists),
+            None => self.users.align_room(&self.runtime, room).await,
+        }
+    }
+
+    /// Returns an account's friends if the external user database defines them. It never defines those of an
+    /// address.
+    pub async fn external_roster(&self, account: &AccountId) -> Option<Result<Vec<AccountId>, Error>> {
+        if self.is_address(account) {
+            return None;
+        }
+        self.users.roster(account).await
+    }
+
+    /// Like [`Self::external_roster`], for an account's rooms.
+    pub async fn external_rooms(&self, account: &AccountId) -> Option<Result<Vec<RoomId>, Error>> {
+        if self.is_address(account) {
+            return None;
+        }
+        self.users.rooms_of(&self.runtime, account).await
+    }
+
+    /// Fails if the external user database defines an account's rooms.
+    pub fn refuse_room_changes(&self, account: &AccountId) -> Result<(), Error> {
+        if self.is_address(account) {
+            return Ok(());
+        }
+        self.users.refuse_room_changes()
+    }
+}
+
+/// Fails unless `to` exists and has not blocked `from`.
+async fn not_blocked(accounts: &Accounts, from: &AccountId, to: &AccountId) -> Result<(), Error> {
+    accounts.records.require(to).await?;
+    let conversation = placement::direct_conversation(from, to);
+    let state = accounts
+        .runtime
+        .databases
+        .conversation_state(&conversation)
+        .await?;
+    may_send_preauthorised(&state, from, to).map_err(Error::Rule)
 }

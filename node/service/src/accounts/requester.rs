@@ -1,9 +1,10 @@
 //! The source of a login attempt, and the rate limit on failed attempts.
 
-use super::Accounts;
 use crate::error::Error;
-use crate::limits::address_rate::{AddressRate, network};
+use crate::limits::address_rate::{AddressRate, AddressRates, network};
 use std::net::IpAddr;
+use std::sync::Arc;
+use tim_node_runtime::Runtime;
 
 /// The party that presents a password or token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -30,7 +31,14 @@ pub(super) enum Secret {
     Token,
 }
 
-impl Accounts {
+/// The rate limits on failed logins and on registrations, per client address.
+#[derive(Debug)]
+pub(super) struct LoginLimits {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) address_rates: AddressRates,
+}
+
+impl LoginLimits {
     /// Fails if the requester has reached its limit of failed logins.
     pub(super) fn check_login_limit(&self, requester: Requester, secret: Secret) -> Result<(), Error> {
         match requester {

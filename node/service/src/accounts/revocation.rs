@@ -4,21 +4,18 @@
 //! every node. Tokens are checked against the stamp when they are presented. For nodes that missed the
 //! notification, a session is checked after its login and after the journal has invalidated its account.
 
+use super::addresses::has_valid_owner;
 use super::grants::Grant;
-use super::online::{self, LoggedOut};
-use crate::accounts::Accounts;
-use crate::error::Error;
+use super::online::LoggedOut;
+use super::{Accounts, stamps};
 use crate::invalidations::AccountInvalidations;
 use crate::withdrawal;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::device::DeviceList;
-use tim_core::id::{AccountId, DeviceClass, SessionId};
+use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::session::{CloseReason, Input};
-use tim_node_runtime::{Runtime, clock};
-use tim_store::{Account, SecurityStamp};
+use tim_store::SecurityStamp;
 
 /// Mean interval between checks of this node's sessions.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -32,48 +29,12 @@ const REWOUND_RETRY: Duration = Duration::from_secs(2);
 /// Sessions per query.
 const CHECK_BATCH: usize = 256;
 
-/// Returns an account's stamp, or `None` if the account does not exist.
-pub(super) async fn current_stamp(
-    runtime: &Runtime,
-    account: &AccountId,
-) -> Result<Option<SecurityStamp>, Error> {
-    let stamps = runtime
-        .databases
-        .security_stamps(std::slice::from_ref(account))
-        .await;
-    Ok(stamps?.pop().flatten())
-}
-
-/// Makes an account's earlier authentications at a provider or issuer worthless. It precedes the rise of the
-/// stamp, so that a concurrent sign-on is either refused or revoked.
-#[crate::boxed]
-pub(super) async fn require_authentication(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
-    if runtime.config.revokes_authentications() && super::sign_on::is_enabled(runtime) {
-        let require = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
-            list.sign_ons.require_authentication(clock::wall_ms())
-        };
-        runtime.databases.change_devices(account, &require).await?;
-    }
-    Ok(())
-}
-
-/// Revokes everything granted to an account so far, without notifying other nodes.
-pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
-    require_authentication(runtime, account).await?;
-    let revoke = |account: &mut Account| {
-        account.revoke_access(clock::wall_ms());
-        true
-    };
-    runtime.databases.change_account(account, &revoke).await?;
-    Ok(())
-}
-
 /// Revokes an account's tokens and invitations, and closes its sessions on all nodes. If the database fails,
 /// the sessions are closed all the same.
 #[crate::boxed]
 pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedOut, Report> {
-    let raised = raise_stamp(&accounts.runtime, account).await;
-    let ended = online::log_out(accounts, account, None).await;
+    let raised = stamps::raise_stamp(&accounts.runtime, account).await;
+    let ended = accounts.endings.log_out(account, None).await;
     raised?;
     withdrawal::withdraw_all_by(&accounts.runtime, account).await?;
     Ok(ended)
@@ -129,7 +90,7 @@ impl Checks {
                     .sessions
                     .post(session, Input::Close(CloseReason::TryLater));
             }
-            accounts.forget_all();
+            accounts.existing.forget_all();
             self.is_rewound = true;
         }
         let mut invalidated = self.invalidations.take(&accounts.runtime);
@@ -195,7 +156,7 @@ async fn close_revoked(accounts: &Accounts, sessions: &[(SessionId, AccountId)])
     let stamps = accounts.runtime.databases.security_stamps(&ids).await?;
     for (((session, account), stamp), granted) in sessions.iter().zip(stamps).zip(granted) {
         if stamp.is_some_and(|stamp| accounts.grants.is_revoked(*session, stamp))
-            || (accounts.is_address(account) && !accounts.has_valid_owner(account).await?)
+            || (accounts.is_address(account) && !has_valid_owner(&accounts.runtime, account).await?)
         {
             // It may have closed in the meantime.
             let _ = accounts.runtime.sessions.post(*session, Input::LogOut);

@@ -201,7 +201,7 @@ impl Scan {
         let lost = lost_among(accounts, found).await?;
         has_lost.fetch_or(!lost.is_empty(), Ordering::Relaxed);
         if self.stage == Stage::Lists {
-            contested::block_among(accounts, self.position.slot(), found).await?;
+            contested::block_among(&accounts.runtime, &accounts.endings, self.position.slot(), found).await?;
             return list(&accounts.runtime, found.to_vec()).await;
         }
         for account in &lost {
@@ -244,7 +244,7 @@ async fn list(runtime: &Runtime, found: Vec<ChangedConversation>) -> Result<(), 
 /// Returns the accounts that no longer exist, and whose IDs could pass to another person. An issuer or an
 /// external user system gives an ID to the same person again, and an address belongs to its key.
 async fn lost_among(accounts: &Accounts, found: &[ChangedConversation]) -> Result<Vec<AccountId>, Report> {
-    if accounts.refuse_registration().is_err() {
+    if accounts.records.refuse_registration().is_err() {
         return Ok(Vec::new());
     }
     let named: BTreeSet<&AccountId> = found.iter().map(|one| &one.account).collect();
@@ -253,7 +253,7 @@ async fn lost_among(accounts: &Accounts, found: &[ChangedConversation]) -> Resul
     let rows = accounts.runtime.databases.find_accounts(&named).await?;
     let mut lost = Vec::new();
     for (account, row) in named.into_iter().zip(rows) {
-        if row == AccountRow::Missing && !accounts.exists_elsewhere(&account).await? {
+        if row == AccountRow::Missing && !accounts.replication.exists_elsewhere(&account).await? {
             lost.push(account);
         }
     }

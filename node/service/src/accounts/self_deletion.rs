@@ -2,9 +2,10 @@
 //! sign-on.
 
 use super::credentials::SIGN_ON_PREFIX;
+use super::input::CREDENTIAL_BYTES_MAX;
 use super::passwords::Stored;
 use super::requester::Secret;
-use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Requester, deletion, imported, jwt};
+use super::{Accounts, LoginName, Requester, deletion, imported, jwt};
 use crate::error::Error;
 use crate::principal::Principal;
 use tim_catalogue::node::ISSUER_KEYS_UNREADABLE;
@@ -17,7 +18,8 @@ impl Accounts {
     /// external users need.
     ///
     /// The sessions stay open, so that the adapter can respond before it calls
-    /// [`super::blocks::notify_deleted`]. If it never does, the nodes find the deletion in the database.
+    /// [`super::endings::Endings::notify_deleted`]. If it never does, the nodes find the deletion in the
+    /// database.
     pub(crate) async fn delete_own(
         &self,
         principal: &Principal,
@@ -29,7 +31,7 @@ impl Accounts {
         if !self.runtime.config.accounts.self_deletion {
             return Err(Error::SelfDeletionDisabled);
         }
-        self.check_login_limit(requester, Secret::Password)?;
+        self.limits.check_login_limit(requester, Secret::Password)?;
         let account = &principal.account;
         let auth = TimAuth {
             name: Some(name.unwrap_or(account.as_str()).to_owned()),
@@ -38,12 +40,16 @@ impl Accounts {
             ..TimAuth::default()
         };
         let is_confirmed = match self.jwt_account(principal, password).await? {
-            Some(owner) => owner.id == *account && !self.is_taken(&owner).await?,
+            Some(owner) => owner.id == *account && !self.records.is_taken(&owner).await?,
             None if password.starts_with(SIGN_ON_PREFIX) => {
-                self.recently_signed_on(password, requester).await?.as_ref() == Some(account)
+                self.sign_on
+                    .recently_signed_on(password, requester)
+                    .await?
+                    .as_ref()
+                    == Some(account)
             }
             None if self.users.are_external() => {
-                let verified = self.verify(&auth, requester).await?;
+                let verified = self.passwords.verify(&auth, requester).await?;
                 verified.is_some_and(|verified| verified.account == *account)
             }
             None => self.has_password(account, &auth, requester).await?,
@@ -64,10 +70,11 @@ impl Accounts {
         };
         match tokens.identity(text).await {
             Ok(identity) => {
-                if let Some(linkable) = self.linkable(tokens, &identity)
-                    && let Some(account) = self.linked_account(&linkable).await?
+                if let Some(linkable) = self.jwt_logins.linkable(tokens, &identity)
+                    && let Some(account) = self.links.linked_account(&linkable).await?
                 {
                     let is_owner = self
+                        .links
                         .admit_person(&account, &linkable, &tokens.person(text))
                         .await?;
                     return Ok(is_owner.then(|| account.into()));
@@ -92,8 +99,8 @@ impl Accounts {
     ) -> Result<bool, Error> {
         let password = auth.pwd.clone().unwrap_or_default();
         let domain = auth.domain.as_deref().unwrap_or_default();
-        let refreshed = self.refresh(account).await;
-        let stored = self.find(account).await?.map(|found| {
+        let refreshed = self.replication.refresh(account).await;
+        let stored = self.replication.find(account).await?.map(|found| {
             let hash = found.password_hash;
             Stored::of(hash.clone(), || {
                 imported::before_password(&self.runtime, account, domain, &hash)
@@ -102,7 +109,7 @@ impl Accounts {
         let matches = (1..=CREDENTIAL_BYTES_MAX).contains(&password.len())
             && self.workers.verify(requester, password, stored).await?;
         if !matches {
-            self.count_failed_login(requester, Secret::Password);
+            self.limits.count_failed_login(requester, Secret::Password);
             refreshed?;
         }
         Ok(matches)

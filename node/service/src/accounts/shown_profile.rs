@@ -1,6 +1,6 @@
 //! An account's profile as others see it.
 
-use super::bots::is_bot;
+use super::records::is_bot;
 use tim_core::border::account::profile::Attested;
 use tim_store::{ADDRESS_CREDENTIAL, Account};
 use tim_wire::extension::message::BOT;

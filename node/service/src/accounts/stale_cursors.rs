@@ -3,6 +3,7 @@
 //! The queue is only in memory. After a restart, the account's next removal also covers its earlier ones.
 
 use super::Accounts;
+use super::features::replicates;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -81,7 +82,7 @@ impl Cleanup {
         let runtime = &self.accounts.runtime;
         for (due, account) in self.due() {
             // Other data centres and hosts would send the cursors again.
-            if !self.accounts.replicates() && Address::of(&account).is_none() {
+            if !replicates(&self.accounts.runtime) && Address::of(&account).is_none() {
                 match remove(runtime, run, &account).await {
                     Ok(true) => {}
                     Ok(false) => {

@@ -3,18 +3,18 @@
 //! The host with the user's account issues them, and only the standby accepts them. Their key depends on the
 //! address's security stamp, so whatever revokes its sessions also revokes them.
 
-use super::grants::Proof;
-use super::login::Authenticated;
-use super::requester::Secret;
-use super::{Accounts, Requester, revocation};
+use super::authenticated::Authenticated;
+use super::grants::{Grants, Proof};
+use super::requester::{LoginLimits, Secret};
+use super::{Requester, stamps};
 use crate::error::Error;
 use crate::principal::Principal;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tim_federation::Address;
-use tim_node_runtime::clock;
 use tim_node_runtime::databases::token_record::named_device;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::{Host, SecurityStamp, Standby};
 use tim_wire::TimAuth;
 
@@ -80,66 +80,64 @@ pub(crate) fn key(standby: &Standby, stamp: SecurityStamp) -> [u8; 32] {
     key
 }
 
-impl Accounts {
-    /// Issues a credential for the caller's device. A session that has missed its revocation gets one under
-    /// the old key.
-    #[crate::boxed]
-    pub(crate) async fn issue_standby_credential(
-        &self,
-        principal: &Principal,
-        standby: &Standby,
-    ) -> Result<String, Error> {
-        let granted = principal.session.and_then(|session| self.grants.login(session));
-        let (Some((stamp, _, true)), Some(address)) = (granted, Address::of(&principal.account)) else {
-            let detail = "extend[\"tim.device\"]: a credential needs a named device; set it in the login";
-            return Err(Error::Invalid(detail.to_owned()));
-        };
-        let devices = self.runtime.databases.device_list(&principal.account).await?;
-        let device = devices
-            .identity_of(principal.class)
-            .zip(devices.login_ms(principal.class));
-        let (device, login_ms) = device.ok_or(Error::WrongToken)?;
-        Ok(Claims { address, login_ms }.encode(&key(standby, stamp), &device.id))
-    }
+/// Issues a credential for the caller's device. A session that has missed its revocation gets one under
+/// the old key.
+#[crate::boxed]
+pub(crate) async fn issue(
+    runtime: &Runtime,
+    grants: &Grants,
+    principal: &Principal,
+    standby: &Standby,
+) -> Result<String, Error> {
+    let granted = principal.session.and_then(|session| grants.login(session));
+    let (Some((stamp, _, true)), Some(address)) = (granted, Address::of(&principal.account)) else {
+        let detail = "extend[\"tim.device\"]: a credential needs a named device; set it in the login";
+        return Err(Error::Invalid(detail.to_owned()));
+    };
+    let devices = runtime.databases.device_list(&principal.account).await?;
+    let device = devices
+        .identity_of(principal.class)
+        .zip(devices.login_ms(principal.class));
+    let (device, login_ms) = device.ok_or(Error::WrongToken)?;
+    Ok(Claims { address, login_ms }.encode(&key(standby, stamp), &device.id))
+}
 
-    /// Authenticates the login of a guest.
-    #[crate::boxed]
-    pub(super) async fn by_standby_credential(
-        &self,
-        (auth, token): (&TimAuth, &str),
-        requester: Requester,
-    ) -> Result<Authenticated, Error> {
-        self.check_login_limit(requester, Secret::Token)?;
-        let wrong = || {
-            self.count_failed_login(requester, Secret::Token);
-            Error::WrongToken
-        };
-        let named = Claims::decode(token).zip(named_device(auth));
-        let ((claims, tag), device) = named
-            .filter(|_| self.runtime.ids.has_addresses())
-            .ok_or_else(wrong)?;
-        let account = claims.address.account();
-        let databases = &self.runtime.databases;
-        // Before the key, so that a concurrent change of the key revokes this session.
-        let read = clock::ordered_now();
-        let stamp = revocation::current_stamp(&self.runtime, &account).await?;
-        let host = databases.host(&claims.address).await?;
-        let guest = host.as_ref().and_then(Host::guest);
-        if stamp.is_none() || !guest.is_some_and(|guest| claims.verify(&guest.credential_key, device, &tag)) {
-            return Err(wrong());
-        }
-        let devices = databases.device_list(&account).await?;
-        let class = devices.class_of(device);
-        if class.is_none_or(|class| devices.has_changed_since(class, claims.login_ms)) {
-            return Err(Error::WrongToken);
-        }
-        Ok(Authenticated {
-            stamp,
-            reread: Some(read),
-            proof: Proof::Standby,
-            ..Authenticated::new(account, auth)
-        })
+/// Authenticates the login of a guest.
+#[crate::boxed]
+pub(super) async fn authenticate(
+    runtime: &Runtime,
+    limits: &LoginLimits,
+    (auth, token): (&TimAuth, &str),
+    requester: Requester,
+) -> Result<Authenticated, Error> {
+    limits.check_login_limit(requester, Secret::Token)?;
+    let wrong = || {
+        limits.count_failed_login(requester, Secret::Token);
+        Error::WrongToken
+    };
+    let named = Claims::decode(token).zip(named_device(auth));
+    let ((claims, tag), device) = named.filter(|_| runtime.ids.has_addresses()).ok_or_else(wrong)?;
+    let account = claims.address.account();
+    let databases = &runtime.databases;
+    // Before the key, so that a concurrent change of the key revokes this session.
+    let read = clock::ordered_now();
+    let stamp = stamps::current_stamp(runtime, &account).await?;
+    let host = databases.host(&claims.address).await?;
+    let guest = host.as_ref().and_then(Host::guest);
+    if stamp.is_none() || !guest.is_some_and(|guest| claims.verify(&guest.credential_key, device, &tag)) {
+        return Err(wrong());
     }
+    let devices = databases.device_list(&account).await?;
+    let class = devices.class_of(device);
+    if class.is_none_or(|class| devices.has_changed_since(class, claims.login_ms)) {
+        return Err(Error::WrongToken);
+    }
+    Ok(Authenticated {
+        stamp,
+        reread: Some(read),
+        proof: Proof::Standby,
+        ..Authenticated::new(account, auth)
+    })
 }
 
 #[cfg(test)]

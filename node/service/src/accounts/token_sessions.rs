@@ -5,10 +5,12 @@
 //! While the lease lasts, the same device can take the token over from a holder that is gone. A logout ends
 //! the lease.
 
-use super::grants::{Grant, TokenUse};
+use super::Requester;
+use super::grants::{Grant, Grants, TokenUse};
 use super::named_devices::LoginDevice;
-use super::{Accounts, Requester};
 use crate::error::Error;
+use crate::limits::address_rate::AddressRate;
+use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
@@ -46,7 +48,17 @@ pub(super) struct Presented {
     pub(super) previous: Option<Holder>,
 }
 
-impl Accounts {
+/// The login tokens that this node's sessions hold or resume.
+#[derive(Debug)]
+pub(crate) struct TokenSessions {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) grants: Arc<Grants>,
+    /// Unknown login tokens per client address. Separate from wrong passwords, so that stale tokens lock out
+    /// no password login.
+    pub(super) token_guesses: AddressRate,
+}
+
+impl TokenSessions {
     /// Returns the record of a used token if this device may resume its session.
     ///
     /// Used tokens live too long for 52 bits to stop unlimited guessing. An address over its limit gets the
@@ -81,7 +93,11 @@ impl Accounts {
 impl Presented {
     /// Fails if the token is revoked, its device was removed, or another session still uses it.
     #[crate::boxed]
-    pub(super) async fn check(&self, accounts: &Accounts, device: &LoginDevice) -> Result<(), Error> {
+    pub(super) async fn check(
+        &self,
+        token_sessions: &TokenSessions,
+        device: &LoginDevice,
+    ) -> Result<(), Error> {
         if self.is_revoked || (self.previous.is_some() && device.was_removed()) {
             return Err(Error::WrongToken);
         }
@@ -92,10 +108,10 @@ impl Presented {
         // ping.
         let mut probe_ms = match clock::wall_ms() - holder.since_ms {
             ..PROBE_AGE_MIN_MS if !device.is_explicit() => 0,
-            _ => accounts.runtime.config.sessions.login_probe_timeout_millis,
+            _ => token_sessions.runtime.config.sessions.login_probe_timeout_millis,
         };
         let deadline = Instant::now() + HOLDER_WAIT;
-        while is_open(accounts, holder, std::mem::take(&mut probe_ms)).await {
+        while is_open(token_sessions, holder, std::mem::take(&mut probe_ms)).await {
             if Instant::now() >= deadline {
                 return Err(Error::WrongToken);
             }
@@ -158,14 +174,17 @@ impl Presented {
 /// Returns whether the holder's node reports it as open. With `probe_ms`, its client must respond in that
 /// time or is disconnected.
 #[crate::boxed]
-async fn is_open(accounts: &Accounts, holder: &Holder, probe_ms: u32) -> bool {
+async fn is_open(token_sessions: &TokenSessions, holder: &Holder, probe_ms: u32) -> bool {
     let session = holder.session;
-    if holder.node == accounts.runtime.name {
-        return accounts.runtime.sessions.is_there(session, u64::from(probe_ms))
-            || accounts.grants.holds_token(session);
+    if holder.node == token_sessions.runtime.name {
+        return token_sessions
+            .runtime
+            .sessions
+            .is_there(session, u64::from(probe_ms))
+            || token_sessions.grants.holds_token(session);
     }
     let sessions = [session];
-    let query = accounts
+    let query = token_sessions
         .runtime
         .peers
         .gone_sessions(&holder.node, &sessions, probe_ms);
@@ -194,26 +213,26 @@ pub(crate) fn has_leases(runtime: &Runtime) -> bool {
 
 /// Renews the leases of open sessions, until the process ends.
 #[crate::boxed]
-pub(crate) async fn renew_leases(accounts: &Accounts) {
-    let interval = lease(&accounts.runtime) / RENEWALS_PER_LEASE;
-    Periodic::new(&accounts.runtime.health, "lease renewal", interval)
+pub(crate) async fn renew_leases(token_sessions: &TokenSessions) {
+    let interval = lease(&token_sessions.runtime) / RENEWALS_PER_LEASE;
+    Periodic::new(&token_sessions.runtime.health, "lease renewal", interval)
         .fixed_rate()
-        .run(|| renew_held(accounts))
+        .run(|| renew_held(token_sessions))
         .await;
 }
 
 #[crate::boxed]
-async fn renew_held(accounts: &Accounts) -> Result<(), Report> {
+async fn renew_held(token_sessions: &TokenSessions) -> Result<(), Report> {
     let renew = |record: TokenRecord, row: &mut TokenRow| {
         let end_ms = record
             .state
             .holder
-            .map_or(0, |holder| lease_end_ms(&accounts.runtime, &holder));
+            .map_or(0, |holder| lease_end_ms(&token_sessions.runtime, &holder));
         std::mem::replace(&mut row.expires_ms, end_ms) != end_ms
     };
     let mut result = Ok(());
-    for batch in batches(accounts.grants.held_tokens()) {
-        let rows = match change_leases(&accounts.runtime, &batch, &renew).await {
+    for batch in batches(token_sessions.grants.held_tokens()) {
+        let rows = match change_leases(&token_sessions.runtime, &batch, &renew).await {
             Ok(rows) => rows,
             Err(report) => {
                 result = Err(report);
@@ -223,7 +242,7 @@ async fn renew_held(accounts: &Accounts) -> Result<(), Report> {
         for ((_, session), row) in batch.iter().zip(rows) {
             // Another session took the token over while this node was unreachable.
             if row.is_some_and(|row| holder_session(&row) != Some(*session)) {
-                let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
+                let _ = token_sessions.runtime.sessions.post(*session, Input::LogOut);
             }
         }
     }
@@ -232,21 +251,21 @@ async fn renew_held(accounts: &Accounts) -> Result<(), Report> {
 
 /// Ends the leases of logged-out sessions, until the process ends.
 #[crate::boxed]
-pub(crate) async fn release_leases(accounts: &Accounts) {
+pub(crate) async fn release_leases(token_sessions: &TokenSessions) {
     Periodic::new(
-        &accounts.runtime.health,
+        &token_sessions.runtime.health,
         "lease release",
-        lease(&accounts.runtime),
+        lease(&token_sessions.runtime),
     )
-    .woken_by(&accounts.grants.released)
+    .woken_by(&token_sessions.grants.released)
     .backoff(RELEASE_RETRY)
-    .run(|| release_pending(accounts))
+    .run(|| release_pending(token_sessions))
     .await;
 }
 
 #[crate::boxed]
-async fn release_pending(accounts: &Accounts) -> Result<(), Report> {
-    let grants = &accounts.grants;
+async fn release_pending(token_sessions: &TokenSessions) -> Result<(), Report> {
+    let grants = &token_sessions.grants;
     // Without a holder, a renewal that is in progress cannot revive the lease.
     let release = |mut record: TokenRecord, row: &mut TokenRow| {
         record.state.holder = None;
@@ -255,8 +274,8 @@ async fn release_pending(accounts: &Accounts) -> Result<(), Report> {
         true
     };
     let mut result = Ok(());
-    for batch in batches(grants.pending_releases(lease(&accounts.runtime))) {
-        match change_leases(&accounts.runtime, &batch, &release).await {
+    for batch in batches(grants.pending_releases(lease(&token_sessions.runtime))) {
+        match change_leases(&token_sessions.runtime, &batch, &release).await {
             Ok(_) => batch
                 .iter()
                 .for_each(|(_, session)| grants.finish_release(*session)),

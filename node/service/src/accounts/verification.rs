@@ -1,10 +1,17 @@
 //! Verifies a login name and password.
 
-use super::passwords::Stored;
-use super::requester::Secret;
-use super::users::Found;
-use super::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, Requester, imported, parameters, password_cache};
+use super::callback::Callback;
+use super::features::replicates;
+use super::input::{CREDENTIAL_BYTES_MAX, parameters};
+use super::password_cache::{self, PasswordCache};
+use super::passwords::{PasswordWorkers, Stored};
+use super::records::Records;
+use super::replication::Replication;
+use super::requester::{LoginLimits, Secret};
+use super::users::{Found, Users};
+use super::{LoginName, Requester, imported};
 use crate::error::Error;
+use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, SecurityStamp};
@@ -33,7 +40,20 @@ impl From<AccountId> for Verified {
     }
 }
 
-impl Accounts {
+/// Verifies passwords, by the caches or by hashing them.
+#[derive(Debug)]
+pub struct PasswordVerifier {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) users: Arc<Users>,
+    pub(super) workers: Arc<PasswordWorkers>,
+    pub(super) password_cache: Arc<PasswordCache>,
+    pub(super) limits: Arc<LoginLimits>,
+    pub(super) replication: Arc<Replication>,
+    pub(super) records: Arc<Records>,
+    pub(super) callback: Arc<Callback>,
+}
+
+impl PasswordVerifier {
     /// Returns whether a password matches a stored hash. Without a hash it takes as long and returns `false`.
     #[crate::boxed]
     pub async fn verify_hash(
@@ -53,7 +73,7 @@ impl Accounts {
     /// name takes as long as a wrong password.
     #[crate::boxed]
     pub async fn verify(&self, auth: &TimAuth, requester: Requester) -> Result<Option<Verified>, Error> {
-        if !self.callback_agrees(auth, requester).await? {
+        if !self.callback.agrees(auth, requester).await? {
             return Ok(None);
         }
         if self.users.are_external() {
@@ -62,17 +82,19 @@ impl Accounts {
         }
         let (name, _) = credentials(&self.runtime, auth)?;
         let mut found = self.runtime.databases.find_account(&name.id).await?;
-        if found.is_none() && self.replicates() {
-            self.check_login_limit(requester, Secret::Password)?;
-            found = self.fetch(&name.id).await?;
+        if found.is_none() && replicates(&self.runtime) {
+            self.limits.check_login_limit(requester, Secret::Password)?;
+            found = self.replication.fetch(&name.id).await?;
         }
         let verified = self.check_password(&name, auth, found.clone(), requester).await?;
         if verified.is_some() {
             return Ok(verified);
         }
-        self.count_failed_login(requester, Secret::Password);
+        self.limits.count_failed_login(requester, Secret::Password);
         match found {
-            Some(found) if self.replicates() => self.check_newer(&name, auth, &found, requester).await,
+            Some(found) if replicates(&self.runtime) => {
+                self.check_newer(&name, auth, &found, requester).await
+            }
             _ => Ok(None),
         }
     }
@@ -86,7 +108,7 @@ impl Accounts {
         tried: &Account,
         requester: Requester,
     ) -> Result<Option<Verified>, Error> {
-        let refreshed = self.refresh(&name.id).await;
+        let refreshed = self.replication.refresh(&name.id).await;
         let read = clock::ordered_now();
         let found = self.runtime.databases.find_account(&name.id).await?;
         let newer =
@@ -121,7 +143,7 @@ impl Accounts {
         let Some(account) = found.filter(|_| is_right) else {
             return Ok(None);
         };
-        let is_owner = match self.claim(name, &account).await {
+        let is_owner = match self.records.claim(name, &account).await {
             // The password is proof enough, so a database that takes no writes leaves the binding to a later
             // login, unless the session would be in the wrong tenant.
             Err(_) if !self.runtime.config.tenants.enabled || name.has_domain_of(&account) => true,
@@ -150,14 +172,14 @@ impl Accounts {
         // A locally cached password is accepted even from a rate-limited address, which many clients may
         // share. Other nodes are not queried for such an address, because that would make guessing cheaper
         // than a hash.
-        let within_limit = self.check_login_limit(requester, Secret::Password);
+        let within_limit = self.limits.check_login_limit(requester, Secret::Password);
         let is_tried = within_limit.is_ok() || self.password_cache.take_attempt(id);
         if is_tried && self.password_cache.contains(id, &tag) {
             self.runtime.metrics.password_checked("node");
             return Ok(true);
         }
         within_limit?;
-        if password_cache::look_up(self, id, tag).await && stored.is_some() {
+        if password_cache::look_up(&self.runtime, &self.password_cache, id, tag).await && stored.is_some() {
             self.runtime.metrics.password_checked("owners");
             return Ok(true);
         }
@@ -171,8 +193,13 @@ impl Accounts {
             return Ok(false);
         }
         if let Some(stored) = stored {
-            let stored = imported::renewed(self, id, stored, (requester, password)).await;
-            password_cache::publish(self, id, self.password_cache.tag(id, &stored, password));
+            let stored =
+                imported::renewed(&self.runtime, &self.workers, id, stored, (requester, password)).await;
+            password_cache::publish(
+                &self.password_cache,
+                id,
+                self.password_cache.tag(id, &stored, password),
+            );
         }
         Ok(true)
     }
@@ -184,9 +211,9 @@ impl Accounts {
         auth: &TimAuth,
         requester: Requester,
     ) -> Result<Option<AccountId>, Error> {
-        self.check_login_limit(requester, Secret::Password)?;
+        self.limits.check_login_limit(requester, Secret::Password)?;
         let password = auth.pwd.as_deref().unwrap_or_default();
-        let id = match self.users.find(self, auth).await.transpose()? {
+        let id = match self.users.find(&self.runtime, auth).await.transpose()? {
             Some(Found::Account(id)) => Some(id),
             Some(Found::Stored(id, stored)) => {
                 let matches = self.matches_external(&id, stored, (requester, password)).await?;
@@ -195,10 +222,10 @@ impl Accounts {
             Some(Found::Unknown) | None => None,
         };
         let Some(id) = id else {
-            self.count_failed_login(requester, Secret::Password);
+            self.limits.count_failed_login(requester, Secret::Password);
             return Ok(None);
         };
-        Ok(self.ensure(&id).await?.then_some(id))
+        Ok(self.records.ensure(&id).await?.then_some(id))
     }
 
     /// Returns whether a password matches a hash from the external user database.
@@ -213,7 +240,7 @@ impl Accounts {
             self.runtime.metrics.password_checked("node");
             return Ok(true);
         }
-        if password_cache::look_up(self, id, tag).await {
+        if password_cache::look_up(&self.runtime, &self.password_cache, id, tag).await {
             self.runtime.metrics.password_checked("owners");
             return Ok(true);
         }
@@ -222,7 +249,7 @@ impl Accounts {
             .verify_hash(requester, password.to_owned(), Some(stored))
             .await?;
         if matches {
-            password_cache::publish(self, id, tag);
+            password_cache::publish(&self.password_cache, id, tag);
         }
         Ok(matches)
     }

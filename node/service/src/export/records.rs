@@ -1,8 +1,8 @@
 //! Converts stored state to the records of an import.
 
 use crate::account_index::ListedAccount;
-use crate::accounts::bots::is_bot;
 use crate::accounts::bulk::{DEACTIVATED_UNTIL_MS, id_rule};
+use crate::accounts::records::is_bot;
 use crate::profiles;
 use crate::tim::stored_message;
 use bytes::Bytes;

@@ -458,10 +458,14 @@ impl<'a> Batch<'a> {
                 runtime.databases.change_account(id, &change).await?;
             }
             for (id, domain) in &self.domains {
-                self.importer.accounts.record_missing_domain(id, domain).await?;
+                self.importer
+                    .accounts
+                    .records
+                    .record_missing_domain(id, domain)
+                    .await?;
             }
             for (id, identity) in &self.identities {
-                self.importer.accounts.import_identity(id, identity).await?;
+                self.importer.accounts.links.import_identity(id, identity).await?;
             }
             let mut entries = list_entries(&self.groups);
             // That leaves out deleted recipients, and founders that the batch does not name.

@@ -1,7 +1,7 @@
 //! The accounts and rooms that a batch refers to. Each is resolved and read once.
 
 use super::Importer;
-use crate::accounts::{LoginName, bots, bulk};
+use crate::accounts::{LoginName, bulk, records};
 use crate::error::Error;
 use std::collections::{BTreeMap, BTreeSet};
 use tim_core::id::{AccountId, ConversationId, RoomId};
@@ -151,7 +151,7 @@ impl Resolver {
                 }
                 AccountRow::Missing if !importer.accounts.users.are_external() => continue,
                 AccountRow::Missing => {
-                    if importer.accounts.exists(&id).await? {
+                    if importer.accounts.records.exists(&id).await? {
                         None
                     } else {
                         continue;
@@ -360,7 +360,7 @@ impl Resolver {
 
     pub(super) fn is_bot(&self, id: &AccountId) -> bool {
         let account = self.accounts.get(id).and_then(|known| known.account.as_ref());
-        account.is_some_and(bots::is_bot)
+        account.is_some_and(records::is_bot)
     }
 
     /// Returns the conversation of a message whose accounts and room need not exist.

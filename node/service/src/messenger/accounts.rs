@@ -67,7 +67,7 @@ impl Handler for Request {
 
 impl Service {
     /// Runs a `deleteAccount` request. After sending the response, the adapter must close the account's
-    /// sessions with [`crate::accounts::blocks::notify_deleted`].
+    /// sessions with [`crate::accounts::endings::Endings::notify_deleted`].
     #[crate::boxed]
     pub async fn delete_account(
         &self,

@@ -468,6 +468,7 @@ impl Service {
         let is_revoked = match ticket.access {
             Some(access) => accounts.is_revoked(account, access).await?,
             None => !accounts
+                .existing
                 .deleted_among(std::slice::from_ref(account))
                 .await?
                 .is_empty(),

@@ -43,7 +43,11 @@ impl Handler for Request {
                 }
             }
             Self::IssueCredential => {
-                let issued = service.accounts.issue_device_credential(principal).await?;
+                let issued = service
+                    .accounts
+                    .credentials
+                    .issue_device_credential(principal)
+                    .await?;
                 response.expires_at = Some(issued.expires_ms.saturating_mul(1_000_000));
                 response.token = Some(issued.token);
             }

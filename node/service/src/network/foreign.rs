@@ -105,7 +105,7 @@ impl Addresses {
                         true
                     };
                     databases.change_account(account, &replace).await?;
-                    self.accounts.profile_changed(account);
+                    self.accounts.profiles.profile_changed(account);
                 }
             }
         }

@@ -55,6 +55,7 @@ impl Addresses {
         let address = Tid::of(account.as_str());
         let (token, _) = self
             .accounts
+            .login_tokens
             .make_token(&Verified::from(account), address)
             .await?;
         Ok(token.text())

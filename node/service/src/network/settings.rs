@@ -98,6 +98,7 @@ impl Addresses {
         // Decoding drops the fields that only a server may write.
         if let Ok(profile) = TimUserBean::decode_payload(&bytes.into(), Encoding::Thrift) {
             self.accounts
+                .profiles
                 .write_profile(&account, &profile.encode_payload(Encoding::Thrift))
                 .await?;
         }

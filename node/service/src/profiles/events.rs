@@ -31,7 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn run(service: Arc<Service>) {
     let service = &*service;
     loop {
-        let batch = futures::stream::iter(service.accounts.profile_changes.take().await);
+        let batch = futures::stream::iter(service.accounts.profiles.changes.take().await);
         let attempt = |(account, ())| async move {
             // Database errors are reported where they occur.
             let outcome = match tokio::time::timeout(TIMEOUT, send(service, account)).await {

@@ -67,7 +67,7 @@ impl SendPath {
         let mut bot = None;
         if principal.is_administered {
             self.accounts.require(&principal.account).await?;
-            if self.accounts.is_bot(&principal.account).await? {
+            if self.accounts.records.is_bot(&principal.account).await? {
                 bot = Some(principal.clone().with_bot(true));
             }
         }

@@ -63,7 +63,7 @@ impl Service {
     pub async fn set_bot_webhook(&self, bot: &AccountId, url: String) -> Result<String, Error> {
         check_url("url", &url)?;
         self.accounts.require(bot).await?;
-        if !self.accounts.is_bot(bot).await? {
+        if !self.accounts.records.is_bot(bot).await? {
             let detail = "account: only a bot account has a webhook; create one with POST /api/v1/bots";
             return Err(Error::Invalid(detail.to_owned()));
         }

@@ -83,7 +83,7 @@ impl Lists {
         for ((account, listed), listing) in entries.iter().zip(listings) {
             if listing == Listing::Deleted {
                 // The next attempt sees the deletion.
-                border.service.accounts.forget(account);
+                border.service.accounts.existing.forget(account);
                 refused.insert(listed.conversation);
             }
         }

@@ -7,7 +7,7 @@ use crate::refusal::Refusal;
 use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
-use tim_node_service::accounts::{Requester, blocks};
+use tim_node_service::accounts::Requester;
 use tim_node_service::policy::{Ordering, Policy, Route};
 use tim_node_service::{Error, messenger};
 use tim_store::Priority;
@@ -107,7 +107,7 @@ fn delete_account(connection: &mut Connection, call: Call, request: TimRequest) 
             Ok((response, account)) => {
                 call.respond(connection, Ok(response));
                 let accounts = Arc::clone(&connection.edge.service.accounts);
-                tokio::spawn(async move { blocks::notify_deleted(&accounts, &account).await });
+                tokio::spawn(async move { accounts.endings.notify_deleted(&account).await });
             }
         },
     );

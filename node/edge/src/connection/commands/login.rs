@@ -158,7 +158,7 @@ fn accepted(
         return elsewhere(connection, attempt);
     }
     // Likewise, a block either finds the session or is noticed here.
-    if let Some(until_ms) = edge.service.accounts.block_notices.until(&account, begun) {
+    if let Some(until_ms) = edge.service.accounts.endings.block_notices.until(&account, begun) {
         live.forget(&edge);
         return refused(connection, Error::Banned { until_ms }.into(), encoding, attempt);
     }

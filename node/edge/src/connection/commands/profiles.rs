@@ -75,7 +75,7 @@ impl Subject for Profiles {
             let ids = service.access.accounts_for(&viewer, ids).await?;
             service.addresses.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
-            let banned = service.accounts.deactivated_by_ban(&found).await?;
+            let banned = service.accounts.providers.deactivated_by_ban(&found).await?;
             let mut told = Vec::new();
             let mut missing = Vec::new();
             for (id, row) in ids.into_iter().zip(found) {
@@ -145,7 +145,7 @@ async fn users_elsewhere(service: &Service, ids: Vec<AccountId>) -> Result<Vec<F
         .into_iter()
         .filter(|id| service.runtime.ids.is_valid(id.as_str()));
     let asked = ids.map(|id| async move {
-        let exists = service.accounts.exists(&id).await?;
+        let exists = service.accounts.records.exists(&id).await?;
         Ok::<_, Error>(exists.then(|| without_profile(&id)))
     });
     let found: Vec<_> = futures::stream::iter(asked)

@@ -6,8 +6,9 @@
 
 use super::address::close_address_of;
 use super::steps::{detach_one, notify_others};
-use super::{abandoned, frees_id, is_our_turn, settle_ms};
+use super::{abandoned, frees_id, is_our_turn};
 use crate::accounts::Accounts;
+use crate::accounts::endings::settle_ms;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;

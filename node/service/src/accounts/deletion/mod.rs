@@ -17,7 +17,9 @@ mod erasure;
 pub mod segments;
 mod steps;
 
-use crate::accounts::{Accounts, blocks};
+use super::Accounts;
+use super::endings::settle_ms;
+use super::features::replicates;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,22 +31,13 @@ use tim_node_runtime::jobs::{Kind, Stopped};
 use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::{Deletion, RareRows};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 
 /// Mean interval between polls for deletions whose notification was missed or whose owner has changed.
 const POLL_INTERVAL_MS: u64 = 10_000;
 /// The accounts that a node erases at once, so that a large one does not hold up the others.
 const ERASURES_MAX: usize = 4;
-/// The end of a deleted account's block: never.
-const FOR_EVER_MS: i64 = i64::MAX;
-
-/// Wakes the deletion task.
-#[derive(Debug, Default)]
-pub struct DeletionSignal {
-    /// Notified when a deletion has begun.
-    begun: Notify,
-}
 
 /// A deletion that has begun.
 #[derive(Debug)]
@@ -64,7 +57,7 @@ pub async fn begin(
     let Some(deletion) = record(accounts, account, sent).await? else {
         return Ok(None);
     };
-    let untold = blocks::notify_deleted(accounts, account).await;
+    let untold = accounts.endings.notify_deleted(account).await;
     Ok(Some(Begun { deletion, untold }))
 }
 
@@ -81,9 +74,9 @@ pub(super) async fn record(
         foreign: false,
         is_lost: false,
     };
-    if accounts.replicates() {
+    if replicates(&accounts.runtime) {
         // The account may have been created in another data centre a moment ago.
-        accounts.find(account).await?;
+        accounts.replication.find(account).await?;
     }
     // An external user who has never logged in may still have received messages.
     let unknown_too = accounts.users.are_external();
@@ -91,36 +84,9 @@ pub(super) async fn record(
     databases.begin_deletion(&wanted, unknown_too).await
 }
 
-/// Returns when a deleted account's block ends. An external user may return once none of its requests can be
-/// in flight; the database keeps it out until its deletion has finished.
-fn out_until_ms(accounts: &Accounts) -> i64 {
-    if !frees_ids(accounts) {
-        return FOR_EVER_MS;
-    }
-    clock::wall_ms().saturating_add(settle_ms(&accounts.runtime))
-}
-
 /// Whether a deletion leaves its ID free.
 fn frees_id(accounts: &Accounts, deletion: &Deletion) -> bool {
-    frees_ids(accounts) || (deletion.is_lost && !accounts.replicates())
-}
-
-/// Whether a deleted ID may be used again. With several data centres a deletion is final, so that late
-/// changes cannot undo it.
-fn frees_ids(accounts: &Accounts) -> bool {
-    accounts.users.are_external() && !accounts.replicates()
-}
-
-fn settle_ms(runtime: &Runtime) -> i64 {
-    i64::try_from(runtime.config.accounts.deletion.settle_seconds * 1_000).unwrap_or(i64::MAX)
-}
-
-/// Handles a deletion notification: evicts the account from the caches and ends its local sessions. Returns
-/// their number.
-pub fn end_here(accounts: &Accounts, account: &AccountId) -> usize {
-    accounts.forget(account);
-    accounts.deletion_signal.begun.notify_one();
-    blocks::end_here(accounts, account, out_until_ms(accounts))
+    accounts.endings.frees_ids() || (deletion.is_lost && !replicates(&accounts.runtime))
 }
 
 /// Lists the pending deletions in all databases. Those in a slot range that is being moved may be missing.
@@ -163,7 +129,7 @@ pub async fn run(accounts: Arc<Accounts>) {
         "pending deletions",
         Duration::from_millis(POLL_INTERVAL_MS),
     )
-    .woken_by(&accounts.deletion_signal.begun)
+    .woken_by(&accounts.endings.deletion_begun)
     .run_with(pending, |pending, task| poll(&accounts, pending, task))
     .await;
 }
@@ -207,11 +173,13 @@ async fn poll(
     detached.retain(|account| known.contains(account));
     for deletion in &found {
         // This node missed the notification, so it may have sessions and stale cache entries.
-        if !accounts.was_recently_deleted(&deletion.account) {
+        if !accounts.existing.was_recently_deleted(&deletion.account) {
             // Evict first: the block notification does not stop a later login, which must not find the
             // account cached.
-            accounts.forget(&deletion.account);
-            blocks::end_here(accounts, &deletion.account, out_until_ms(accounts));
+            accounts.existing.forget(&deletion.account);
+            accounts
+                .endings
+                .end_blocked_here(&deletion.account, accounts.endings.out_until_ms());
         }
     }
     found.retain(|deletion| is_our_turn(&accounts.runtime, &deletion.account));

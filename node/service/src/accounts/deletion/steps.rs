@@ -1,7 +1,7 @@
 //! Detaches a deleted account from all its conversations, in any partition.
 
 use super::address::close_address_of;
-use crate::accounts::bots::is_bot;
+use crate::accounts::records::is_bot;
 use crate::withdrawal;
 use bytes::Bytes;
 use tim_core::change::{Change, Scope};

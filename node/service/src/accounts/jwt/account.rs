@@ -1,16 +1,19 @@
 //! The account of a verified token: its ID, and its protection against passwords chosen by someone else.
 
-use super::{Identity, Tokens, claim_text, claim_time, refused, verify};
+use super::{Identity, Issuers, Tokens, claim_text, refused, verify};
+use crate::accounts::LoginName;
+use crate::accounts::endings::Endings;
 use crate::accounts::passwords::flags;
-use crate::accounts::sign_on::{is_enabled, is_reassignable};
-use crate::accounts::{Accounts, LoginName, bots, online};
+use crate::accounts::records::{self, Records};
+use crate::accounts::users::Users;
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use sha2::{Digest as _, Sha256};
+use std::sync::Arc;
 use tim_core::border::account::CredentialChange;
 use tim_core::device::sign_on;
 use tim_core::id::AccountId;
-use tim_node_runtime::clock;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::Account;
 use tim_wire::{IdScheme, TimAuth};
 
@@ -67,107 +70,17 @@ impl Tokens {
     }
 }
 
-impl Accounts {
-    /// Returns the account to which a verified token logs in. `name` is the one that its claims derive.
-    #[crate::boxed]
-    pub(in crate::accounts) async fn account_of_jwt(
-        &self,
-        tokens: &Tokens,
-        token: &str,
-        identity: &Identity,
-        name: LoginName,
-    ) -> Result<Option<AccountId>, Error> {
-        let creates = tokens.config.create_accounts;
-        let Some(linkable) = self.linkable(tokens, identity) else {
-            return Ok(self
-                .open_for_jwt(tokens, &name, creates)
-                .await?
-                .then_some(name.id));
-        };
-        let person = tokens.person(token);
-        let linked = match self.linked_account(&linkable).await? {
-            None => self.follow_person(&linkable, &person).await?,
-            linked => linked,
-        };
-        if let Some(account) = linked {
-            let is_usable = self.admit_person(&account, &linkable, &person).await?
-                && self
-                    .open_for_jwt(tokens, &account.clone().into(), creates)
-                    .await?;
-            return Ok(is_usable.then_some(account));
-        }
-        let is_usable = self.open_for_jwt(tokens, &name, creates).await?
-            && self.adopt(&name.id, &linkable).await?
-            && self.admit_person(&name.id, &linkable, &person).await?;
-        Ok(is_usable.then_some(name.id))
-    }
+/// Opens the accounts of users whom an issuer or a sign-on provider has identified.
+#[derive(Debug)]
+pub(in crate::accounts) struct IssuerAccounts {
+    pub(in crate::accounts) runtime: Arc<Runtime>,
+    pub(in crate::accounts) users: Arc<Users>,
+    pub(in crate::accounts) issuers: Arc<Issuers>,
+    pub(in crate::accounts) endings: Arc<Endings>,
+    pub(in crate::accounts) records: Arc<Records>,
+}
 
-    /// Returns a token's user as links name it, if the user's tenant has single sign-on or the name can pass
-    /// to another person.
-    pub(in crate::accounts) fn linkable(
-        &self,
-        tokens: &Tokens,
-        identity: &Identity,
-    ) -> Option<sign_on::Identity> {
-        let domain = identity.domain.clone().unwrap_or_default();
-        let has_links =
-            is_reassignable(&tokens.config.account_claim) || !self.sign_on_providers(&domain).is_empty();
-        has_links.then(|| sign_on::Identity {
-            issuer: tokens.config.issuer.clone(),
-            claim: tokens.config.account_claim.clone(),
-            subject: identity.name.clone(),
-            domain,
-        })
-    }
-
-    fn is_revocable(&self, tokens: &Tokens) -> bool {
-        let providers = self.sign_on_providers(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
-        // A provider's tokens would otherwise be a way around its revoked sign-ons.
-        let is_provider = providers
-            .iter()
-            .any(|provider| provider.issuer == tokens.config.issuer);
-        tokens.config.revocable || is_provider
-    }
-
-    /// Returns whether an account can log in with JWTs that the cluster can revoke.
-    #[crate::boxed]
-    pub(in crate::accounts) async fn has_revocable_jwts(&self, account: &AccountId) -> Result<bool, Error> {
-        let runtime = &self.runtime;
-        if !runtime.config.revokes_authentications() || !is_enabled(runtime) {
-            return Ok(false);
-        }
-        let tenant = tenant_of(runtime, account).await?.unwrap_or_default();
-        let tokens = self.issuers.of(tenant.as_str());
-        Ok(tokens.is_some_and(|tokens| self.is_revocable(tokens)))
-    }
-
-    /// Returns whether a verified token stems from an authentication that the account has revoked since.
-    #[crate::boxed]
-    pub(in crate::accounts) async fn is_jwt_revoked(
-        &self,
-        tokens: &Tokens,
-        token: &str,
-        account: &AccountId,
-    ) -> Result<bool, Error> {
-        if !self.is_revocable(tokens) {
-            return Ok(false);
-        }
-        let claims = verify::unverified_claims(token);
-        let authenticated = claim_time(&claims, "auth_time").or(claim_time(&claims, "iat"));
-        let not_before_ms = self
-            .runtime
-            .databases
-            .device_list(account)
-            .await?
-            .sign_ons
-            .not_before_ms;
-        let is_revoked = authenticated.unwrap_or(0) < not_before_ms / 1_000;
-        if is_revoked {
-            refused("auth_time or iat is older than the last revocation of the account's access");
-        }
-        Ok(is_revoked)
-    }
-
+impl IssuerAccounts {
     /// [`Self::open_account`] for an account that the issuer must serve.
     #[crate::boxed]
     pub(in crate::accounts) async fn open_for_jwt(
@@ -195,10 +108,6 @@ impl Accounts {
         config.own_issuer(domain).unwrap_or(&config.accounts.jwt)
     }
 
-    fn has_issuer_or_provider(&self, tenant: &str) -> bool {
-        self.issuers.of(tenant).is_some() || !self.sign_on_providers(tenant).is_empty()
-    }
-
     /// Prepares the account of an issuer's user for a login, and returns whether it can be used. Creates the
     /// account if that is allowed, and locks a password that someone else may have chosen, unless it is to
     /// `keep` it.
@@ -218,9 +127,9 @@ impl Accounts {
         let mut found = if has_passwords { find().await? } else { None };
         if found.is_none() {
             let is_usable = if creates {
-                self.ensure_named(name).await?
+                self.records.ensure_named(name).await?
             } else {
-                self.exists(account).await?
+                self.records.exists(account).await?
             };
             if !is_usable {
                 refused(
@@ -233,12 +142,12 @@ impl Accounts {
                 found = find().await?;
             }
         }
-        if found.as_ref().is_some_and(bots::is_bot) {
+        if found.as_ref().is_some_and(records::is_bot) {
             refused("the name belongs to a bot");
             return Ok(false);
         }
         if let Some(found) = &found
-            && !self.claim(name, found).await?
+            && !self.records.claim(name, found).await?
         {
             refused("the account ID belongs to another name; see PUT /api/v1/accounts/{account}/name");
             return Ok(false);
@@ -270,32 +179,15 @@ impl Accounts {
         }
         Ok(is_served)
     }
-
-    /// Returns whether a JWT login locks the passwords of a tenant's accounts.
-    pub(crate) fn locks_passwords(&self, tenant: &str) -> bool {
-        self.has_issuer_or_provider(tenant) && !self.keeps_passwords(tenant)
-    }
-
-    /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without
-    /// an issuer is not marked: the administrator could not know which user the issuer would give this
-    /// account to.
-    pub(in crate::accounts) async fn approved_by_administrator(
-        &self,
-        account: &AccountId,
-        fresh: String,
-    ) -> Result<String, Error> {
-        let tenant = tenant_of(&self.runtime, account).await?.unwrap_or_default();
-        Ok(if self.has_issuer_or_provider(tenant.as_str()) {
-            flags::approved(fresh)
-        } else {
-            fresh
-        })
-    }
 }
 
 /// Locks the password and ends the sessions that may have used it, or unlocks it if passwords are kept.
 #[crate::boxed]
-async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: bool) -> Result<(), Error> {
+async fn update_lock(
+    issuer_accounts: &IssuerAccounts,
+    account: &AccountId,
+    keep_passwords: bool,
+) -> Result<(), Error> {
     let change = |account: &mut Account| {
         let Some(updated) = flags::after_jwt_login(&account.password_hash, keep_passwords) else {
             return false;
@@ -306,7 +198,7 @@ async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: b
         }
         true
     };
-    let databases = &accounts.runtime.databases;
+    let databases = &issuer_accounts.runtime.databases;
     let kind = if keep_passwords {
         CredentialChange::Unlock
     } else {
@@ -314,7 +206,7 @@ async fn update_lock(accounts: &Accounts, account: &AccountId, keep_passwords: b
     };
     databases.change_account_as(account, kind, &change).await?;
     if !keep_passwords {
-        let ended = online::log_out(accounts, account, None).await;
+        let ended = issuer_accounts.endings.log_out(account, None).await;
         tracing::info!(
             sessions_ended = ended.sessions,
             nodes_unreachable = ended.missing.len(),

@@ -1,6 +1,6 @@
 //! Reads the claims of a verified token.
 
-use crate::accounts::CREDENTIAL_BYTES_MAX;
+use crate::accounts::input::CREDENTIAL_BYTES_MAX;
 use serde_json::{Map, Value};
 use tim_config::RequiredClaims;
 

@@ -30,13 +30,6 @@ impl Issuers {
         self.of(domain).is_some_and(|own| own.tenant == tokens.tenant)
     }
 
-    /// Returns whether some domain has no issuer, or one that lets clients register.
-    pub(crate) fn any_allows_registration(&self) -> bool {
-        self.0
-            .all()
-            .any(|tokens| tokens.as_ref().is_none_or(Tokens::allows_registration))
-    }
-
     /// Returns the issuer that is to verify a token: a tenant's that its `iss` and `aud` name, or else the
     /// cluster's. The login's `domain` decides between several audiences.
     pub(crate) fn for_token(&self, token: &str, domain: &str) -> Option<&Tokens> {

@@ -1,4 +1,4 @@
-//! Logins with JSON Web Tokens from an external issuer, whose claims name the user.
+//! Verifies the JSON Web Tokens of an external issuer, whose claims name the user.
 
 mod account;
 mod claims;
@@ -7,7 +7,7 @@ mod keys;
 mod verify;
 
 use crate::outgoing::Outgoing;
-pub(super) use account::login_name;
+pub(super) use account::{IssuerAccounts, login_name};
 pub(crate) use claims::{Claims, claim, claim_text, claim_time, missing_claim};
 pub(super) use issuers::Issuers;
 use keys::{KeySet, Known, Need, Store};
@@ -23,6 +23,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
 pub use verify::name_in_token;
+pub(super) use verify::unverified_claims;
 
 /// The member of `events` that makes a token a logout token.
 pub(crate) const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
@@ -47,9 +48,9 @@ pub(crate) enum Denied {
 /// Verifies the tokens of one issuer.
 #[derive(Debug)]
 pub(crate) struct Tokens {
-    config: JsonWebTokens,
+    pub(super) config: JsonWebTokens,
     /// `None` for the cluster's issuer.
-    tenant: Option<Tenant>,
+    pub(super) tenant: Option<Tenant>,
     store: Mutex<Store>,
     /// One task fetches the keys at a time, and the others wait for its result.
     reading: tokio::sync::Mutex<()>,
@@ -102,7 +103,7 @@ impl Tokens {
 
     /// Returns whether a token claims this issuer and audience.
     pub(crate) fn is_addressed_by(&self, token: &str) -> bool {
-        verify::is_addressed_to(&self.config, &verify::unverified_claims(token))
+        verify::is_addressed_to(&self.config, &unverified_claims(token))
     }
 
     /// Verifies a token's signature, issuer and audience, but not its times.
@@ -113,11 +114,6 @@ impl Tokens {
         verify::is_addressed_to(&self.config, &claims)
             .then_some(claims)
             .ok_or(Denied::Wrong)
-    }
-
-    /// Whether clients may register accounts with a password.
-    pub(crate) fn allows_registration(&self) -> bool {
-        self.config.allow_registration
     }
 
     /// Verifies a token and returns its user.
@@ -247,7 +243,7 @@ fn wrong(reason: &'static str) -> Denied {
     }
 }
 
-fn refused(reason: &'static str) {
+pub(super) fn refused(reason: &'static str) {
     tracing::debug!(reason, "a JSON Web Token was refused");
 }
 

@@ -112,7 +112,7 @@ pub fn name_in_token(config: &JsonWebTokens, secret: &[u8], token: &str, now: i6
 }
 
 /// Decodes the claims without any check, to select the issuer that verifies them. A malformed token has none.
-pub(super) fn unverified_claims(token: &str) -> Map<String, Value> {
+pub(in crate::accounts) fn unverified_claims(token: &str) -> Map<String, Value> {
     let json = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default());
     serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default()
 }

@@ -8,7 +8,7 @@ mod owners;
 mod tag;
 mod tag_cache;
 
-pub use owners::run;
+pub(crate) use owners::run;
 pub(super) use owners::{look_up, publish};
 
 use attempts::Attempts;

@@ -1,16 +1,16 @@
 //! Sends tags to the owners of an account's presence shard, and looks them up there.
 
+use super::PasswordCache;
 use super::tag::Tag;
-use crate::accounts::Accounts;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::{AccountId, NodeName};
 use tim_core::placement;
 use tim_core::view::View;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::peers::ToPeer;
 use tim_peer::passwords::{TAGS_MAX, TagBytes};
 use tim_telemetry::{Kind, Span, attribute, names};
@@ -52,8 +52,7 @@ impl Waiting {
 }
 
 /// Caches a verified password locally, and queues its tag for the owners.
-pub(in crate::accounts) fn publish(accounts: &Accounts, account: &AccountId, tag: Tag) {
-    let cache = &accounts.password_cache;
+pub(in crate::accounts) fn publish(cache: &PasswordCache, account: &AccountId, tag: Tag) {
     if !cache.is_off {
         cache.insert(account, tag);
         cache.waiting.push(account, tag);
@@ -62,33 +61,37 @@ pub(in crate::accounts) fn publish(accounts: &Accounts, account: &AccountId, tag
 
 /// Returns whether any node has recently verified the password, and if so caches it locally.
 #[crate::boxed]
-pub(in crate::accounts) async fn look_up(accounts: &Accounts, account: &AccountId, tag: Tag) -> bool {
-    if accounts.password_cache.is_off {
+pub(in crate::accounts) async fn look_up(
+    runtime: &Runtime,
+    cache: &PasswordCache,
+    account: &AccountId,
+    tag: Tag,
+) -> bool {
+    if cache.is_off {
         return false;
     }
     let mut span = Span::root(&names::PASSWORD_LOOKUP, Kind::Internal);
-    let known = query_owners(accounts, account, &tag.bytes()).await;
+    let known = query_owners(runtime, cache, account, &tag.bytes()).await;
     let source = if known { "owners" } else { "hash" };
     span.set(attribute(&names::PASSWORD_SOURCE, source));
     if known {
         // An owner may be new after a view change.
-        publish(accounts, account, tag);
+        publish(cache, account, tag);
     }
     known
 }
 
-async fn query_owners(accounts: &Accounts, account: &AccountId, tag: &TagBytes) -> bool {
-    let cache = &accounts.password_cache;
+async fn query_owners(runtime: &Runtime, cache: &PasswordCache, account: &AccountId, tag: &TagBytes) -> bool {
     if cache.holds_for_peers(tag) {
         return true;
     }
     let Ok(_place) = cache.lookups.try_acquire() else {
         return false;
     };
-    let members = accounts.runtime.members.borrow().clone();
-    let others = owners(account, members.view()).filter(|owner| **owner != accounts.runtime.name);
+    let members = runtime.members.borrow().clone();
+    let others = owners(account, members.view()).filter(|owner| **owner != runtime.name);
     let mut answers: FuturesUnordered<_> = others
-        .map(|owner| accounts.runtime.peers.remembers_password(owner, tag))
+        .map(|owner| runtime.peers.remembers_password(owner, tag))
         .collect();
     let one_does = async {
         while let Some(does) = answers.next().await {
@@ -114,17 +117,17 @@ fn owners<'a>(account: &AccountId, view: &'a View) -> impl Iterator<Item = &'a N
 
 /// Sends new tags to their owners and resends those of live sessions, until the process ends.
 #[crate::boxed]
-pub async fn run(accounts: Arc<Accounts>) {
-    tokio::join!(publish_queued(&accounts), repeat(&accounts));
+pub(crate) async fn run(runtime: &Runtime, cache: &PasswordCache) {
+    tokio::join!(publish_queued(runtime, cache), repeat(runtime, cache));
 }
 
-async fn publish_queued(accounts: &Accounts) {
-    let waiting = &accounts.password_cache.waiting;
+async fn publish_queued(runtime: &Runtime, cache: &PasswordCache) {
+    let waiting = &cache.waiting;
     loop {
         waiting.come.notified().await;
         tokio::time::sleep(GATHER).await;
-        let members = accounts.runtime.members.borrow().clone();
-        send(accounts, waiting.take(), |account| {
+        let members = runtime.members.borrow().clone();
+        send(runtime, cache, waiting.take(), |account| {
             owners(account, members.view()).collect()
         });
     }
@@ -132,10 +135,10 @@ async fn publish_queued(accounts: &Accounts) {
 
 /// Resends the tags of live sessions: to new owners after a view change, and to all owners before the tags
 /// expire.
-async fn repeat(accounts: &Accounts) {
-    let mut members = accounts.runtime.members.clone();
+async fn repeat(runtime: &Runtime, cache: &PasswordCache) {
+    let mut members = runtime.members.clone();
     let mut previous = members.borrow_and_update().clone();
-    let interval = (accounts.password_cache.lifetime / 2).max(REPEAT_INTERVAL_MIN);
+    let interval = (cache.lifetime / 2).max(REPEAT_INTERVAL_MIN);
     let mut whole_at = Instant::now() + interval;
     loop {
         let whole = tokio::select! {
@@ -159,36 +162,34 @@ async fn repeat(accounts: &Accounts) {
             let owners = owners(account, present.view());
             owners.filter(|owner| !has_tag(account, owner)).collect()
         };
-        resend(accounts, missing).await;
+        resend(runtime, cache, missing).await;
         previous = present;
     }
 }
 
-async fn resend<'a>(accounts: &Accounts, to: impl Fn(&AccountId) -> Vec<&'a NodeName>) {
+async fn resend<'a>(runtime: &Runtime, cache: &PasswordCache, to: impl Fn(&AccountId) -> Vec<&'a NodeName>) {
     let mut pace = tokio::time::interval(REPEAT_PAUSE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut after: Option<AccountId> = None;
     loop {
         pace.tick().await;
-        let ids = accounts
-            .runtime
-            .local_accounts
-            .list(after.as_ref(), REPEATED_AT_ONCE);
+        let ids = runtime.local_accounts.list(after.as_ref(), REPEATED_AT_ONCE);
         after = ids.last().map(|last| last.account.clone());
         if after.is_none() {
             return;
         }
         let tagged = ids.into_iter().filter_map(|online| {
-            let tag = accounts.password_cache.renew(&online.account)?;
+            let tag = cache.renew(&online.account)?;
             Some((online.account, tag))
         });
-        send(accounts, tagged.collect(), &to);
+        send(runtime, cache, tagged.collect(), &to);
     }
 }
 
 /// Best effort: a lost tag costs one hash.
 fn send<'a>(
-    accounts: &Accounts,
+    runtime: &Runtime,
+    cache: &PasswordCache,
     tagged: Vec<(AccountId, Tag)>,
     to: impl Fn(&AccountId) -> Vec<&'a NodeName>,
 ) {
@@ -199,16 +200,13 @@ fn send<'a>(
         }
     }
     for (owner, tags) in by_owner {
-        if *owner == accounts.runtime.name {
-            accounts.password_cache.store_for_peers(tags);
+        if *owner == runtime.name {
+            cache.store_for_peers(tags);
             continue;
         }
         for tags in tags.chunks(TAGS_MAX) {
             let tags = tags.to_vec();
-            accounts
-                .runtime
-                .peers
-                .send(owner, ToPeer::RememberPasswords { tags });
+            runtime.peers.send(owner, ToPeer::RememberPasswords { tags });
         }
     }
 }

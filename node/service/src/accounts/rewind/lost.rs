@@ -1,6 +1,6 @@
 //! Hides the accounts that a rewind has lost, and deletes them once it is confirmed.
 
-use crate::accounts::{Accounts, blocks};
+use crate::accounts::Accounts;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -99,14 +99,14 @@ async fn delete_page(accounts: &Accounts, run: &mut Run<'_>) -> Result<(), Stopp
 
 async fn delete_one(accounts: &Accounts, account: &AccountId) -> Result<(), Report> {
     // Stores the account if another data centre has it by now, which prevents the deletion.
-    accounts.exists_elsewhere(account).await?;
+    accounts.replication.exists_elsewhere(account).await?;
     if accounts
         .runtime
         .databases
         .delete_lost(account, clock::wall_ms())
         .await?
     {
-        blocks::notify_deleted(accounts, account).await;
+        accounts.endings.notify_deleted(account).await;
     }
     Ok(())
 }

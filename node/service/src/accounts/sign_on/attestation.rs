@@ -1,7 +1,7 @@
 //! Copies a person's name and handle from the provider's claims to the profile.
 
+use super::SignOn;
 use super::provider::Provider;
-use crate::accounts::Accounts;
 use crate::accounts::jwt::{Claims, claim_text};
 use crate::error::Error;
 use serde_json::Value;
@@ -9,7 +9,6 @@ use tim_catalogue::Report;
 use tim_catalogue::node::PROVIDER_FAILS;
 use tim_core::border::account::profile::Attested;
 use tim_core::id::AccountId;
-use tim_store::ProfileUpdate;
 use tim_wire::{Encoding, TimUserBean, WireStruct as _};
 
 const NAME_CHARACTERS_MAX: usize = 64;
@@ -27,7 +26,7 @@ pub(super) fn handle(provider: &Provider, claims: &Claims) -> Option<String> {
     claim_text(claims, claim).filter(|handle| is_verified && !handle.contains(char::is_control))
 }
 
-impl Accounts {
+impl SignOn {
     /// Sets the display name at a sign-on, and returns it if the profile has it afterwards. A failure must
     /// not cost the sign-on, whose code is used up.
     #[crate::boxed]
@@ -44,7 +43,7 @@ impl Accounts {
                 config.handle_claim,
                 config.setting("scope")
             );
-            self.sign_on
+            self.providers
                 .refusals
                 .warn(&Report::new(&PROVIDER_FAILS, observed));
         }
@@ -54,6 +53,7 @@ impl Accounts {
             ..TimUserBean::default()
         };
         let is_stored = self
+            .profiles
             .write_profile(account, &profile.encode_payload(Encoding::Thrift))
             .await;
         profile.nick_name.filter(|_| is_stored == Ok(true))
@@ -71,7 +71,9 @@ impl Accounts {
         let Some(stored) = self.runtime.databases.find_account(account).await? else {
             return Ok(());
         };
-        let all = self.sign_on_providers(stored.domain.as_deref().unwrap_or_default());
+        let all = self
+            .providers
+            .configs_of(stored.domain.as_deref().unwrap_or_default());
         let config = &provider.config;
         let known = Attested::of(&stored.profile);
         let mut wanted = Attested {
@@ -92,20 +94,8 @@ impl Accounts {
             wanted.handle = handle(provider, claims);
         }
         if wanted != known {
-            self.write_profile(account, &wanted.encode()).await?;
+            self.profiles.write_profile(account, &wanted.encode()).await?;
         }
         Ok(())
-    }
-
-    /// Returns whether the profile has the given fields afterwards.
-    pub(crate) async fn write_profile(&self, account: &AccountId, given: &[u8]) -> Result<bool, Error> {
-        let outcome = self.runtime.databases.update_profile(account, given).await?;
-        if outcome == ProfileUpdate::Changed {
-            self.profile_changed(account);
-        }
-        Ok(matches!(
-            outcome,
-            ProfileUpdate::Changed | ProfileUpdate::Unchanged
-        ))
     }
 }

@@ -2,8 +2,7 @@
 //! visitors cannot fill the log.
 
 use super::provider::Provider;
-use super::{Failure, attestation};
-use crate::accounts::Accounts;
+use super::{Failure, SignOn, attestation};
 use crate::accounts::jwt::{Claims, claim_text};
 use tim_core::border::account::profile::Attested;
 use tim_core::id::AccountId;
@@ -35,7 +34,7 @@ pub(super) fn refused(provider: &Provider, claims: &Claims, mut failure: Failure
     failure
 }
 
-impl Accounts {
+impl SignOn {
     /// Logs that a provider has ended some of an account's sign-ons.
     #[crate::boxed]
     pub(super) async fn log_ended(&self, provider: &Provider, account: &AccountId, reason: &str) {

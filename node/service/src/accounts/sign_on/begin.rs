@@ -2,8 +2,9 @@
 
 use super::flow::{self, Flow, random_text};
 use super::provider::Provider;
-use super::{Failure, Kind, observed, require_level};
-use crate::accounts::{Accounts, Requester, login, parameters};
+use super::{Failure, Kind, SignOn, observed, require_level};
+use crate::accounts::Requester;
+use crate::accounts::input::parameters;
 use serde::{Deserialize, Serialize};
 use tim_core::device::credential::AccessVersion;
 use tim_core::id::AccountId;
@@ -41,22 +42,24 @@ pub struct Begun {
     flow: String,
 }
 
-impl Accounts {
+impl SignOn {
     /// Begins a sign-on. Only the holder of the returned flow can finish it.
     #[crate::boxed]
-    pub async fn begin_sign_on(&self, request: Begin, requester: Requester) -> Result<Begun, Failure> {
+    pub async fn begin(&self, request: Begin, requester: Requester) -> Result<Begun, Failure> {
         observed(&self.runtime, "begin", begin(self, request, requester)).await
     }
 }
 
 #[crate::boxed]
-async fn begin(accounts: &Accounts, request: Begin, requester: Requester) -> Result<Begun, Failure> {
+async fn begin(sign_on: &SignOn, request: Begin, requester: Requester) -> Result<Begun, Failure> {
     let begun_ms = clock::wall_ms();
     let tenant = request.tenant.unwrap_or_default();
-    let provider = accounts.named_provider(&tenant, &request.provider.unwrap_or_default())?;
+    let provider = sign_on
+        .providers
+        .named(&tenant, &request.provider.unwrap_or_default())?;
     let config = &provider.config;
     if config.jwt_section.is_none() || request.link.is_some() {
-        require_level(&accounts.runtime)?;
+        require_level(&sign_on.runtime)?;
     }
     let redirect_url = request
         .redirect_url
@@ -72,13 +75,13 @@ async fn begin(accounts: &Accounts, request: Begin, requester: Requester) -> Res
     }
     provider.discover().await?;
     let link = match request.link {
-        Some(proof) => Some(prove(accounts, proof, tenant, requester).await?),
+        Some(proof) => Some(prove(sign_on, proof, tenant, requester).await?),
         None => None,
     };
     let mut flow = new_flow(provider, redirect_url, request.prompt, begun_ms);
     flow.is_fresh |= link.is_some();
     flow.link = link;
-    hand_out(accounts, provider, &flow).await
+    hand_out(sign_on, provider, &flow).await
 }
 
 pub(super) fn new_flow(
@@ -101,12 +104,8 @@ pub(super) fn new_flow(
 }
 
 #[crate::boxed]
-pub(super) async fn hand_out(
-    accounts: &Accounts,
-    provider: &Provider,
-    flow: &Flow,
-) -> Result<Begun, Failure> {
-    let encrypted = accounts.sign_on.secrets.encrypt(flow::CONTEXT, flow);
+pub(super) async fn hand_out(sign_on: &SignOn, provider: &Provider, flow: &Flow) -> Result<Begun, Failure> {
+    let encrypted = sign_on.providers.secrets.encrypt(flow::CONTEXT, flow);
     Ok(Begun {
         url: provider.authorization_url(&provider.discover().await?.metadata, flow)?,
         flow: encrypted.ok_or_else(|| parameters("the request cannot be encoded"))?,
@@ -115,7 +114,7 @@ pub(super) async fn hand_out(
 
 #[crate::boxed]
 async fn prove(
-    accounts: &Accounts,
+    sign_on: &SignOn,
     proof: Proof,
     tenant: String,
     requester: Requester,
@@ -125,9 +124,9 @@ async fn prove(
         Failure::new(Kind::WrongPassword, detail)
     };
     // A link would outlast the decisions of an external user system.
-    accounts.users.refuse_changes()?;
+    sign_on.users.refuse_changes()?;
     let account = match &proof.credential {
-        Some(credential) => accounts.recently_signed_on(credential, requester).await?,
+        Some(credential) => sign_on.recently_signed_on(credential, requester).await?,
         None => {
             let domain = Some(tenant).filter(|tenant| !tenant.is_empty());
             let auth = TimAuth {
@@ -136,14 +135,15 @@ async fn prove(
                 domain,
                 ..TimAuth::default()
             };
-            accounts
+            sign_on
+                .passwords
                 .verify(&auth, requester)
                 .await?
                 .map(|verified| verified.account)
         }
     };
     let account = account.ok_or_else(wrong)?;
-    login::check_access(accounts, &account).await?;
-    let access = accounts.runtime.databases.device_access(&account).await?;
+    sign_on.records.check_access(&account).await?;
+    let access = sign_on.runtime.databases.device_access(&account).await?;
     Ok((account, access.ok_or_else(wrong)?.version))
 }

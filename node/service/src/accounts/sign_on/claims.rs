@@ -1,11 +1,10 @@
 //! Decides from a provider's tokens who the user is, and whether the user may enter.
 
-use super::audit;
 use super::client::Granted;
 use super::provider::Provider;
-use super::{Failure, Kind};
+use super::{Failure, Kind, SignOn, audit};
+use crate::accounts::Requester;
 use crate::accounts::jwt::{self, Claims, Denied, claim_text, missing_claim};
-use crate::accounts::{Accounts, Requester};
 use crate::error::Error;
 use tim_core::device::sign_on::{Identity, Key};
 use tim_node_runtime::clock;
@@ -109,7 +108,7 @@ fn named_by(provider: &Provider, claims: &Claims) -> Result<jwt::Identity, Failu
     })
 }
 
-impl Accounts {
+impl SignOn {
     /// Verifies the tokens of a sign-on, or without `nonce` those of a refresh.
     #[crate::boxed]
     pub(super) async fn admitted_user(
@@ -157,7 +156,8 @@ impl Accounts {
         };
         // The provider has authenticated the user, so a refusal is no guess.
         if !self
-            .callback_agrees_to_jwt((&auth, &named), Requester::Administrator)
+            .callback
+            .agrees_to_jwt((&auth, &named), Requester::Administrator)
             .await?
         {
             return Err(Error::RejectedByCallback.into());
@@ -178,7 +178,7 @@ impl Accounts {
         let config = &provider.config;
         let decides_access = !provider.required_claims()?.is_empty() || config.console.is_some();
         let is_wanted = decides_access || config.lock_name || !config.handle_claim.is_empty();
-        if granted.id_token.is_some() && (is_wanted || self.callback.is_some()) {
+        if granted.id_token.is_some() && (is_wanted || self.callback.is_configured()) {
             return Ok(self.admitted_user(provider, granted, None).await?.claims);
         }
         if !is_wanted {

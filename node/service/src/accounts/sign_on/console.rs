@@ -4,9 +4,9 @@
 use super::begin::{Prompt, hand_out, new_flow};
 use super::finish::{Completed, exchange, invalid, issue, open_account};
 use super::provider::Provider;
-use super::{Begun, Failure, Kind, audit, observed, require_level};
+use super::{Begun, Failure, Kind, SignOn, audit, observed, remove_signed_on, require_level};
+use crate::accounts::Requester;
 use crate::accounts::jwt::{Claims, missing_claim};
-use crate::accounts::{Accounts, Requester};
 use crate::error::Error;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -89,10 +89,10 @@ pub fn console_tenant(token: &str) -> Option<Tenant> {
     (!domain.is_empty()).then(|| Tenant::new(domain.as_str()))
 }
 
-impl Accounts {
+impl SignOn {
     /// Returns the providers that have the table `console`.
     pub fn console_offers(&self) -> Vec<ConsoleOffer<'_>> {
-        let offers = self.sign_on.providers.iter().filter_map(|provider| {
+        let offers = self.providers.all.iter().filter_map(|provider| {
             let config = &provider.config;
             Some(ConsoleOffer {
                 id: &config.id,
@@ -114,7 +114,7 @@ impl Accounts {
     ) -> Result<Begun, Failure> {
         let begin = async {
             require_level(&self.runtime)?;
-            let provider = self.named_provider(tenant, id)?;
+            let provider = self.providers.named(tenant, id)?;
             let console = provider.config.console.as_ref();
             let console = console
                 .ok_or_else(|| provider.misconfigured("console", "this provider has no such table"))?;
@@ -182,7 +182,7 @@ impl Accounts {
             role,
             mapping: mapping(provider),
         };
-        let encrypted = self.sign_on.secrets.encrypt(&context(domain), &session);
+        let encrypted = self.providers.secrets.encrypt(&context(domain), &session);
         let encrypted = encrypted.ok_or_else(|| invalid("the token cannot be encoded"))?;
         tracing::info!(
             administrator = session.name,
@@ -196,8 +196,9 @@ impl Accounts {
     }
 
     fn console_session(&self, token: &str) -> Result<Session, Error> {
-        let decrypt =
-            |(domain, encrypted): (String, &str)| self.sign_on.secrets.decrypt(&context(&domain), encrypted);
+        let decrypt = |(domain, encrypted): (String, &str)| {
+            self.providers.secrets.decrypt(&context(&domain), encrypted)
+        };
         split(token).and_then(decrypt).ok_or(Error::WrongToken)
     }
 
@@ -205,9 +206,7 @@ impl Accounts {
     #[crate::boxed]
     pub async fn administrator_of(&self, token: &str) -> Result<Administrator, Error> {
         let session = self.console_session(token)?;
-        let signed_on = self
-            .confirm_sign_on(&session.account, &session.credential)
-            .await?;
+        let signed_on = self.confirm(&session.account, &session.credential).await?;
         if session.mapping != mapping(&signed_on.provider) {
             return Err(Error::WrongToken);
         }
@@ -231,7 +230,7 @@ impl Accounts {
             id.map(|id| list.remove(&id, clock::wall_ms()))
                 .unwrap_or_default()
         };
-        self.remove_signed_on(&session.account, &remove).await?;
+        remove_signed_on(&self.runtime, &session.account, &remove).await?;
         Ok(())
     }
 
@@ -271,7 +270,7 @@ impl Accounts {
                 .flat_map(|id| list.remove(id, clock::wall_ms()))
                 .collect()
         };
-        self.remove_signed_on(account, &remove).await?;
+        remove_signed_on(&self.runtime, account, &remove).await?;
         self.log_ended(
             provider,
             account,

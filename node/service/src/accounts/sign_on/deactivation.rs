@@ -1,11 +1,9 @@
 //! Finds the people who have left, for `show_deactivated`.
 
 use super::provider::Provider;
-use super::{Failure, SignedOn};
-use crate::accounts::Accounts;
+use super::{Failure, SignOn, SignedOn, device_lists_of_people};
 use crate::error::Error;
 use futures::FutureExt as _;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::border::account::profile::Attested;
@@ -14,44 +12,13 @@ use tim_core::duty::Duty;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_node_runtime::periodic::Periodic;
-use tim_store::{AccountPosition, AccountRow};
+use tim_store::AccountPosition;
 
 /// An offline user is checked once in this many of the provider's intervals, which is an hour by default.
 const OFFLINE_INTERVALS: u32 = 15;
 const PAGE_PAUSE: Duration = Duration::from_secs(1);
 
-impl Accounts {
-    /// Returns whether any provider has `show_deactivated`.
-    pub(crate) fn shows_deactivated(&self) -> bool {
-        self.sign_on
-            .providers
-            .iter()
-            .any(|provider| provider.config.show_deactivated)
-    }
-
-    /// Returns the accounts that users see as deactivated because of a ban.
-    #[crate::boxed]
-    pub async fn deactivated_by_ban(&self, rows: &[AccountRow]) -> Result<BTreeSet<AccountId>, Error> {
-        let shown = rows.iter().filter_map(AccountRow::account).filter(|account| {
-            let domain = account.domain.as_deref().unwrap_or_default();
-            self.shows_deactivated()
-                && self
-                    .sign_on_providers(domain)
-                    .iter()
-                    .any(|one| one.show_deactivated)
-        });
-        let ids = Vec::from_iter(shown.map(|account| account.id.clone()));
-        if ids.is_empty() {
-            return Ok(BTreeSet::new());
-        }
-        let ends = self.runtime.databases.block_ends(&ids).await?;
-        let banned = ids
-            .into_iter()
-            .zip(ends)
-            .filter(|(_, end_ms)| *end_ms > clock::wall_ms());
-        Ok(banned.map(|(account, _)| account).collect())
-    }
-
+impl SignOn {
     /// Call it after a check has ended a sign-on. If that was the account's last one, the person is
     /// deactivated. Otherwise the others are checked, because their devices may be closed.
     #[crate::boxed]
@@ -68,10 +35,9 @@ impl Accounts {
         let list = databases.device_list(account).await?;
         let mut has_others = false;
         for digest in Vec::from_iter(list.signed_on().map(|(credential, ..)| credential.digest)) {
-            if let Some(state) = self.sign_on_state(account, &digest).await? {
+            if let Some(state) = self.state(account, &digest).await? {
                 has_others = true;
-                self.sign_on
-                    .watch
+                self.watch
                     .check_soon(SignedOn::new(account.clone(), digest, &state.provider));
             }
         }
@@ -80,7 +46,9 @@ impl Accounts {
                 is_deactivated: true,
                 ..Attested::of(&stored.profile)
             };
-            self.write_profile(account, &deactivated.encode()).await?;
+            self.profiles
+                .write_profile(account, &deactivated.encode())
+                .await?;
         }
         Ok(())
     }
@@ -89,7 +57,7 @@ impl Accounts {
     fn unconfirmed(&self, account: AccountId, list: &DeviceList) -> Option<SignedOn> {
         let now_ms = clock::wall_ms();
         let current = list.signed_on().filter_map(|(credential, login, grant)| {
-            let provider = self.sign_on.provider(&login.provider)?;
+            let provider = self.providers.by_key(&login.provider)?;
             let is_followed = provider.config.show_deactivated && credential.expires_ms > now_ms;
             is_followed.then_some((grant.confirmed_ms, credential.digest, provider))
         });
@@ -101,11 +69,11 @@ impl Accounts {
     /// Checks the offline users of one page of accounts.
     #[crate::boxed]
     async fn check_page(&self, position: &mut AccountPosition) -> Result<(), Report> {
-        for (account, list) in self.device_lists_of_people(None, position).await? {
+        for (account, list) in device_lists_of_people(&self.runtime, None, position).await? {
             // An unreachable data centre may have rotated the token, and using the old one would end the
             // sign-on.
             if let Some(signed_on) = self.unconfirmed(account, &list)
-                && self.refresh(&signed_on.account).await.is_ok()
+                && self.replication.refresh(&signed_on.account).await.is_ok()
             {
                 let _permit = signed_on.provider.checks.acquire().await;
                 // The next pass repeats a failed check.
@@ -118,10 +86,10 @@ impl Accounts {
 
 /// Checks offline users, one at a time and on one node, until the process ends.
 #[crate::boxed]
-pub async fn check_offline_users(accounts: &Accounts) {
-    let followed = accounts
-        .sign_on
+pub async fn check_offline_users(sign_on: &SignOn) {
+    let followed = sign_on
         .providers
+        .all
         .iter()
         .filter(|provider| provider.config.show_deactivated);
     let interval = followed
@@ -129,15 +97,15 @@ pub async fn check_offline_users(accounts: &Accounts) {
         .min()
         .unwrap_or_default()
         * OFFLINE_INTERVALS;
-    Periodic::new(&accounts.runtime.health, "offline sign-ons", interval)
+    Periodic::new(&sign_on.runtime.health, "offline sign-ons", interval)
         .delayed()
-        .when(|| accounts.runtime.owns(Duty::AccountIndex))
+        .when(|| sign_on.runtime.owns(Duty::AccountIndex))
         .run_with(
-            (accounts, AccountPosition::default()),
-            move |(accounts, position), schedule| {
+            (sign_on, AccountPosition::default()),
+            move |(sign_on, position), schedule| {
                 async move {
                     schedule.set_interval(interval);
-                    accounts.check_page(position).await?;
+                    sign_on.check_page(position).await?;
                     if *position != AccountPosition::default() {
                         schedule.set_interval(PAGE_PAUSE);
                     }

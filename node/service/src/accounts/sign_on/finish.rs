@@ -4,12 +4,13 @@ use super::claims::{LEEWAY_SECONDS, User};
 use super::client::{self, Granted, TokenRequest};
 use super::flow::{self, Flow};
 use super::provider::Provider;
-use super::{Failure, Kind, audit, is_enabled, observed};
+use super::{Failure, Kind, SignOn, audit, observed};
+use crate::accounts::features::stores_sign_ons;
 use crate::accounts::grants::Proof;
 use crate::accounts::jwt::{claim_text, claim_time};
 use crate::accounts::named_devices::LoginDevice;
 use crate::accounts::requester::Secret;
-use crate::accounts::{Accounts, Requester, credentials, login};
+use crate::accounts::{Requester, credentials};
 use crate::error::Error;
 use oauth2::url::Url;
 use serde::{Deserialize, Serialize};
@@ -127,30 +128,30 @@ fn authenticated_ms(flow: &Flow, auth_time: Option<i64>, is_reported: bool) -> R
     }
 }
 
-impl Accounts {
+impl SignOn {
     /// Finishes a sign-on, and creates or links its account.
     #[crate::boxed]
-    pub async fn finish_sign_on(&self, request: Finish, requester: Requester) -> Result<Finished, Failure> {
+    pub async fn finish(&self, request: Finish, requester: Requester) -> Result<Finished, Failure> {
         observed(&self.runtime, "finish", finish(self, request, requester)).await
     }
 }
 
 #[crate::boxed]
-async fn finish(accounts: &Accounts, request: Finish, requester: Requester) -> Result<Finished, Failure> {
+async fn finish(sign_on: &SignOn, request: Finish, requester: Requester) -> Result<Finished, Failure> {
     let Some(device) = device::Identity::explicit(&request.device, DeviceClass(0), None) else {
         return Err(invalid(
             "device: must be 1 to 64 bytes without control characters",
         ));
     };
-    let completed = exchange(accounts, &request.flow, &request.response, requester).await?;
-    let finished = sign_device_on(accounts, &completed, device).await;
+    let completed = exchange(sign_on, &request.flow, &request.response, requester).await?;
+    let finished = sign_device_on(sign_on, &completed, device).await;
     finished.map_err(|failure| completed.refused(failure))
 }
 
 /// Returns the user's account, and whether it is new.
 #[crate::boxed]
 pub(super) async fn open_account(
-    accounts: &Accounts,
+    sign_on: &SignOn,
     completed: &Completed,
 ) -> Result<(AccountId, bool), Failure> {
     let Completed {
@@ -158,7 +159,7 @@ pub(super) async fn open_account(
     } = completed;
     let person = provider.person(&user.sub);
     if let Some((account, version)) = &flow.link {
-        let access = accounts.runtime.databases.device_access(account).await?;
+        let access = sign_on.runtime.databases.device_access(account).await?;
         if access.is_none_or(|now| {
             now.version.revokes(version) || now.devices.sign_ons.not_before_ms > flow.begun_ms
         }) {
@@ -168,26 +169,33 @@ pub(super) async fn open_account(
             ));
         }
         // The link takes the identity from its account, and ends that account's sign-ons.
-        if let Some(current) = accounts.linked_account(&user.identity).await?
-            && !accounts.admit_person(&current, &user.identity, &person).await?
+        if let Some(current) = sign_on.links.linked_account(&user.identity).await?
+            && !sign_on
+                .links
+                .admit_person(&current, &user.identity, &person)
+                .await?
         {
             return Err(Failure::of_another_user(&user.identity.claim));
         }
-        accounts
+        sign_on
+            .links
             .link_identity(account, &user.identity, sign_on::Origin::User)
             .await?;
     }
     // The user has not asked for this sign-on, so it must not create an account.
     if flow.is_silent
-        && is_enabled(&accounts.runtime)
-        && accounts.linked_account(&user.identity).await?.is_none()
+        && stores_sign_ons(&sign_on.runtime)
+        && sign_on.links.linked_account(&user.identity).await?.is_none()
     {
         return Err(reauthenticate());
     }
-    let (account, created) = accounts.account_for(provider, &user.identity, &person).await?;
-    login::check_access(accounts, &account).await?;
+    let (account, created) = sign_on
+        .links
+        .account_for(provider, &user.identity, &person)
+        .await?;
+    sign_on.records.check_access(&account).await?;
     // With `single_refresh_token`, this sign-on also confirms those of the console.
-    accounts
+    sign_on
         .end_lost_roles(provider, &account, &provider.subject_key(&user.sub), &user.claims)
         .await?;
     Ok((account, created))
@@ -195,12 +203,12 @@ pub(super) async fn open_account(
 
 #[crate::boxed]
 async fn sign_device_on(
-    accounts: &Accounts,
+    sign_on: &SignOn,
     completed: &Completed,
     device: device::Identity,
 ) -> Result<Finished, Failure> {
     let Completed { provider, user, .. } = completed;
-    let (account, created) = open_account(accounts, completed).await?;
+    let (account, created) = open_account(sign_on, completed).await?;
     let mut finished = Finished {
         account: account.as_str().to_owned(),
         domain: user.identity.domain.clone(),
@@ -208,17 +216,17 @@ async fn sign_device_on(
         created,
         ..Finished::default()
     };
-    if is_enabled(&accounts.runtime) {
+    if stores_sign_ons(&sign_on.runtime) {
         let issued = issue(
-            accounts,
+            sign_on,
             &account,
             device,
             completed,
             provider.config.lifetime_seconds,
         )
         .await?;
-        finished.logout_hint = accounts
-            .sign_on
+        finished.logout_hint = sign_on
+            .providers
             .secrets
             .encrypt(&issued.token, &completed.granted.id_token);
         finished.expires_at = issued.expires_ms;
@@ -227,24 +235,24 @@ async fn sign_device_on(
         finished.expires_at = claim_time(&user.claims, "exp").unwrap_or(0).saturating_mul(1_000);
         finished.token = Some(user.token.clone());
     }
-    finished.display_name = accounts.store_profile(provider, &account, &user.claims).await;
+    finished.display_name = sign_on.store_profile(provider, &account, &user.claims).await;
     Ok(finished)
 }
 
 #[crate::boxed]
 pub(super) async fn exchange(
-    accounts: &Accounts,
+    sign_on: &SignOn,
     flow: &str,
     response: &str,
     requester: Requester,
 ) -> Result<Completed, Failure> {
-    accounts.check_login_limit(requester, Secret::Token)?;
-    let flow = accounts.sign_on.secrets.decrypt::<Flow>(flow::CONTEXT, flow);
+    sign_on.limits.check_login_limit(requester, Secret::Token)?;
+    let flow = sign_on.providers.secrets.decrypt::<Flow>(flow::CONTEXT, flow);
     let flow = flow.filter(|flow| clock::wall_ms() - flow.begun_ms < flow::LIFETIME_MS);
     let flow = flow.ok_or_else(|| invalid("flow: it is damaged or has expired"))?;
-    let provider = accounts
-        .sign_on
-        .provider(&flow.provider)
+    let provider = sign_on
+        .providers
+        .by_key(&flow.provider)
         .ok_or_else(|| invalid("flow: its provider was removed"))?;
     let wanted = TokenRequest::Code {
         code: code_of(provider, &flow, response)?,
@@ -259,12 +267,12 @@ pub(super) async fn exchange(
     provider.observe(granted.as_ref().err());
     let mut granted = match granted {
         Err(failure) if failure.kind == Kind::Denied => {
-            accounts.count_failed_login(requester, Secret::Token);
+            sign_on.limits.count_failed_login(requester, Secret::Token);
             return Err(invalid(&failure.detail));
         }
         granted => granted?,
     };
-    let user = accounts
+    let user = sign_on
         .admitted_user(provider, &granted, Some(flow.nonce.as_str()))
         .await?;
     if provider.config.recheck_seconds == 0 {
@@ -292,7 +300,7 @@ pub(super) async fn exchange(
 /// Registers the device, and stores its credential with the sign-on.
 #[crate::boxed]
 pub(super) async fn issue(
-    accounts: &Accounts,
+    sign_on: &SignOn,
     account: &AccountId,
     device: device::Identity,
     completed: &Completed,
@@ -304,9 +312,9 @@ pub(super) async fn issue(
         granted,
         ..
     } = completed;
-    let databases = &accounts.runtime.databases;
+    let databases = &sign_on.runtime.databases;
     // Another data centre may have logged the account out a moment ago.
-    _ = accounts.refresh(account).await;
+    _ = sign_on.replication.refresh(account).await;
     let access = databases
         .device_access(account)
         .await?
@@ -331,7 +339,7 @@ pub(super) async fn issue(
             list: access.devices,
             is_explicit: true,
         };
-        named.register(&accounts.runtime, account, Proof::Token).await?;
+        named.register(&sign_on.runtime, account, Proof::Token).await?;
     }
     let config = &provider.config;
     let shared_grant = sign_on::key(&[&config.issuer, &config.client_id, &user.sub]);

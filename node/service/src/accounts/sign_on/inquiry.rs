@@ -4,8 +4,7 @@
 use super::provider::Provider;
 use super::recheck::{Checked, Timing};
 use super::watch::POLL;
-use super::{Failure, Kind, SignedOn, observed};
-use crate::accounts::Accounts;
+use super::{Failure, Kind, SignOn, SignedOn, device_lists_of_people, observed};
 use crate::error::Error;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
@@ -82,8 +81,8 @@ impl Inquiries {
 
 /// Runs an inquiry to its end, even if the user disconnects or moves to another node.
 #[crate::boxed]
-pub(super) async fn run(accounts: Arc<Accounts>, inquiry: Inquiry) {
-    _ = observed(&accounts.runtime, "inquiry", decide(&accounts, &inquiry)).await;
+pub(super) async fn run(sign_on: Arc<SignOn>, inquiry: Inquiry) {
+    _ = observed(&sign_on.runtime, "inquiry", decide(&sign_on, &inquiry)).await;
     let SignedOn {
         account, provider, ..
     } = inquiry.signed_on;
@@ -91,7 +90,7 @@ pub(super) async fn run(accounts: Arc<Accounts>, inquiry: Inquiry) {
 }
 
 #[crate::boxed]
-async fn decide(accounts: &Accounts, inquiry: &Inquiry) -> Result<(), Failure> {
+async fn decide(sign_on: &SignOn, inquiry: &Inquiry) -> Result<(), Failure> {
     let SignedOn {
         account,
         digest,
@@ -103,15 +102,15 @@ async fn decide(accounts: &Accounts, inquiry: &Inquiry) -> Result<(), Failure> {
     for _ in 0..ROUNDS_MAX {
         let failed_at = Instant::now();
         tokio::time::sleep(PAUSE.min(provider.interval())).await;
-        let control_failures = confirm_another(accounts, provider, failed_at).await;
-        let state = accounts.sign_on_state(account, digest).await?;
+        let control_failures = confirm_another(sign_on, provider, failed_at).await;
+        let state = sign_on.state(account, digest).await?;
         if !state.is_some_and(|state| is_unconfirmed(&state.grant)) {
             return Ok(());
         }
         let Some(control_failures) = control_failures else {
             break;
         };
-        match check_early(accounts, &inquiry.signed_on).await? {
+        match check_early(sign_on, &inquiry.signed_on).await? {
             Checked::Confirmed | Checked::Ended => return Ok(()),
             Checked::Skipped => continue,
             Checked::Failed(failure) if !failure.is_ambiguous => return Err(failure),
@@ -127,7 +126,7 @@ async fn decide(accounts: &Accounts, inquiry: &Inquiry) -> Result<(), Failure> {
             );
             tracing::warn!(code = report.cause().code, error.type = report.cause().name, "{report}");
             let refusal = Failure::new(Kind::Denied, report.observed());
-            accounts
+            sign_on
                 .end_grant(&inquiry.signed_on, &inquiry.grant, &is_unconfirmed, &refusal)
                 .await?;
             return Err(refusal);
@@ -138,17 +137,14 @@ async fn decide(accounts: &Accounts, inquiry: &Inquiry) -> Result<(), Failure> {
 }
 
 #[crate::boxed]
-async fn check_early(accounts: &Accounts, signed_on: &SignedOn) -> Result<Checked, Error> {
+async fn check_early(sign_on: &SignOn, signed_on: &SignedOn) -> Result<Checked, Error> {
     let _permit = signed_on.provider.checks.acquire().await;
     for _ in 0..LEASE_ATTEMPTS {
-        let Some(state) = accounts
-            .sign_on_state(&signed_on.account, &signed_on.digest)
-            .await?
-        else {
+        let Some(state) = sign_on.state(&signed_on.account, &signed_on.digest).await? else {
             return Ok(Checked::Ended);
         };
         if state.turn() != Turn::Taken {
-            match accounts.check_sign_on(signed_on, &state, Timing::Early).await? {
+            match sign_on.check(signed_on, &state, Timing::Early).await? {
                 Checked::Skipped => {}
                 checked => return Ok(checked),
             }
@@ -160,7 +156,7 @@ async fn check_early(accounts: &Accounts, signed_on: &SignedOn) -> Result<Checke
 
 /// Returns the number of failed control checks so far, if one that began after `since` has succeeded.
 #[crate::boxed]
-async fn confirm_another(accounts: &Accounts, provider: &Arc<Provider>, since: Instant) -> Option<u64> {
+async fn confirm_another(sign_on: &SignOn, provider: &Arc<Provider>, since: Instant) -> Option<u64> {
     let mut control = provider.inquiries.control.lock().await;
     if control.confirmed.as_ref().is_some_and(|(_, at)| *at > since) {
         return Some(control.failures);
@@ -169,12 +165,12 @@ async fn confirm_another(accounts: &Accounts, provider: &Arc<Provider>, since: I
         return None;
     }
     let mut known = Vec::from_iter(control.confirmed.take().map(|(last, _)| last));
-    known.extend(accounts.sign_on.watch.find(CANDIDATES_MAX, &|other: &SignedOn| {
+    known.extend(sign_on.watch.find(CANDIDATES_MAX, &|other: &SignedOn| {
         other.provider.key == provider.key && !provider.inquiries.concern(&other.account)
     }));
-    if !control.confirm_any(accounts, known).await {
-        let stored = stored_candidates(accounts, provider, &mut control.position).await;
-        if !control.confirm_any(accounts, stored.unwrap_or_default()).await {
+    if !control.confirm_any(sign_on, known).await {
+        let stored = stored_candidates(sign_on, provider, &mut control.position).await;
+        if !control.confirm_any(sign_on, stored.unwrap_or_default()).await {
             control.retry_at = Some(Instant::now() + BACKOFF.min(provider.interval()));
             return None;
         }
@@ -184,20 +180,20 @@ async fn confirm_another(accounts: &Accounts, provider: &Arc<Provider>, since: I
 
 impl Control {
     #[crate::boxed]
-    async fn confirm_any(&mut self, accounts: &Accounts, candidates: Vec<SignedOn>) -> bool {
+    async fn confirm_any(&mut self, sign_on: &SignOn, candidates: Vec<SignedOn>) -> bool {
         for candidate in candidates {
-            let is_connected = !accounts
+            let is_connected = !sign_on
                 .runtime
                 .local_accounts
                 .sessions_of(&candidate.account)
                 .is_empty();
             // An unreachable data centre may have rotated the token, and using the old one would end the
             // sign-on.
-            if !is_connected && accounts.refresh(&candidate.account).await.is_err() {
+            if !is_connected && sign_on.replication.refresh(&candidate.account).await.is_err() {
                 continue;
             }
             let began = Instant::now();
-            match check_early(accounts, &candidate).await {
+            match check_early(sign_on, &candidate).await {
                 Ok(Checked::Confirmed) => {
                     self.confirmed = Some((candidate, began));
                     return true;
@@ -213,7 +209,7 @@ impl Control {
 /// Finds sign-ons whose users may be on any node, or offline. Those whose last check has failed come last.
 #[crate::boxed]
 async fn stored_candidates(
-    accounts: &Accounts,
+    sign_on: &SignOn,
     provider: &Arc<Provider>,
     position: &mut AccountPosition,
 ) -> Result<Vec<SignedOn>, Error> {
@@ -221,7 +217,7 @@ async fn stored_candidates(
     let start = *position;
     let mut found = Vec::new();
     for _ in 0..PAGES_MAX {
-        let mut page = accounts.device_lists_of_people(tenant.as_ref(), position).await?;
+        let mut page = device_lists_of_people(&sign_on.runtime, tenant.as_ref(), position).await?;
         page.retain(|(account, _)| !provider.inquiries.concern(account));
         for (account, list) in page {
             let grants = list.sign_ons.refreshable(&provider.key);

@@ -1,15 +1,24 @@
 //! Finds or creates the account of a provider's user, and links identities to accounts.
 
 use super::provider::Provider;
-use super::{Failure, Kind, is_enabled, require_level};
-use crate::accounts::{Accounts, CREDENTIAL_BYTES_MAX, LoginName, jwt, parameters};
+use super::{Failure, Kind, Providers, remove_signed_on, require_level};
+use crate::accounts::LoginName;
+use crate::accounts::addresses::refuse_address;
+use crate::accounts::endings::Endings;
+use crate::accounts::features::stores_sign_ons;
+use crate::accounts::input::{CREDENTIAL_BYTES_MAX, parameters};
+use crate::accounts::jwt::{self, IssuerAccounts, Issuers};
+use crate::accounts::records::Records;
+use crate::accounts::replication::Replication;
+use crate::accounts::users::Users;
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use tim_core::device::DeviceList;
 use tim_core::device::sign_on::{Identity, Key, LINKS_MAX, Link, Origin, Person};
 use tim_core::id::{AccountId, DeviceClass};
-use tim_node_runtime::clock;
+use tim_node_runtime::{Runtime, clock};
 
 /// How often a user can return as a new account.
 const GENERATIONS_MAX: u8 = 64;
@@ -31,13 +40,26 @@ fn no_account(provider: &Provider) -> Failure {
     )
 }
 
-impl Accounts {
+/// The links between providers' users and accounts.
+#[derive(Debug)]
+pub struct Links {
+    pub(in crate::accounts) runtime: Arc<Runtime>,
+    pub(in crate::accounts) users: Arc<Users>,
+    pub(in crate::accounts) issuers: Arc<Issuers>,
+    pub(in crate::accounts) endings: Arc<Endings>,
+    pub(in crate::accounts) replication: Arc<Replication>,
+    pub(in crate::accounts) records: Arc<Records>,
+    pub(in crate::accounts) issuer_accounts: Arc<IssuerAccounts>,
+    pub(in crate::accounts) providers: Arc<Providers>,
+}
+
+impl Links {
     #[crate::boxed]
     async fn linked(&self, identity: &Identity) -> Result<Linked, Error> {
         let databases = &self.runtime.databases;
         let key = identity.key();
         let mut linked = Linked::default();
-        if !is_enabled(&self.runtime) {
+        if !stores_sign_ons(&self.runtime) {
             return Ok(linked);
         }
         let indexed = databases.identity_accounts(&key).await?;
@@ -85,7 +107,8 @@ impl Accounts {
         person: &Person,
     ) -> Result<(AccountId, bool), Failure> {
         if !self
-            .providers_of(&identity.domain)
+            .providers
+            .of(&identity.domain)
             .iter()
             .any(|own| own.key == provider.key)
         {
@@ -110,9 +133,10 @@ impl Accounts {
             return Err(Failure::of_another_user(&identity.claim));
         }
         let creates = provider.config.create_accounts;
-        let keeps_passwords = self.keeps_passwords(&identity.domain);
+        let keeps_passwords = self.issuer_accounts.keeps_passwords(&identity.domain);
         if known.is_some()
             && !self
+                .issuer_accounts
                 .open_account(&account.clone().into(), creates, keeps_passwords)
                 .await?
         {
@@ -139,7 +163,7 @@ impl Accounts {
                 "the user's account was deleted",
             )
         };
-        let keeps_passwords = self.keeps_passwords(&identity.domain);
+        let keeps_passwords = self.issuer_accounts.keeps_passwords(&identity.domain);
         if was_deleted && !config.return_after_deletion && !self.users.are_external() {
             return Err(deleted());
         }
@@ -158,9 +182,14 @@ impl Accounts {
                 continue;
             }
             let is_usable = match self.issuers.of(&config.tenant).filter(|_| provider.jwt.is_some()) {
-                Some(tokens) => self.open_for_jwt(tokens, &name, config.create_accounts).await?,
+                Some(tokens) => {
+                    self.issuer_accounts
+                        .open_for_jwt(tokens, &name, config.create_accounts)
+                        .await?
+                }
                 None => {
-                    self.open_account(&name, config.create_accounts, keeps_passwords)
+                    self.issuer_accounts
+                        .open_account(&name, config.create_accounts, keeps_passwords)
                         .await?
                 }
             };
@@ -182,7 +211,7 @@ impl Accounts {
         }
         if !self.users.are_external() {
             for generation in 0..GENERATIONS_MAX {
-                let name = self.sign_on.secrets.login_name(&identity.key(), generation);
+                let name = self.providers.secrets.login_name(&identity.key(), generation);
                 names.extend(LoginName::new(ids, &name, domain).map(|name| name.in_domain(domain)));
             }
         }
@@ -197,7 +226,7 @@ impl Accounts {
         account: &AccountId,
         identity: &Identity,
     ) -> Result<bool, Error> {
-        if !is_enabled(&self.runtime) {
+        if !stores_sign_ons(&self.runtime) {
             return Ok(true);
         }
         let known = self.runtime.databases.device_list(account).await?.sign_ons;
@@ -213,11 +242,13 @@ impl Accounts {
         }
         // Like its password, such a link may be that of someone who registered the name before its owner
         // came.
-        if known.links().any(|link| link.origin == Origin::User) && !self.keeps_passwords(&identity.domain) {
+        if known.links().any(|link| link.origin == Origin::User)
+            && !self.issuer_accounts.keeps_passwords(&identity.domain)
+        {
             self.unlink_where(account, &|link: &Link| link.origin == Origin::User)
                 .await?;
         }
-        self.introduce(account).await?;
+        self.records.introduce(account).await?;
         self.store_link(account, identity, Origin::Derived).await?;
         Ok(true)
     }
@@ -262,8 +293,8 @@ impl Accounts {
                 return Err(refusal);
             }
         }
-        self.refuse_address(account, "single sign-on")?;
-        self.refuse_bot(account, "single sign-on").await?;
+        refuse_address(&self.runtime, account, "single sign-on")?;
+        self.records.refuse_bot(account, "single sign-on").await?;
         if !self.is_in_tenant_of(account, identity).await? {
             return Err(parameters(
                 "link: the account belongs to another tenant than the provider's user",
@@ -295,6 +326,7 @@ impl Accounts {
             )));
         }
         let domain = self
+            .replication
             .find(account)
             .await?
             .ok_or(Error::NoSuchAccount)?
@@ -308,7 +340,8 @@ impl Accounts {
                 domain,
             },
             (_, None) if claim.is_none() => self
-                .named_provider(&domain, provider.unwrap_or_default())?
+                .providers
+                .named(&domain, provider.unwrap_or_default())?
                 .identity(subject, &domain),
             _ => {
                 return Err(parameters(
@@ -329,8 +362,8 @@ impl Accounts {
     /// Returns the claim by which an issuer's users are found. It refuses a `wanted` one that no login would
     /// use.
     fn claim_of_issuer(&self, domain: &str, issuer: &str, wanted: Option<&str>) -> Result<String, Error> {
-        let providers = self.sign_on_providers(domain);
-        let jwt = self.jwt_section(domain);
+        let providers = self.providers.configs_of(domain);
+        let jwt = self.issuer_accounts.jwt_section(domain);
         let configured: BTreeSet<&str> = providers
             .iter()
             .map(|provider| (&provider.issuer, &provider.account_claim))
@@ -387,11 +420,11 @@ impl Accounts {
         account: &AccountId,
         is_chosen: &(dyn Fn(&Link) -> bool + Send + Sync),
     ) -> Result<(), Error> {
-        self.remove_signed_on(account, &|list: &mut DeviceList| {
+        remove_signed_on(&self.runtime, account, &|list: &mut DeviceList| {
             list.unlink(is_chosen, clock::wall_ms())
         })
         .await?;
-        self.revoke_address(account).await;
+        self.endings.revoke_address(account).await;
         Ok(())
     }
 }

@@ -2,9 +2,9 @@
 
 use super::claims::LEEWAY_SECONDS;
 use super::provider::Provider;
-use super::{Failure, Kind, client, observed};
+use super::{Failure, Kind, SignOn, client, device_lists_of_people, observed, remove_signed_on};
+use crate::accounts::Requester;
 use crate::accounts::jwt::{Claims, LOGOUT_EVENT, claim_text, claim_time};
-use crate::accounts::{Accounts, Requester};
 use crate::error::Error;
 use oauth2::url::{Url, form_urlencoded};
 use serde::{Deserialize, Serialize};
@@ -33,10 +33,10 @@ pub struct Ended {
     url: Option<String>,
 }
 
-impl Accounts {
+impl SignOn {
     /// Logs out the device of a sign-on's credential.
     #[crate::boxed]
-    pub async fn end_sign_on(&self, request: End, requester: Requester) -> Result<Ended, Failure> {
+    pub async fn end(&self, request: End, requester: Requester) -> Result<Ended, Failure> {
         observed(&self.runtime, "end", end(self, request, requester)).await
     }
 
@@ -48,7 +48,7 @@ impl Accounts {
         provider: &str,
         form: &[u8],
     ) -> Result<(), Failure> {
-        let provider = self.named_provider(tenant, provider)?;
+        let provider = self.providers.named(tenant, provider)?;
         let token = form_urlencoded::parse(form)
             .into_owned()
             .find(|(name, _)| name == "logout_token");
@@ -63,18 +63,18 @@ impl Accounts {
 }
 
 #[crate::boxed]
-async fn end(accounts: &Accounts, request: End, requester: Requester) -> Result<Ended, Failure> {
-    let (holder, state) = match accounts.stored_sign_on(&request.credential, requester).await {
+async fn end(sign_on: &SignOn, request: End, requester: Requester) -> Result<Ended, Failure> {
+    let (holder, state) = match sign_on.stored_sign_on(&request.credential, requester).await {
         Err(Error::WrongToken) => return Ok(Ended::default()),
         found => found?,
     };
     let provider = &state.provider;
     let remove = |list: &mut DeviceList| list.remove(&holder.device, clock::wall_ms());
-    accounts.remove_signed_on(&holder.account, &remove).await?;
+    remove_signed_on(&sign_on.runtime, &holder.account, &remove).await?;
     // The node has erased the refresh token, so a failure leaves no access.
     if let Some(token) = state.grant.refresh_token.clone()
         && !provider.config.single_refresh_token
-        && has_no_sign_on(accounts, &holder.account).await
+        && has_no_sign_on(sign_on, &holder.account).await
         && let Ok(_permit) = provider.requests.try_acquire()
     {
         client::revoke(provider, token).await;
@@ -82,8 +82,8 @@ async fn end(accounts: &Accounts, request: End, requester: Requester) -> Result<
     let discovered = provider.discover().await.ok();
     let page = discovered.and_then(|found| found.metadata.end_session_endpoint.clone());
     let hint = request.logout_hint.as_deref().unwrap_or_default();
-    let id_token = accounts
-        .sign_on
+    let id_token = sign_on
+        .providers
         .secrets
         .decrypt::<String>(&request.credential, hint);
     Ok(Ended {
@@ -92,8 +92,8 @@ async fn end(accounts: &Accounts, request: End, requester: Requester) -> Result<
 }
 
 /// Google revokes all of a user's tokens together, so only the last device revokes its own.
-async fn has_no_sign_on(accounts: &Accounts, account: &AccountId) -> bool {
-    let list = accounts.runtime.databases.device_list(account).await;
+async fn has_no_sign_on(sign_on: &SignOn, account: &AccountId) -> bool {
+    let list = sign_on.runtime.databases.device_list(account).await;
     list.is_ok_and(|list| list.signed_on().next().is_none())
 }
 
@@ -127,7 +127,7 @@ fn logout_of(claims: &Claims, now: i64) -> Option<i64> {
 }
 
 #[crate::boxed]
-async fn end_named(accounts: &Accounts, provider: &Provider, token: &str) -> Result<(), Failure> {
+async fn end_named(sign_on: &SignOn, provider: &Provider, token: &str) -> Result<(), Failure> {
     let claims = provider.verify(token).await?;
     let subject = claim_text(&claims, "sub").map(|sub| provider.subject_key(&sub));
     let session = claim_text(&claims, "sid").map(|sid| sign_on::key(&[&sid]));
@@ -150,22 +150,22 @@ async fn end_named(accounts: &Accounts, provider: &Provider, token: &str) -> Res
     };
     let named = match subject {
         Some(subject) => {
-            accounts
+            sign_on
                 .runtime
                 .databases
                 .identity_accounts(&subject)
                 .await?
                 .accounts
         }
-        None => Vec::from_iter(search(accounts, provider, &is_named).await?),
+        None => Vec::from_iter(search(sign_on, provider, &is_named).await?),
     };
     let remove = |list: &mut DeviceList| list.end_sign_ons(is_named, clock::wall_ms());
     for account in named {
-        _ = accounts.refresh(&account).await;
-        let has_ended = accounts.remove_signed_on(&account, &remove).await?;
-        accounts.revoke_address(&account).await;
+        _ = sign_on.replication.refresh(&account).await;
+        let has_ended = remove_signed_on(&sign_on.runtime, &account, &remove).await?;
+        sign_on.endings.revoke_address(&account).await;
         if has_ended {
-            accounts
+            sign_on
                 .log_ended(provider, &account, "the provider has sent a back-channel logout")
                 .await;
         }
@@ -177,7 +177,7 @@ async fn end_named(accounts: &Accounts, provider: &Provider, token: &str) -> Res
 /// with each sign-on, although few providers omit `sub`.
 #[crate::boxed]
 async fn search(
-    accounts: &Accounts,
+    sign_on: &SignOn,
     provider: &Provider,
     is_named: &(dyn Fn(&Login) -> bool + Send + Sync),
 ) -> Result<Option<AccountId>, Error> {
@@ -188,9 +188,7 @@ async fn search(
     let tenant = provider.tenant();
     let mut position = AccountPosition::default();
     loop {
-        let page = accounts
-            .device_lists_of_people(tenant.as_ref(), &mut position)
-            .await?;
+        let page = device_lists_of_people(&sign_on.runtime, tenant.as_ref(), &mut position).await?;
         let found = page
             .into_iter()
             .find(|(_, list)| list.signed_on().any(|(_, login, _)| is_named(login)));

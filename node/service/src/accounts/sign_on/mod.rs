@@ -19,77 +19,71 @@ mod links;
 mod logout;
 mod owners;
 mod provider;
+mod providers;
 mod recheck;
 mod watch;
 
-use super::Accounts;
+use super::callback::Callback;
+use super::credentials::Credentials;
+use super::endings::Endings;
+use super::features::stores_sign_ons;
+use super::grants::Grants;
+use super::jwt::Issuers;
+use super::profiles::Profiles;
+use super::records::Records;
+use super::replication::Replication;
+use super::requester::LoginLimits;
+use super::users::Users;
+use super::verification::PasswordVerifier;
 use crate::error::Error;
-use aws_lc_rs::hmac;
 pub use begin::{Begin, Begun};
 pub use console::{Administrator, CONSOLE_TOKEN_PREFIX, ConsoleOffer, console_tenant};
 pub use deactivation::check_offline_users;
 pub use failure::{Failure, Kind};
 pub use finish::{Finish, Finished};
+pub use links::Links;
 pub use logout::{End, Ended};
 pub(super) use owners::is_reassignable;
-use provider::Provider;
+pub use providers::Providers;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::device::DeviceList;
-use tim_core::device::sign_on::Key;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::log_limit::LogLimit;
 use tim_store::AccountPosition;
 use tim_store::account_index::{self, Indexed};
 use tim_telemetry::{Span, attribute, names};
-pub(super) use watch::SignedOn;
 pub use watch::follow;
+pub(super) use watch::{SignedOn, Watch};
 
 const PAGE_ACCOUNTS: usize = 256;
-const DISCOVERY_WAIT: Duration = Duration::from_secs(1);
 
-/// The providers, and this node's sessions that depend on them.
+/// Begins, checks and ends sign-ons.
 #[derive(Debug)]
-pub(super) struct SignOn {
-    providers: Vec<Arc<Provider>>,
-    secrets: flow::Secrets,
-    refusals: LogLimit,
-    pub(super) watch: watch::Watch,
-}
-
-impl SignOn {
-    /// `shared` is a key that all nodes and data centres have.
-    pub(super) fn new(runtime: &Runtime, shared: &hmac::Key) -> Self {
-        let providers = runtime.config.providers().into_iter();
-        Self {
-            providers: providers
-                .map(|config| Arc::new(Provider::new(runtime, config)))
-                .collect(),
-            secrets: flow::Secrets::new(shared),
-            refusals: LogLimit::default(),
-            watch: watch::Watch::new(),
-        }
-    }
-
-    fn provider(&self, key: &Key) -> Option<&Arc<Provider>> {
-        self.providers
-            .iter()
-            .find(|provider| provider.key == *key && !provider.is_revoked())
-    }
-}
-
-/// Returns whether sign-ons and links can be stored.
-pub(super) fn is_enabled(runtime: &Runtime) -> bool {
-    runtime.databases.store().features().enables(Feature::SignOn)
+pub struct SignOn {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) users: Arc<Users>,
+    pub(super) grants: Arc<Grants>,
+    pub(super) issuers: Arc<Issuers>,
+    pub(super) limits: Arc<LoginLimits>,
+    pub(super) profiles: Arc<Profiles>,
+    pub(super) endings: Arc<Endings>,
+    pub(super) replication: Arc<Replication>,
+    pub(super) records: Arc<Records>,
+    pub(super) callback: Arc<Callback>,
+    pub(super) passwords: Arc<PasswordVerifier>,
+    pub(super) credentials: Arc<Credentials>,
+    pub(super) providers: Arc<Providers>,
+    pub(super) links: Arc<Links>,
+    /// This node's sessions that depend on a provider.
+    pub(super) watch: Watch,
 }
 
 fn require_level(runtime: &Runtime) -> Result<(), Error> {
-    is_enabled(runtime)
+    stores_sign_ons(runtime)
         .then_some(())
         .ok_or(Error::FeatureLevelTooLow(Feature::SignOn.level()))
 }
@@ -111,87 +105,42 @@ async fn observed<T>(
     result
 }
 
-impl Accounts {
-    /// Returns the providers at which a domain's users sign on.
-    pub fn sign_on_providers(&self, domain: &str) -> Vec<&tim_config::Provider> {
-        self.providers_of(domain)
-            .into_iter()
-            .map(|provider| &provider.config)
-            .collect()
-    }
+/// Reads the next page of people with their devices. After the last one, `position` is the default again.
+#[crate::boxed]
+async fn device_lists_of_people(
+    runtime: &Runtime,
+    tenant: Option<&Tenant>,
+    position: &mut AccountPosition,
+) -> Result<Vec<(AccountId, DeviceList)>, Report> {
+    let databases = &runtime.databases;
+    let rows = databases
+        .indexed(account_index::Kind::People, tenant, *position, PAGE_ACCOUNTS)
+        .await?;
+    let ids: Vec<AccountId> = rows.iter().filter_map(Indexed::account).cloned().collect();
+    let lists = databases.device_lists(&ids).await?;
+    *position = rows
+        .get(PAGE_ACCOUNTS - 1)
+        .map(|last| last.position)
+        .unwrap_or_default();
+    Ok(ids.into_iter().zip(lists).collect())
+}
 
-    /// Returns the IDs of a domain's providers that cannot prove that a user has authenticated again.
-    #[crate::boxed]
-    pub async fn providers_without_auth_time(&self, domain: &str) -> Vec<String> {
-        let mut ids = Vec::new();
-        for provider in self.providers_of(domain) {
-            // The account's page must also open during the provider's outage.
-            let discovered = tokio::time::timeout(DISCOVERY_WAIT, provider.discover()).await;
-            if matches!(discovered, Ok(Ok(found)) if !found.metadata.reports_auth_time()) {
-                ids.push(provider.config.id.clone());
-            }
-        }
-        ids
+/// Applies a change that removes devices, and logs them out. Returns whether there were any.
+#[crate::boxed]
+async fn remove_signed_on(
+    runtime: &Runtime,
+    account: &AccountId,
+    change: &(dyn Fn(&mut DeviceList) -> Vec<DeviceClass> + Send + Sync),
+) -> Result<bool, Error> {
+    let change = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| change(list);
+    let databases = &runtime.databases;
+    let removed = databases
+        .change_devices(account, &change)
+        .await?
+        .unwrap_or_default();
+    if !removed.is_empty() {
+        super::devices::log_out_classes(runtime, account, &removed).await;
+        databases.removed_devices.push(account.clone(), |()| {});
     }
-
-    fn providers_of(&self, domain: &str) -> Vec<&Provider> {
-        let uses_cluster_issuer = self.runtime.config.own_issuer(domain).is_none();
-        let mut all: Vec<&Provider> = self
-            .sign_on
-            .providers
-            .iter()
-            .map(|provider| &**provider)
-            .collect();
-        all.retain(|one| one.config.tenant == domain || (uses_cluster_issuer && one.has_domain_claim()));
-        all
-    }
-
-    /// An empty `id` selects the first.
-    fn named_provider(&self, domain: &str, id: &str) -> Result<&Provider, Error> {
-        let mut all = self.providers_of(domain).into_iter();
-        let found = all.find(|one| (id.is_empty() || one.config.id == id) && !one.is_revoked());
-        found.ok_or_else(|| {
-            super::parameters("provider: this tenant has none with that ID in accounts.providers")
-        })
-    }
-
-    /// Reads the next page of people with their devices. After the last one, `position` is the default again.
-    #[crate::boxed]
-    async fn device_lists_of_people(
-        &self,
-        tenant: Option<&Tenant>,
-        position: &mut AccountPosition,
-    ) -> Result<Vec<(AccountId, DeviceList)>, Report> {
-        let databases = &self.runtime.databases;
-        let rows = databases
-            .indexed(account_index::Kind::People, tenant, *position, PAGE_ACCOUNTS)
-            .await?;
-        let ids: Vec<AccountId> = rows.iter().filter_map(Indexed::account).cloned().collect();
-        let lists = databases.device_lists(&ids).await?;
-        *position = rows
-            .get(PAGE_ACCOUNTS - 1)
-            .map(|last| last.position)
-            .unwrap_or_default();
-        Ok(ids.into_iter().zip(lists).collect())
-    }
-
-    /// Applies a change that removes devices, and logs them out. Returns whether there were any.
-    #[crate::boxed]
-    async fn remove_signed_on(
-        &self,
-        account: &AccountId,
-        change: &(dyn Fn(&mut DeviceList) -> Vec<DeviceClass> + Send + Sync),
-    ) -> Result<bool, Error> {
-        let change = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| change(list);
-        let databases = &self.runtime.databases;
-        let removed = databases
-            .change_devices(account, &change)
-            .await?
-            .unwrap_or_default();
-        if !removed.is_empty() {
-            super::devices::log_out_classes(&self.runtime, account, &removed).await;
-            databases.removed_devices.push(account.clone(), |()| {});
-        }
-        Ok(!removed.is_empty())
-    }
+    Ok(!removed.is_empty())
 }

@@ -1,7 +1,8 @@
 //! Keeps an account with its person when the provider changes or reassigns the value of `account_claim`.
 
-use super::is_enabled;
-use crate::accounts::Accounts;
+use super::Links;
+use crate::accounts::features::stores_sign_ons;
+use crate::accounts::jwt;
 use crate::error::Error;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
@@ -29,7 +30,7 @@ pub(in crate::accounts) fn is_reassignable(claim: &str) -> bool {
     )
 }
 
-impl Accounts {
+impl Links {
     /// Returns whether a person may open the account that an identity is linked to, and binds the identity to
     /// its first user. Every path from a token to an account passes here.
     #[crate::boxed]
@@ -43,10 +44,11 @@ impl Accounts {
         // Any other issuer's `sub` need not name a person.
         let is_checked = is_reassignable(&identity.claim)
             || self
-                .providers_of(&identity.domain)
+                .providers
+                .of(&identity.domain)
                 .iter()
                 .any(|one| one.config.issuer == identity.issuer);
-        if !is_checked || !identity.needs_binding() || !is_enabled(&self.runtime) {
+        if !is_checked || !identity.needs_binding() || !stores_sign_ons(&self.runtime) {
             return Ok(true);
         }
         let known = databases.device_list(account).await?.sign_ons;
@@ -57,7 +59,7 @@ impl Accounts {
         let mut is_admitted = known.owner(identity, person, scope) != Owner::Other;
         if is_admitted && let Some(sub) = &person.sub {
             // Another data centre may have bound it a moment ago.
-            _ = self.refresh(account).await;
+            _ = self.replication.refresh(account).await;
             databases
                 .index_identity(&identity.subject_key(sub, &person.tenant), account)
                 .await?;
@@ -71,7 +73,7 @@ impl Accounts {
                 "a user of {} was refused, because an account knows the same {} with another sub",
                 identity.issuer, identity.claim
             );
-            self.sign_on
+            self.providers
                 .refusals
                 .warn(&Report::new(&IDENTITY_OF_ANOTHER_USER, observed));
         }
@@ -80,7 +82,7 @@ impl Accounts {
 
     /// Returns whether a token was issued to a provider's client, so that its `sub` is that of a sign-on.
     fn is_of_provider(&self, identity: &Identity, person: &Person) -> bool {
-        let providers = self.providers_of(&identity.domain);
+        let providers = self.providers.of(&identity.domain);
         providers
             .iter()
             .any(|one| one.config.issuer == identity.issuer && one.config.client_id == person.client)
@@ -89,7 +91,8 @@ impl Accounts {
     #[crate::boxed]
     async fn scope_of(&self, identity: &Identity, person: &Person) -> Scope {
         let provider = self
-            .providers_of(&identity.domain)
+            .providers
+            .of(&identity.domain)
             .into_iter()
             .find(|one| one.config.issuer == identity.issuer);
         if let Some(provider) = provider.filter(|_| person.sub.is_some() && is_reassignable(&identity.claim))
@@ -115,7 +118,7 @@ impl Accounts {
         person: &Person,
     ) -> Result<Option<AccountId>, Error> {
         // An external user system decides itself which account a name has.
-        if !identity.needs_binding() || !is_enabled(&self.runtime) || self.users.are_external() {
+        if !identity.needs_binding() || !stores_sign_ons(&self.runtime) || self.users.are_external() {
             return Ok(None);
         }
         let found = match self.linked_in_advance(identity).await? {
@@ -187,9 +190,10 @@ impl Accounts {
     /// Returns whether the identity may have an account without a link, from JWT logins before its provider
     /// was added.
     async fn has_account_by_jwt(&self, identity: &Identity) -> Result<bool, Error> {
-        let name =
-            crate::accounts::jwt::login_name(&self.runtime.ids, &identity.subject, Some(&identity.domain));
-        let Some(name) = name.filter(|_| self.jwt_section(&identity.domain).issuer == identity.issuer) else {
+        let name = jwt::login_name(&self.runtime.ids, &identity.subject, Some(&identity.domain));
+        let Some(name) =
+            name.filter(|_| self.issuer_accounts.jwt_section(&identity.domain).issuer == identity.issuer)
+        else {
             return Ok(false);
         };
         let access = self.runtime.databases.device_access(&name.id).await?;

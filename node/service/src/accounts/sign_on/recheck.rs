@@ -3,10 +3,11 @@
 use super::client::{self, Granted, TokenRequest};
 use super::inquiry::Inquiry;
 use super::provider::Provider;
-use super::{Failure, Kind, SignedOn, observed};
+use super::{Failure, Kind, SignOn, SignedOn, observed, remove_signed_on};
+use crate::accounts::Requester;
 use crate::accounts::credentials::Holder;
+use crate::accounts::features::replicates;
 use crate::accounts::jwt::Claims;
-use crate::accounts::{Accounts, Requester};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
@@ -79,10 +80,10 @@ fn report_lost_token(provider: &Provider, error: &Error) {
     tracing::warn!(code = cause.code, error.type = cause.name, "{report}");
 }
 
-impl Accounts {
+impl SignOn {
     /// Reads a credential's sign-on. This is the one place that decides whether it has ended.
     #[crate::boxed]
-    pub(super) async fn sign_on_state(
+    pub(super) async fn state(
         &self,
         account: &AccountId,
         digest: &TokenDigest,
@@ -96,7 +97,7 @@ impl Accounts {
         let Some((login, grant)) = access.devices.sign_ons.login(digest) else {
             return Ok(None);
         };
-        let Some(provider) = self.sign_on.provider(&login.provider) else {
+        let Some(provider) = self.providers.by_key(&login.provider) else {
             return Ok(None);
         };
         let latest_ms = credential
@@ -112,8 +113,9 @@ impl Accounts {
         if grant.refresh_token.is_none() {
             state.expires_ms = state.expires_ms.min(state.trusted_until_ms());
         }
-        let is_removed =
-            self.users.are_external() && !provider.config.create_accounts && !self.exists(account).await?;
+        let is_removed = self.users.are_external()
+            && !provider.config.create_accounts
+            && !self.records.exists(account).await?;
         Ok((!is_removed && state.expires_ms > clock::wall_ms()).then_some(state))
     }
 
@@ -124,9 +126,9 @@ impl Accounts {
         token: &str,
         requester: Requester,
     ) -> Result<(Holder, State), Error> {
-        let (holder, ..) = self.verify_credential(Purpose::SignOn, token, requester).await?;
+        let (holder, ..) = self.credentials.verify(Purpose::SignOn, token, requester).await?;
         let digest: TokenDigest = Sha256::digest(token).into();
-        let state = self.sign_on_state(&holder.account, &digest).await?;
+        let state = self.state(&holder.account, &digest).await?;
         Ok((holder, state.ok_or(Error::WrongToken)?))
     }
 
@@ -157,11 +159,11 @@ impl Accounts {
             provider,
             ..
         } = signed_on;
-        let state = match self.sign_on_state(account, digest).await? {
+        let state = match self.state(account, digest).await? {
             Some(state) if state.turn() == Turn::Now => state,
             other => return Ok(other),
         };
-        if let Checked::Failed(failure) = self.check_sign_on(signed_on, &state, Timing::WhenDue).await?
+        if let Checked::Failed(failure) = self.check(signed_on, &state, Timing::WhenDue).await?
             && failure.is_ambiguous
         {
             provider.inquiries.add(Inquiry {
@@ -171,12 +173,12 @@ impl Accounts {
                 failure,
             });
         }
-        self.sign_on_state(account, digest).await
+        self.state(account, digest).await
     }
 
     /// Asks the provider once, and ends the sign-on if it is refused.
     #[crate::boxed]
-    pub(super) async fn check_sign_on(
+    pub(super) async fn check(
         &self,
         signed_on: &SignedOn,
         state: &State,
@@ -222,11 +224,11 @@ impl Accounts {
             Timing::Early => grant.take_early(holder, clock::wall_ms()),
         };
         let mut grant = self.change_grant(account, key, &take).await?;
-        if self.replicates() && grant.as_ref().is_some_and(|grant| grant.is_held_by(holder)) {
+        if replicates(&self.runtime) && grant.as_ref().is_some_and(|grant| grant.is_held_by(holder)) {
             // Waiting for an unreachable data centre would let a disabled user stay.
-            _ = self.refresh(account).await;
+            _ = self.replication.refresh(account).await;
             grant = self
-                .sign_on_state(account, &signed_on.digest)
+                .state(account, &signed_on.digest)
                 .await?
                 .map(|state| state.grant);
         }
@@ -324,8 +326,8 @@ impl Accounts {
             let is_current = list.sign_ons.grant_mut(key).is_some_and(|grant| applies(grant));
             list.end_sign_ons(|login| is_current && login.grant == *key, clock::wall_ms())
         };
-        let has_ended = self.remove_signed_on(account, &remove).await?;
-        self.revoke_address(account).await;
+        let has_ended = remove_signed_on(&self.runtime, account, &remove).await?;
+        self.endings.revoke_address(account).await;
         if has_ended {
             self.log_ended(provider, account, &refusal.to_string()).await;
             self.note_refusal(provider, account, refusal).await?;

@@ -1,9 +1,8 @@
 //! Schedules the checks of sign-ons: at each login, and for as long as its session is open.
 
-use super::inquiry;
 use super::provider::Provider;
 use super::recheck::{RETRY_MS, State};
-use crate::accounts::Accounts;
+use super::{SignOn, inquiry};
 use crate::error::Error;
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
@@ -75,7 +74,7 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    pub(super) fn new() -> Self {
+    pub(in crate::accounts) fn new() -> Self {
         let (checks, queued) = mpsc::unbounded_channel();
         Self {
             sessions: Mutex::default(),
@@ -130,19 +129,16 @@ impl Watch {
     }
 }
 
-impl Accounts {
+impl SignOn {
     /// Admits the login of a verified credential, after asking the provider if that is due.
     #[crate::boxed]
-    pub(in crate::accounts) async fn confirm_sign_on(
+    pub(in crate::accounts) async fn confirm(
         &self,
         account: &AccountId,
         token: &str,
     ) -> Result<SignedOn, Error> {
         let digest: TokenDigest = Sha256::digest(token).into();
-        let mut state = self
-            .sign_on_state(account, &digest)
-            .await?
-            .ok_or(Error::WrongToken)?;
+        let mut state = self.state(account, &digest).await?.ok_or(Error::WrongToken)?;
         let mut signed_on = SignedOn::new(account.clone(), digest, &state.provider);
         let deadline = Instant::now() + LOGIN_WAIT;
         // The first check may only find that another data centre has a newer refresh token.
@@ -156,10 +152,7 @@ impl Accounts {
                 Turn::Taken => tokio::time::sleep(POLL).await,
                 Turn::Now | Turn::At(_) => break,
             }
-            state = self
-                .sign_on_state(account, &digest)
-                .await?
-                .ok_or(Error::WrongToken)?;
+            state = self.state(account, &digest).await?.ok_or(Error::WrongToken)?;
         }
         if state.trusted_until_ms() <= clock::wall_ms() {
             let detail = "the sign-on provider cannot confirm the user now; try again later";
@@ -175,8 +168,7 @@ impl Accounts {
             .await
             .ok()?;
         let (done, finished) = oneshot::channel();
-        self.sign_on
-            .watch
+        self.watch
             .checks
             .send(Check {
                 signed_on,
@@ -190,8 +182,8 @@ impl Accounts {
 
 /// Runs the checks until the process ends.
 #[crate::boxed]
-pub async fn follow(accounts: Arc<Accounts>) {
-    let watch = &accounts.sign_on.watch;
+pub async fn follow(sign_on: Arc<SignOn>) {
+    let watch = &sign_on.watch;
     let mut queued = watch.queued.lock().await;
     let mut tasks = JoinSet::new();
     let mut ticks = tokio::time::interval(TICK);
@@ -199,15 +191,15 @@ pub async fn follow(accounts: Arc<Accounts>) {
     loop {
         tokio::select! {
             Some(check) = queued.recv() => {
-                tasks.spawn(check_login(Arc::clone(&accounts), check));
+                tasks.spawn(check_login(Arc::clone(&sign_on), check));
             }
-            _ = ticks.tick(), if !accounts.sign_on.providers.is_empty() => {
+            _ = ticks.tick(), if !sign_on.providers.all.is_empty() => {
                 while let Some((session, signed_on)) = watch.take_due() {
-                    tasks.spawn(check_session(Arc::clone(&accounts), session, signed_on));
+                    tasks.spawn(check_session(Arc::clone(&sign_on), session, signed_on));
                 }
-                for provider in &accounts.sign_on.providers {
+                for provider in &sign_on.providers.all {
                     for queued in provider.inquiries.take_queued() {
-                        tasks.spawn(inquiry::run(Arc::clone(&accounts), queued));
+                        tasks.spawn(inquiry::run(Arc::clone(&sign_on), queued));
                     }
                 }
             }
@@ -217,28 +209,28 @@ pub async fn follow(accounts: Arc<Accounts>) {
 }
 
 #[crate::boxed]
-async fn check_login(accounts: Arc<Accounts>, check: Check) {
+async fn check_login(sign_on: Arc<SignOn>, check: Check) {
     let Check {
         signed_on,
         permit,
         done,
     } = check;
     // The login reads the result itself.
-    _ = accounts.recheck(&signed_on).await;
+    _ = sign_on.recheck(&signed_on).await;
     drop(permit);
     _ = done.send(());
 }
 
 #[crate::boxed]
-async fn check_session(accounts: Arc<Accounts>, session: SessionId, mut signed_on: SignedOn) {
-    if accounts.grants.stamp(session).is_none() {
+async fn check_session(sign_on: Arc<SignOn>, session: SessionId, mut signed_on: SignedOn) {
+    if sign_on.grants.stamp(session).is_none() {
         return;
     }
-    let post = |input: Input| _ = accounts.runtime.sessions.post(session, input);
+    let post = |input: Input| _ = sign_on.runtime.sessions.post(session, input);
     let checked = {
         let mut check = std::pin::pin!(async {
             let _permit = signed_on.provider.checks.acquire().await;
-            accounts.recheck(&signed_on).await
+            sign_on.recheck(&signed_on).await
         });
         let left_ms = (signed_on.deadline_ms - clock::wall_ms()).max(LAST_READ_MS);
         match tokio::time::timeout(Duration::from_millis(left_ms.cast_unsigned()), &mut check).await {
@@ -266,7 +258,7 @@ async fn check_session(accounts: Arc<Accounts>, session: SessionId, mut signed_o
     }
     // Also after a logout, which a session that is still opening would miss.
     let wait = Duration::from_millis(wait_ms.clamp(1, READ_INTERVAL_MS).cast_unsigned());
-    accounts.sign_on.watch.schedule(session, signed_on, wait);
+    sign_on.watch.schedule(session, signed_on, wait);
 }
 
 fn next_ms(state: &State, retry_ms: i64) -> i64 {

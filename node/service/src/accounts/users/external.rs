@@ -6,7 +6,7 @@
 
 use super::Found;
 use super::lists::TooLarge;
-use crate::accounts::Accounts;
+use crate::accounts::input::CREDENTIAL_BYTES_MAX;
 use crate::accounts::passwords::{self, flags};
 use crate::error::Error;
 use parking_lot::Mutex;
@@ -17,6 +17,7 @@ use tim_catalogue::{Report, configuration as wrong, node as causes};
 use tim_config::UserDatabase;
 use tim_config::reloaded::{Reloaded, Trial};
 use tim_core::id::AccountId;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::health::requests::Callee;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::log_limit::LogLimit;
@@ -112,13 +113,8 @@ impl ExternalDatabase {
         !self.config.room_members.is_empty()
     }
 
-    pub(super) async fn log_in(
-        &self,
-        accounts: &Accounts,
-        name: &str,
-        password: &str,
-    ) -> Result<Found, Error> {
-        let most = super::super::CREDENTIAL_BYTES_MAX;
+    pub(super) async fn log_in(&self, runtime: &Runtime, name: &str, password: &str) -> Result<Found, Error> {
+        let most = CREDENTIAL_BYTES_MAX;
         if name.is_empty() || name.len() > most || password.is_empty() || password.len() > most {
             return Ok(Found::Unknown);
         }
@@ -132,7 +128,7 @@ impl ExternalDatabase {
         let Some((id, rest)) = rows.first().and_then(|row| row.split_first()) else {
             return Ok(Found::Unknown);
         };
-        let Some(account) = self.account(accounts, id).await? else {
+        let Some(account) = self.account(runtime, id).await? else {
             return Ok(Found::Unknown);
         };
         Ok(match rest.first() {
@@ -150,27 +146,23 @@ impl ExternalDatabase {
     #[crate::boxed]
     pub(in crate::accounts) async fn find_by_name(
         &self,
-        accounts: &Accounts,
+        runtime: &Runtime,
         name: &str,
     ) -> Result<Option<AccountId>, Error> {
         let rows = self.query((LOGIN, &self.config.login), &[name], 2).await?;
         match rows.unwrap_or_default().first().and_then(|row| row.first()) {
-            Some(id) => self.account(accounts, id).await,
+            Some(id) => self.account(runtime, id).await,
             None => Ok(None),
         }
     }
 
     /// The account for the ID that the login statement returned.
-    async fn account(&self, accounts: &Accounts, id: &ForeignValue) -> Result<Option<AccountId>, Error> {
-        let valid = |id: &str| {
-            AccountId::new(id)
-                .ok()
-                .filter(|_| accounts.runtime.ids.is_valid(id))
-        };
+    async fn account(&self, runtime: &Runtime, id: &ForeignValue) -> Result<Option<AccountId>, Error> {
+        let valid = |id: &str| AccountId::new(id).ok().filter(|_| runtime.ids.is_valid(id));
         // An account that release 0.1.0 created under a padded or binary ID keeps that ID.
         if let ForeignValue::Text { raw: Some(raw), .. } = id
             && let Some(existing) = valid(raw)
-            && accounts.has_row(&existing).await?
+            && runtime.databases.find_account(&existing).await?.is_some()
         {
             return Ok(Some(existing));
         }
@@ -215,7 +207,11 @@ impl ExternalDatabase {
             .await
     }
 
-    pub(super) async fn may_message(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
+    pub(in crate::accounts) async fn may_message(
+        &self,
+        from: &AccountId,
+        to: &AccountId,
+    ) -> Result<(), Error> {
         let asked = [from.as_str(), to.as_str()];
         let statement = (MAY_MESSAGE, self.config.may_message.as_str());
         if self.returns_positive(statement, &asked).await? {

@@ -98,7 +98,7 @@ impl Batch<'_> {
                 (account, Outcome::Created)
             }
             Some(mut account) => {
-                wanted.locks = self.importer.accounts.locks_passwords(tenant.as_str());
+                wanted.locks = self.importer.accounts.jwt_logins.locks_passwords(tenant.as_str());
                 let followed = wanted.apply(&mut account);
                 if followed.is_changed {
                     self.changed_accounts.push((name.id.clone(), wanted));

@@ -33,13 +33,13 @@ impl Addresses {
                 databases.merge_account(&merged, OTHER_HOST).await?;
                 let accounts = merged.live().zip(ours.live());
                 if accounts.is_some_and(|(after, before)| profile::differ(&after.profile, &before.profile)) {
-                    self.accounts.profile_changed(&merged.id);
+                    self.accounts.profiles.profile_changed(&merged.id);
                 }
                 databases
                     .finish_rekey(&merged.id, keys.version.generation())
                     .await
             }
-            _ => self.accounts.merge(&merged, OTHER_HOST).await,
+            _ => self.accounts.replication.merge(&merged, OTHER_HOST).await,
         }
     }
 }

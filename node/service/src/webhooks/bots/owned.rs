@@ -1,7 +1,7 @@
 //! The webhooks that this node serves. With the journal, it reads their rows only after a change.
 
 use super::remove;
-use crate::accounts::bots::is_bot;
+use crate::accounts::records::is_bot;
 use crate::invalidations::AccountInvalidations;
 use std::collections::HashMap;
 use tim_catalogue::Report;

@@ -1,16 +1,43 @@
-//! Changes to accounts that come from other data centres.
+//! Accounts across data centres: changes that come from the others, lookups there, and the agreement on a new
+//! account's ID. A lookup may complete a vote and a vote may need a lookup, so they share one struct.
 
-use super::{Accounts, blocks, devices, online, rekey};
+mod lookups;
+mod proposals;
+mod registrar;
+mod voting;
+
+pub(super) use lookups::LOOKUPS_MAX;
+pub(super) use proposals::is_proposer;
+
+use super::endings::Endings;
+use super::features::replicates;
+use super::profiles::Profiles;
+use super::users::Users;
+use super::{devices, rekey};
+use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::{
     AccountRecord, AccountState, COLLISION_BLOCKED_UNTIL_MS, DUPLICATE_BLOCKED_UNTIL_MS, LiveAccount, profile,
 };
 use tim_core::id::{AccountId, DataCenterNumber};
+use tim_node_runtime::Runtime;
 use tim_store::Merged;
+use tokio::sync::Semaphore;
 
 /// How long a merge waits for new key epochs. `rekey::resume` finishes a longer pass.
 const REKEY_WAIT: Duration = Duration::from_secs(2);
+
+/// This node's side of the exchange of accounts with other data centres.
+#[derive(Debug)]
+pub struct Replication {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) users: Arc<Users>,
+    pub(super) profiles: Arc<Profiles>,
+    pub(super) endings: Arc<Endings>,
+    /// Limits the requests to other data centres that clients can cause.
+    pub(super) lookups: Semaphore,
+}
 
 /// Decodes a record from another data centre.
 pub fn decode(bytes: &[u8], additions: &[u8]) -> Result<AccountRecord, Report> {
@@ -18,16 +45,10 @@ pub fn decode(bytes: &[u8], additions: &[u8]) -> Result<AccountRecord, Report> {
         .map_err(|error| Report::new(&causes::ACCOUNT_RECORD_MALFORMED, error.to_string()))
 }
 
-impl Accounts {
-    /// Whether changes to accounts are replicated to other data centres.
-    pub(super) fn replicates(&self) -> bool {
-        let topology = self.runtime.databases.store().topology();
-        topology.is_some_and(|topology| topology.is_active)
-    }
-
+impl Replication {
     /// Whether an account is blocked because its name was created twice.
     pub(super) async fn is_duplicate(&self, account: &AccountId) -> Result<bool, Report> {
-        if !self.replicates() {
+        if !replicates(&self.runtime) {
             return Ok(false);
         }
         let until_ms = self.runtime.databases.blocked_until(account).await?;
@@ -50,7 +71,7 @@ impl Accounts {
             return Ok(());
         }
         match &after.state {
-            AccountState::Deleted(_) => _ = blocks::notify_deleted(self, &after.id).await,
+            AccountState::Deleted(_) => _ = self.endings.notify_deleted(&after.id).await,
             AccountState::Live(account) => {
                 let before = before.as_ref().and_then(AccountRecord::live);
                 if has_two_owners(account) && !before.is_some_and(has_two_owners) {
@@ -62,7 +83,7 @@ impl Accounts {
                         self.runtime.tenant_changed(&after.id);
                     }
                     if profile::differ(&account.profile, &before.profile) {
-                        self.profile_changed(&after.id);
+                        self.profiles.profile_changed(&after.id);
                     }
                     end_sessions(self, &after.id, before, account).await;
                 }
@@ -80,22 +101,25 @@ impl Accounts {
 
 /// Cached passwords need no notification: they are tied to the hash that they matched.
 #[crate::boxed]
-async fn end_sessions(accounts: &Accounts, id: &AccountId, before: &LiveAccount, after: &LiveAccount) {
+async fn end_sessions(replication: &Replication, id: &AccountId, before: &LiveAccount, after: &LiveAccount) {
     let block = async {
         if after.blocked_until_ms() != before.blocked_until_ms() {
-            blocks::notify_all(accounts, id, after.blocked_until_ms()).await;
+            replication
+                .endings
+                .notify_blocked(id, after.blocked_until_ms())
+                .await;
         }
     };
     let revoke = async {
         if after.revokes(before) {
-            online::log_out(accounts, id, None).await;
+            replication.endings.log_out(id, None).await;
         }
     };
     let released = after.devices.released_since(&before.devices);
     tokio::join!(
         block,
         revoke,
-        devices::log_out_classes(&accounts.runtime, id, &released)
+        devices::log_out_classes(&replication.runtime, id, &released)
     );
 }
 

@@ -1,7 +1,7 @@
 //! Creates accounts through the registrar, in a data centre that has completed no
 //! [handover](tim_core::border::registration).
 
-use super::{Accounts, creation, replication};
+use super::{Replication, decode, proposals};
 use std::error::Error as _;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
@@ -23,13 +23,13 @@ const CREATE_TIMEOUT: Duration = Duration::from_secs(10);
 const ERROR_RESPONSES_MAX: u32 = 3;
 const BACKOFF: Backoff = Backoff::from_millis(200, 1_600);
 
-pub(super) fn client(channel: Channel) -> AccountsClient<Channel> {
+pub(in crate::accounts) fn client(channel: Channel) -> AccountsClient<Channel> {
     AccountsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-impl Accounts {
+impl Replication {
     #[crate::boxed]
-    pub(super) async fn create_at_registrar(
+    pub(in crate::accounts) async fn create_at_registrar(
         &self,
         data_centers: &DataCenters,
         account: &Account,
@@ -42,11 +42,11 @@ impl Accounts {
         if !(data_centers.admits_clients() && data_centers.phase().replicates()) {
             return Err(unavailable("this data centre is not active"));
         }
-        let wanted = creation::record_of(account);
+        let wanted = proposals::record_of(account);
         let response = request_creation(data_centers, registrar, &wanted).await;
         let response = response.map_err(|reason| unavailable(&reason))?;
-        let record = replication::decode(&response.record, &response.additions)
-            .map_err(|report| unavailable(report.observed()))?;
+        let record =
+            decode(&response.record, &response.additions).map_err(|report| unavailable(report.observed()))?;
         self.merge(&record, registrar).await?;
         Ok(if response.created {
             Created::New
@@ -60,17 +60,17 @@ impl Accounts {
     #[crate::boxed]
     pub async fn create_for_peer(&self, wanted: &AccountRecord) -> Result<(bool, AccountRecord), Report> {
         let data_centers = self.runtime.data_centers.as_deref();
-        let Some(data_centers) = data_centers.filter(|all| creation::is_proposer(all)) else {
+        let Some(data_centers) = data_centers.filter(|all| proposals::is_proposer(all)) else {
             let observed = "the data centre is catching up, or has another registrar in its configuration";
             return Err(Report::new(&causes::REGISTRAR_UNAVAILABLE, observed));
         };
-        let account = creation::account_of(wanted)?;
+        let account = proposals::account_of(wanted)?;
         let created = self.propose(data_centers, &account).await?;
         let record = self.runtime.databases.account_record(&account.id).await?;
         let observed = "the commit was lost, or the name is reserved until a rewind is confirmed";
         let record = record.ok_or_else(|| Report::new(&causes::REGISTRAR_UNAVAILABLE, observed))?;
         Ok((
-            created == Created::New || creation::stems_from(&record, &account),
+            created == Created::New || proposals::stems_from(&record, &account),
             record,
         ))
     }

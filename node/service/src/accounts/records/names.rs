@@ -3,11 +3,10 @@
 //! A derived ID is a CRC of the name, so anyone can compute other names with the same ID. Each account is
 //! therefore bound to one name, at its creation or at its first login, and does not exist for the others.
 
-use super::{Accounts, online};
+use super::Records;
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::{NameBinding, NameDigest, record_domain};
-use tim_core::device::sign_on::Link;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -18,7 +17,7 @@ use tim_wire::IdScheme;
 pub struct LoginName {
     pub id: AccountId,
     /// `None` if no other name can have the ID.
-    digest: Option<NameDigest>,
+    pub(in crate::accounts) digest: Option<NameDigest>,
     /// `None` for the default domain, and if domains identify nothing.
     domain: Option<String>,
 }
@@ -66,17 +65,17 @@ impl LoginName {
     }
 
     /// Sets the domain of an account that belongs to this name. Returns whether that changes it.
-    fn record_domain(&self, account: &mut Account) -> bool {
+    pub(in crate::accounts) fn record_domain(&self, account: &mut Account) -> bool {
         let fields = (&mut account.name, &mut account.domain);
         record_domain(fields, self.domain().unwrap_or_default(), clock::wall_ms())
     }
 
-    pub(super) fn has_domain_of(&self, account: &Account) -> bool {
+    pub(in crate::accounts) fn has_domain_of(&self, account: &Account) -> bool {
         self.domain().unwrap_or_default() == account.domain.as_deref().unwrap_or_default()
     }
 
     /// Returns the binding of an account that this name creates, or is the first to use.
-    pub(super) fn binding(&self) -> Option<NameBinding> {
+    pub(in crate::accounts) fn binding(&self) -> Option<NameBinding> {
         Some(NameBinding::first(self.digest?, clock::wall_ms()))
     }
 }
@@ -92,9 +91,9 @@ impl From<AccountId> for LoginName {
     }
 }
 
-impl Accounts {
+impl Records {
     /// Returns whether the name's ID belongs to another name.
-    pub(super) async fn is_taken(&self, name: &LoginName) -> Result<bool, Error> {
+    pub(in crate::accounts) async fn is_taken(&self, name: &LoginName) -> Result<bool, Error> {
         if name.digest.is_none() {
             return Ok(false);
         }
@@ -105,7 +104,11 @@ impl Accounts {
     /// Binds an account that has no name yet, records its domain, and returns whether it belongs to this
     /// name. The caller has authenticated the name.
     #[crate::boxed]
-    pub(super) async fn claim(&self, name: &LoginName, account: &Account) -> Result<bool, Error> {
+    pub(in crate::accounts) async fn claim(
+        &self,
+        name: &LoginName,
+        account: &Account,
+    ) -> Result<bool, Error> {
         let Some(binding) = name.binding() else {
             return Ok(true);
         };
@@ -116,7 +119,7 @@ impl Accounts {
         if account.name.is_none() {
             // Another data centre may have bound it. If that one is unreachable, its earlier binding wins the
             // later merge.
-            _ = self.refresh(&name.id).await;
+            _ = self.replication.refresh(&name.id).await;
         }
         let bind = |account: &mut Account| {
             let is_unbound = account.name.is_none();
@@ -142,7 +145,7 @@ impl Accounts {
 
     /// Returns false if the name's ID belongs to another name. If the account is bound to this one, that
     /// proves its domain.
-    pub(super) async fn confirm_name(&self, name: &LoginName) -> Result<bool, Error> {
+    pub(in crate::accounts) async fn confirm_name(&self, name: &LoginName) -> Result<bool, Error> {
         if name.digest.is_none() {
             return Ok(true);
         }
@@ -160,38 +163,9 @@ impl Accounts {
             return Ok(name.id);
         }
         self.introduce(&name.id).await?;
-        match self.find(&name.id).await? {
+        match self.replication.find(&name.id).await? {
             Some(account) if !self.claim(&name, &account).await? => Err(Error::NoSuchAccount),
             _ => Ok(name.id),
         }
-    }
-
-    /// Binds an account to a name and its domain. If it was bound to another, its sessions, login tokens and
-    /// links are revoked.
-    #[crate::boxed]
-    pub async fn assign_name(&self, name: &LoginName) -> Result<(), Error> {
-        let before = self.find(&name.id).await?.ok_or(Error::NoSuchAccount)?;
-        let Some(digest) = name.digest else {
-            return Ok(());
-        };
-        if !name.matches(&before) {
-            self.unlink_where(&name.id, &|_: &Link| true).await?;
-        }
-        let assign = |account: &mut Account| {
-            if !name.matches(account) {
-                account.revoke_access(clock::wall_ms());
-            }
-            account.name = Some(NameBinding::assigned(account.name, digest, clock::wall_ms()));
-            name.record_domain(account);
-            true
-        };
-        let after = self.runtime.databases.change_account(&name.id, &assign).await?;
-        if after.ok_or(Error::NoSuchAccount)?.security_stamp() != before.security_stamp() {
-            online::log_out(self, &name.id, None).await;
-        }
-        if !name.has_domain_of(&before) {
-            self.runtime.tenant_changed(&name.id);
-        }
-        Ok(())
     }
 }

@@ -1,7 +1,8 @@
 //! Runs [proposals](tim_core::border::registration) for account IDs, and votes on those of other data
 //! centres.
 
-use super::{Accounts, contested, creation, registrar, replication};
+use super::{Replication, decode, proposals, registrar};
+use crate::accounts::contested;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use std::time::Duration;
@@ -26,7 +27,7 @@ fn no_majority(observed: &str) -> Report {
     Report::new(&causes::REGISTRAR_UNAVAILABLE, observed)
 }
 
-impl Accounts {
+impl Replication {
     /// Decides who owns an ID, and stores the owner's account here. Without `wanted`, it only completes an
     /// earlier decision.
     #[crate::boxed]
@@ -66,14 +67,13 @@ impl Accounts {
                     failures += 1;
                 }
                 Step::Chosen(claim) => {
-                    let account =
-                        creation::account_of(&replication::decode(&claim.record, &claim.additions)?)?;
+                    let account = proposals::account_of(&decode(&claim.record, &claim.additions)?)?;
                     return contested::create_recorded(&self.runtime, &account)
                         .await
                         .map(drop);
                 }
                 Step::Taken(voter, claim) => {
-                    let record = replication::decode(&claim.record, &claim.additions)?;
+                    let record = decode(&claim.record, &claim.additions)?;
                     return self.merge(&record, voter).await;
                 }
                 Step::Free => return Ok(()),

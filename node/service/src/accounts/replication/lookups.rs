@@ -1,7 +1,8 @@
 //! Reads accounts from other data centres, so that no request is refused for good because replication is
 //! behind.
 
-use super::{Accounts, creation, registrar, replication};
+use super::{Replication, decode, proposals, registrar};
+use crate::accounts::features::replicates;
 use crate::error::Error;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -12,31 +13,13 @@ use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::AccountRecord;
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_node_runtime::datacenters::DataCenters;
-use tim_node_runtime::log_limit::LogLimit;
 use tim_proto::border::v1::{FetchAccountRequest, FetchAccountResponse};
 use tim_store::Account;
-use tokio::sync::Semaphore;
 
 /// The longest delay that a lookup adds to a request.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Concurrent lookups per node.
-const LOOKUPS_MAX: usize = 64;
-
-/// Limits the requests to other data centres that clients can cause.
-#[derive(Debug)]
-pub(super) struct Lookups {
-    permits: Semaphore,
-    pub(super) log: LogLimit,
-}
-
-impl Default for Lookups {
-    fn default() -> Self {
-        Self {
-            permits: Semaphore::new(LOOKUPS_MAX),
-            log: LogLimit::default(),
-        }
-    }
-}
+pub(in crate::accounts) const LOOKUPS_MAX: usize = 64;
 
 /// A data centre's response to a lookup.
 enum Found {
@@ -53,11 +36,11 @@ enum NoResponse {
     Failed,
 }
 
-impl Accounts {
+impl Replication {
     /// Finds an account, even if another data centre has created it a moment ago.
-    pub(super) async fn find(&self, id: &AccountId) -> Result<Option<Account>, Report> {
+    pub(in crate::accounts) async fn find(&self, id: &AccountId) -> Result<Option<Account>, Report> {
         match self.runtime.databases.find_account(id).await? {
-            None if self.replicates() => self.fetch(id).await,
+            None if replicates(&self.runtime) => self.fetch(id).await,
             found => Ok(found),
         }
     }
@@ -65,7 +48,7 @@ impl Accounts {
     /// Fetches an account that is missing here from the other data centres, and stores it. Fails if too few
     /// of them respond to confirm that the account does not exist.
     #[crate::boxed]
-    pub(super) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
+    pub(in crate::accounts) async fn fetch(&self, id: &AccountId) -> Result<Option<Account>, Report> {
         let Some(data_centers) = self.replicating() else {
             return Ok(None);
         };
@@ -107,7 +90,7 @@ impl Accounts {
             return Ok(quorum.is_met_by(&responded));
         }
         // The proposer may have confirmed the registration just before it became unreachable.
-        Ok(creation::is_proposer(data_centers) && self.decide(data_centers, id, None).await.is_ok())
+        Ok(proposals::is_proposer(data_centers) && self.decide(data_centers, id, None).await.is_ok())
     }
 
     /// Responds to another data centre's lookup.
@@ -130,7 +113,7 @@ impl Accounts {
     /// Merges the account's records from all reachable data centres. Fails if one of them does not respond,
     /// or none is reachable: the local record may then be outdated.
     #[crate::boxed]
-    pub(super) async fn refresh(&self, id: &AccountId) -> Result<(), Error> {
+    pub(in crate::accounts) async fn refresh(&self, id: &AccountId) -> Result<(), Error> {
         let Some(data_centers) = self.replicating() else {
             return Ok(());
         };
@@ -160,7 +143,7 @@ impl Accounts {
     /// Returns whether another data centre has an account that is missing here, and stores it. Fails unless
     /// all of them respond.
     #[crate::boxed]
-    pub(super) async fn exists_elsewhere(&self, id: &AccountId) -> Result<bool, Report> {
+    pub(in crate::accounts) async fn exists_elsewhere(&self, id: &AccountId) -> Result<bool, Report> {
         let Some(data_centers) = self.replicating() else {
             return Ok(false);
         };
@@ -178,8 +161,11 @@ impl Accounts {
         })
     }
 
-    pub(super) fn replicating(&self) -> Option<&DataCenters> {
-        self.runtime.data_centers.as_deref().filter(|_| self.replicates())
+    pub(in crate::accounts) fn replicating(&self) -> Option<&DataCenters> {
+        self.runtime
+            .data_centers
+            .as_deref()
+            .filter(|_| replicates(&self.runtime))
     }
 
     async fn look_up(
@@ -190,7 +176,7 @@ impl Accounts {
     ) -> Result<Found, NoResponse> {
         let mut client = registrar::client(data_centers.channel(peer).ok_or(NoResponse::Disconnected)?);
         let request = async {
-            let _permit = self.lookups.permits.acquire().await;
+            let _permit = self.lookups.acquire().await;
             let account = id.as_str().to_owned();
             client.fetch_account(FetchAccountRequest { account }).await
         };
@@ -200,9 +186,7 @@ impl Accounts {
             Ok(Err(status)) if status.source().is_some() => return Err(NoResponse::Disconnected),
             Ok(Err(_)) | Err(_) => return Err(NoResponse::Failed),
         };
-        let record = response
-            .record
-            .map(|record| replication::decode(&record, &response.additions));
+        let record = response.record.map(|record| decode(&record, &response.additions));
         Ok(match record.transpose().map_err(|_| NoResponse::Failed)? {
             Some(record) => Found::Account(Box::new(record)),
             None if response.claimed => Found::Claim,

@@ -1,16 +1,19 @@
 //! The tenant of an account, which is the domain in its row and never one that a client claims.
 
-use super::Accounts;
+use super::Records;
 use crate::error::Error;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_store::Account;
 
-impl Accounts {
+impl Records {
     /// Returns the tenant of an account that has just been authenticated. It bypasses the cache, because a
     /// session keeps it.
     #[crate::boxed]
-    pub(super) async fn tenant_at_login(&self, account: &AccountId) -> Result<Option<Tenant>, Error> {
+    pub(in crate::accounts) async fn tenant_at_login(
+        &self,
+        account: &AccountId,
+    ) -> Result<Option<Tenant>, Error> {
         if !self.runtime.config.tenants.enabled {
             return Ok(None);
         }
@@ -26,7 +29,8 @@ impl Accounts {
         if databases.is_account_in(tenant, account).await? {
             return Ok(true);
         }
-        Ok(self.fetch(account).await?.is_some() && databases.is_account_in(tenant, account).await?)
+        Ok(self.replication.fetch(account).await?.is_some()
+            && databases.is_account_in(tenant, account).await?)
     }
 
     /// Records a domain for an account that has none. Returns whether the account has this one afterwards.
@@ -48,7 +52,7 @@ impl Accounts {
     /// Records the domain in a valid device credential. Only a session that has proved it with a password
     /// gets one.
     #[crate::boxed]
-    pub(super) async fn record_credential_domain(
+    pub(in crate::accounts) async fn record_credential_domain(
         &self,
         id: &AccountId,
         domain: Option<&str>,

@@ -1,0 +1,203 @@
+//! Logins with JSON Web Tokens: the account of a token, through its links if it has any, and its revocation.
+
+use super::authenticated::Authenticated;
+use super::callback::Callback;
+use super::features::stores_sign_ons;
+use super::jwt::{Denied, Identity, IssuerAccounts, Issuers, Tokens, claim_time, refused, unverified_claims};
+use super::passwords::flags;
+use super::requester::{LoginLimits, Secret};
+use super::sign_on::{Links, Providers, is_reassignable};
+use super::{LoginName, Requester};
+use crate::error::Error;
+use crate::tenants::settings::tenant_of;
+use std::sync::Arc;
+use tim_core::device::sign_on;
+use tim_core::id::AccountId;
+use tim_node_runtime::Runtime;
+use tim_wire::TimAuth;
+
+/// Decides which account a JWT opens.
+#[derive(Debug)]
+pub(crate) struct JwtLogins {
+    pub(super) runtime: Arc<Runtime>,
+    pub(super) issuers: Arc<Issuers>,
+    pub(super) limits: Arc<LoginLimits>,
+    pub(super) callback: Arc<Callback>,
+    pub(super) issuer_accounts: Arc<IssuerAccounts>,
+    pub(super) providers: Arc<Providers>,
+    pub(super) links: Arc<Links>,
+}
+
+impl JwtLogins {
+    /// Authenticates by a JWT, and creates the account if necessary.
+    #[crate::boxed]
+    pub(super) async fn authenticate(
+        &self,
+        tokens: &Tokens,
+        (auth, token): (&TimAuth, &str),
+        requester: Requester,
+    ) -> Result<Option<Authenticated>, Error> {
+        self.limits.check_login_limit(requester, Secret::Token)?;
+        let identity = match tokens.identity(token).await {
+            Ok(identity) => identity,
+            Err(Denied::NoKeys) => {
+                return Err(Error::Unavailable(
+                    &tim_catalogue::node::ISSUER_KEYS_UNREADABLE,
+                    "the JWT issuer's keys are unavailable".to_owned(),
+                ));
+            }
+            // No guess: many clients behind one address resend expired tokens when a node restarts.
+            Err(Denied::Expired | Denied::LacksClaim) => return Ok(None),
+            Err(Denied::Wrong) => {
+                self.limits.count_failed_login(requester, Secret::Token);
+                return Ok(None);
+            }
+        };
+        let wrong = || {
+            self.limits.count_failed_login(requester, Secret::Token);
+            Error::WrongToken
+        };
+        let name = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;
+        let domain = identity.domain.as_deref().unwrap_or_default();
+        // Names in different domains can have the same ID, so the account's own tenant counts too.
+        if !self.issuers.serves(tokens, domain)
+            || !self.issuer_accounts.is_served_by(tokens, &name.id, false).await?
+        {
+            return Err(wrong());
+        }
+        if !self.callback.agrees_to_jwt((auth, &identity), requester).await? {
+            return Err(Error::RejectedByCallback);
+        }
+        let account = self
+            .account_of_jwt(tokens, token, &identity, name)
+            .await?
+            .ok_or_else(wrong)?;
+        if self.is_jwt_revoked(tokens, token, &account).await? {
+            return Ok(None);
+        }
+        Ok(Some(Authenticated {
+            domain: identity.domain,
+            ..Authenticated::new(account, auth)
+        }))
+    }
+
+    /// Returns the account to which a verified token logs in. `name` is the one that its claims derive.
+    #[crate::boxed]
+    async fn account_of_jwt(
+        &self,
+        tokens: &Tokens,
+        token: &str,
+        identity: &Identity,
+        name: LoginName,
+    ) -> Result<Option<AccountId>, Error> {
+        let creates = tokens.config.create_accounts;
+        let Some(linkable) = self.linkable(tokens, identity) else {
+            return Ok(self
+                .issuer_accounts
+                .open_for_jwt(tokens, &name, creates)
+                .await?
+                .then_some(name.id));
+        };
+        let person = tokens.person(token);
+        let linked = match self.links.linked_account(&linkable).await? {
+            None => self.links.follow_person(&linkable, &person).await?,
+            linked => linked,
+        };
+        if let Some(account) = linked {
+            let is_usable = self.links.admit_person(&account, &linkable, &person).await?
+                && self
+                    .issuer_accounts
+                    .open_for_jwt(tokens, &account.clone().into(), creates)
+                    .await?;
+            return Ok(is_usable.then_some(account));
+        }
+        let is_usable = self.issuer_accounts.open_for_jwt(tokens, &name, creates).await?
+            && self.links.adopt(&name.id, &linkable).await?
+            && self.links.admit_person(&name.id, &linkable, &person).await?;
+        Ok(is_usable.then_some(name.id))
+    }
+
+    /// Returns a token's user as links name it, if the user's tenant has single sign-on or the name can pass
+    /// to another person.
+    pub(super) fn linkable(&self, tokens: &Tokens, identity: &Identity) -> Option<sign_on::Identity> {
+        let domain = identity.domain.clone().unwrap_or_default();
+        let has_links =
+            is_reassignable(&tokens.config.account_claim) || !self.providers.configs_of(&domain).is_empty();
+        has_links.then(|| sign_on::Identity {
+            issuer: tokens.config.issuer.clone(),
+            claim: tokens.config.account_claim.clone(),
+            subject: identity.name.clone(),
+            domain,
+        })
+    }
+
+    fn is_revocable(&self, tokens: &Tokens) -> bool {
+        let providers = self
+            .providers
+            .configs_of(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
+        // A provider's tokens would otherwise be a way around its revoked sign-ons.
+        let is_provider = providers
+            .iter()
+            .any(|provider| provider.issuer == tokens.config.issuer);
+        tokens.config.revocable || is_provider
+    }
+
+    /// Returns whether an account can log in with JWTs that the cluster can revoke.
+    #[crate::boxed]
+    pub(super) async fn has_revocable_jwts(&self, account: &AccountId) -> Result<bool, Error> {
+        let runtime = &self.runtime;
+        if !runtime.config.revokes_authentications() || !stores_sign_ons(runtime) {
+            return Ok(false);
+        }
+        let tenant = tenant_of(runtime, account).await?.unwrap_or_default();
+        let tokens = self.issuers.of(tenant.as_str());
+        Ok(tokens.is_some_and(|tokens| self.is_revocable(tokens)))
+    }
+
+    /// Returns whether a verified token stems from an authentication that the account has revoked since.
+    #[crate::boxed]
+    async fn is_jwt_revoked(&self, tokens: &Tokens, token: &str, account: &AccountId) -> Result<bool, Error> {
+        if !self.is_revocable(tokens) {
+            return Ok(false);
+        }
+        let claims = unverified_claims(token);
+        let authenticated = claim_time(&claims, "auth_time").or(claim_time(&claims, "iat"));
+        let not_before_ms = self
+            .runtime
+            .databases
+            .device_list(account)
+            .await?
+            .sign_ons
+            .not_before_ms;
+        let is_revoked = authenticated.unwrap_or(0) < not_before_ms / 1_000;
+        if is_revoked {
+            refused("auth_time or iat is older than the last revocation of the account's access");
+        }
+        Ok(is_revoked)
+    }
+
+    fn has_issuer_or_provider(&self, tenant: &str) -> bool {
+        self.issuers.of(tenant).is_some() || !self.providers.configs_of(tenant).is_empty()
+    }
+
+    /// Returns whether a JWT login locks the passwords of a tenant's accounts.
+    pub(crate) fn locks_passwords(&self, tenant: &str) -> bool {
+        self.has_issuer_or_provider(tenant) && !self.issuer_accounts.keeps_passwords(tenant)
+    }
+
+    /// Marks a hash that an administrator has set, so that JWT logins leave it valid. A password set without
+    /// an issuer is not marked: the administrator could not know which user the issuer would give this
+    /// account to.
+    pub(super) async fn approved_by_administrator(
+        &self,
+        account: &AccountId,
+        fresh: String,
+    ) -> Result<String, Error> {
+        let tenant = tenant_of(&self.runtime, account).await?.unwrap_or_default();
+        Ok(if self.has_issuer_or_provider(tenant.as_str()) {
+            flags::approved(fresh)
+        } else {
+            fresh
+        })
+    }
+}

@@ -1,0 +1,46 @@
+//! An account's security stamp, whose rise revokes everything that was granted under a lower one.
+
+use super::features::stores_sign_ons;
+use crate::error::Error;
+use std::collections::BTreeSet;
+use tim_catalogue::Report;
+use tim_core::device::DeviceList;
+use tim_core::id::{AccountId, DeviceClass};
+use tim_node_runtime::{Runtime, clock};
+use tim_store::{Account, SecurityStamp};
+
+/// Returns an account's stamp, or `None` if the account does not exist.
+pub(super) async fn current_stamp(
+    runtime: &Runtime,
+    account: &AccountId,
+) -> Result<Option<SecurityStamp>, Error> {
+    let stamps = runtime
+        .databases
+        .security_stamps(std::slice::from_ref(account))
+        .await;
+    Ok(stamps?.pop().flatten())
+}
+
+/// Makes an account's earlier authentications at a provider or issuer worthless. It precedes the rise of the
+/// stamp, so that a concurrent sign-on is either refused or revoked.
+#[crate::boxed]
+pub(super) async fn require_authentication(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
+    if runtime.config.revokes_authentications() && stores_sign_ons(runtime) {
+        let require = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+            list.sign_ons.require_authentication(clock::wall_ms())
+        };
+        runtime.databases.change_devices(account, &require).await?;
+    }
+    Ok(())
+}
+
+/// Revokes everything granted to an account so far, without notifying other nodes.
+pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
+    require_authentication(runtime, account).await?;
+    let revoke = |account: &mut Account| {
+        account.revoke_access(clock::wall_ms());
+        true
+    };
+    runtime.databases.change_account(account, &revoke).await?;
+    Ok(())
+}
