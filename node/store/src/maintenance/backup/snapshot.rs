@@ -86,9 +86,7 @@ pub async fn snapshot(store: &Store) -> Result<(Snapshot, Settings), Report> {
                 let settings = snapshot.settings().await?;
                 return Ok((snapshot, settings));
             }
-            Err(Failure::Store(error))
-                if error.retry() == Retry::AfterRemedy || *error.cause() == storage::TABLE_FILTERED =>
-            {
+            Err(Failure::Store(error)) if needs_administrator(&error) => {
                 return Err(error.report());
             }
             Err(failure) => reason = failure.to_string(),
@@ -97,6 +95,13 @@ pub async fn snapshot(store: &Store) -> Result<(Snapshot, Settings), Report> {
         sleep(RETRY_DELAY).await;
     }
     Err(Report::new(&storage::BACKUP_NO_SNAPSHOT, reason))
+}
+
+/// Returns whether a further attempt would fail in the same way.
+fn needs_administrator(error: &StoreError) -> bool {
+    error.retry() == Retry::AfterRemedy
+        || *error.cause() == storage::TABLE_FILTERED
+        || *error.cause() == storage::TABLE_NOT_DURABLE
 }
 
 #[tim_macros::boxed]
@@ -150,6 +155,10 @@ async fn attempt(
         if transaction.engine() == Engine::Postgres {
             table_checks::pin(transaction, &source.tables).await?;
         }
+        // A table without transactions is not part of the snapshot, and a crash may have emptied an unlogged
+        // one. Pinned tables cannot become either.
+        let tables = Tables::read(transaction, &source.tables).await?;
+        tables.check_durable(|_| true)?;
     }
     let view = |(transaction, source): (_, Source)| View::new(transaction, source.ranges, rand::random());
     Ok(Snapshot {

@@ -222,3 +222,32 @@ async fn table_that_changes_after_its_verification_fails_the_restore(engine: Eng
     let store = databases.restore_all(&map, &backup).await;
     assert_eq!(rows(&dump(&store).await.0), rows(&backup.0));
 }
+
+async fn check_backup_needs_durable_table(engine: Engine, change: &str, remedy: &str) {
+    let (databases, store) = with_tokens(engine).await;
+    let mut raw = Raw::open(&databases.0[0]).await;
+    raw.run(change).await;
+    let refused = backup::snapshot(&store).await.err().unwrap();
+    assert!(
+        refused.cause().code == "TIM-S200" && refused.observed().contains("tim_message"),
+        "{refused}"
+    );
+    raw.run(remedy).await;
+    assert_eq!(rows(&dump(&store).await.0).len(), 8);
+}
+
+#[tokio::test]
+#[ignore = "needs a database server"]
+async fn unlogged_table_on_postgres_fails_a_backup() {
+    let change = "ALTER TABLE tim_message SET UNLOGGED";
+    let remedy = "ALTER TABLE tim_message SET LOGGED";
+    Box::pin(check_backup_needs_durable_table(Engine::Postgres, change, remedy)).await;
+}
+
+#[tokio::test]
+#[ignore = "needs a database server"]
+async fn table_without_transactions_on_mariadb_fails_a_backup() {
+    let change = "ALTER TABLE tim_message ENGINE=MyISAM";
+    let remedy = "ALTER TABLE tim_message ENGINE=InnoDB";
+    Box::pin(check_backup_needs_durable_table(Engine::MariaDb, change, remedy)).await;
+}
