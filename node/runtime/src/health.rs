@@ -93,6 +93,8 @@ pub enum Component {
     Snapshot(String),
     /// The durability of a database's tables.
     Tables(String),
+    /// The latest damaged conversation in a database.
+    Conversations(String),
     /// The new value of a setting, by its configuration key.
     Input(String),
     /// The services that other nodes reach and this one does not.
@@ -193,6 +195,7 @@ impl fmt::Display for Component {
             Self::Durability(name) => write!(formatter, "durability of database {name}"),
             Self::Snapshot(name) => write!(formatter, "snapshots of database {name}"),
             Self::Tables(name) => write!(formatter, "tables of database {name}"),
+            Self::Conversations(name) => write!(formatter, "conversations of database {name}"),
             Self::Input(setting) => formatter.write_str(setting),
         }
     }

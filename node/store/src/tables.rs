@@ -16,6 +16,7 @@ pub mod deletion;
 pub mod device;
 pub(crate) mod erasure_marker;
 pub mod grant;
+pub(crate) mod head;
 pub mod host;
 pub mod hosting_task;
 pub mod ids;

@@ -1,25 +1,34 @@
-//! Reports a table that a crash would empty, and finds one whose rows are filtered.
+//! Reports a table that a crash would empty and a damaged conversation, and finds filtered tables.
 
 use super::Databases;
 use crate::health::{Component, Effect, HealthRegistry};
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
-use tim_store::{Database, StoreError, table_checks as tables};
+use tim_store::{Database, StoreError, append, table_checks as tables};
 
-/// Dropping it, as when the database is removed, clears its problem.
+/// Dropping it, as when the database is removed, clears its problems.
 pub(super) struct TableWatch<'a> {
     registry: &'a HealthRegistry,
     component: Component,
+    conversations: Component,
 }
 
 impl<'a> TableWatch<'a> {
     pub(super) fn new(registry: &'a HealthRegistry, name: &DatabaseName) -> Self {
         let component = Component::Tables(name.to_string());
-        Self { registry, component }
+        let conversations = Component::Conversations(name.to_string());
+        Self {
+            registry,
+            component,
+            conversations,
+        }
     }
 
     pub(super) async fn check(&self, database: &Database) -> Result<(), StoreError> {
+        let damage = append::recent_damage(database);
+        self.registry
+            .observe(self.conversations.clone(), Effect::Told, damage);
         match tables::check_durable(database).await {
             Ok(()) => {
                 self.registry.clear(&self.component);
@@ -37,6 +46,7 @@ impl<'a> TableWatch<'a> {
 impl Drop for TableWatch<'_> {
     fn drop(&mut self) {
         self.registry.clear(&self.component);
+        self.registry.clear(&self.conversations);
     }
 }
 

@@ -387,7 +387,7 @@ causes! {
         name: "backup_lacks_data",
         reason: "BackupLacksData",
         what: "The backup lacks data that the cluster had already lost.",
-        why: "Files were missing from the attachment store, or files or rows did not decrypt. The log of the backup names the first ones.",
+        why: "Files were missing from the attachment store, files or rows did not decrypt, or conversations disagreed with their messages. The log of the backup names the first ones.",
         meaning: "The backup is kept and restores everything else. An earlier backup may still have the data.",
         remedy: "keep the earlier backups; repair or delete what the log names, then back up again",
         severity: Stays,
@@ -538,7 +538,7 @@ causes! {
         reason: "TableNotDurable",
         what: "A table would not survive a crash of its database server.",
         why: "The table is unlogged on PostgreSQL, or has a storage engine without transactions on MySQL or MariaDB.",
-        meaning: "Chat works, but a crash or a failover can empty the table. Cutovers and cleanups that depend on it wait, and a restore into it fails.",
+        meaning: "Chat works, but a crash or a failover can empty the table. Cutovers and cleanups that depend on it wait, and backups and restores fail.",
         remedy: "run ALTER TABLE NAME SET LOGGED on PostgreSQL, or ALTER TABLE NAME ENGINE=InnoDB on MySQL and MariaDB",
         severity: Stays,
     }
@@ -580,6 +580,16 @@ causes! {
         why: "Rows are damaged. Missing messages can stop delivery in their conversations, and missing accounts, blocks or bans can widen access.",
         meaning: "The restore has written no row or file.",
         remedy: "use another backup, or read the backup guide's section on damage and use --skip-damaged=all or spec.restore.skipDamaged: All",
+        severity: Stays,
+    }
+
+    CONVERSATION_DAMAGED = "TIM-S207" {
+        name: "conversation_damaged",
+        reason: "ConversationDamaged",
+        what: "The rows of a conversation disagree.",
+        why: "A table has lost rows or is older than the others, as after a partial restore or a change by another program.",
+        meaning: "Other conversations are not affected. A missing or outdated head is rebuilt from the messages, but a lost friendship or block is not.",
+        remedy: "find out what has changed the tables, and run tim backup, whose log names the conversations that disagree with their messages",
         severity: Stays,
     }
 

@@ -7,6 +7,7 @@
 
 mod annotations;
 mod cached;
+mod damage;
 mod disk_full;
 mod events;
 mod load;
@@ -37,11 +38,13 @@ use crate::sql::transaction::{Backoff, Transaction};
 use crate::tables::grant;
 use annotations::write_annotated;
 use cached::commit_cached;
+use damage::repair_after_failure;
 use events::Decided;
 use load::{Loaded, Target, at, load, members_of, targets_of};
 use signed::{load_twins, write_signed};
 use write::write_appended;
 
+pub use damage::recent_damage;
 pub use disk_full::refuse_for_full_disk;
 
 /// After this many failures of the shared transaction, each conversation gets its own, so that one cannot
@@ -160,7 +163,12 @@ async fn commit_together(
             let batches: Vec<_> = prepared.iter().map(|one| one.batch).collect();
             return commit_one_by_one(database, &batches, now).await;
         }
-        backoff.next(database, error).await?;
+        if let Err(error) = backoff.next(database, error).await {
+            return match prepared {
+                [one] => Ok(vec![repair_after_failure(database, one.batch, error).await?]),
+                _ => Err(error),
+            };
+        }
     }
 }
 

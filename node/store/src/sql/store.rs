@@ -128,6 +128,8 @@ pub(crate) struct Inner {
     pub(crate) active_key: AtomicU32,
     /// How often a value named a key that is not loaded.
     pub(crate) unknown_keys: AtomicU64,
+    /// The latest conversation that a commit has found damaged, and when.
+    pub(crate) latest_damage: Mutex<Option<(tokio::time::Instant, tim_catalogue::Report)>>,
     statements: Arc<AtomicU64>,
     rows: AtomicU64,
     #[cfg(feature = "explain")]
@@ -342,6 +344,7 @@ impl Database {
                 is_prepared: AtomicBool::new(false),
                 active_key: AtomicU32::new(1),
                 unknown_keys: AtomicU64::default(),
+                latest_damage: Mutex::default(),
                 statements: Arc::default(),
                 rows: AtomicU64::default(),
                 #[cfg(feature = "explain")]

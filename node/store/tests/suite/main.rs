@@ -27,6 +27,7 @@ mod concurrency;
 mod connections;
 mod continuity;
 mod crash;
+mod damaged_heads;
 mod encryption;
 mod erase;
 mod failover;

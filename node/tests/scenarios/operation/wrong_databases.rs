@@ -349,3 +349,23 @@ async fn slow_clock_does_not_shorten_the_grace_period() {
     cluster.advance(Duration::from_secs(21)).await;
     assert_eq!(cluster.status(0).await["rewind"]["state"], "unconfirmed");
 }
+
+#[tim_macros::scenario]
+async fn conversation_with_an_outdated_head_is_repaired_and_reported_by_a_ready_node() {
+    let mut cluster = TestCluster::start(1, &["d0"]).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    send(&cluster, 0, &bob, "before").await;
+    cluster.kill(0);
+    sqlite::query(
+        &file(&cluster, "d0"),
+        "UPDATE tim_conversation SET head = head - 1",
+    );
+
+    cluster.run_all().await;
+    assert_eq!(send(&cluster, 0, &bob, "after").await, ["after", "before"]);
+    cluster.advance(Duration::from_secs(60)).await;
+    let status = cluster.until_text(0, "/status", "TIM-S207").await;
+    assert!(status.contains("conversation=0x"), "{status}");
+    let readiness = crate::support::http::get(cluster.nodes[0].admin_port, "/readyz").await;
+    assert_eq!(readiness.unwrap().0, 200);
+}
