@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_backup_format::{Chunk, Layer, Stamps, Update};
 use tim_catalogue::{Report, storage};
-use tim_store::backup::{self, ChunkId, Listing, View};
+use tim_store::backup::{self, CheckPosition, ChunkId, Listing, View};
 use tim_store::{Database, StoreError, Throttle};
 use tim_telemetry::{gauge, names};
 use tokio::sync::{Mutex, Semaphore};
@@ -45,6 +45,14 @@ struct PassState {
     has_stopped: bool,
     copy_time: Duration,
     findings: Findings,
+    damaged_conversations: u64,
+}
+
+impl PassState {
+    /// Whether every chunk so far was compared with this pass's snapshot.
+    fn is_complete(&self) -> bool {
+        !self.has_skipped && !self.has_stopped
+    }
 }
 
 /// What the streams of one database share.
@@ -62,8 +70,9 @@ fn failed(error: StoreError) -> Report {
 }
 
 impl Run<'_> {
+    /// Returns the number of conversations that disagree with their messages.
     #[crate::boxed]
-    pub(super) async fn copy_rows(&mut self) -> Result<(), Report> {
+    pub(super) async fn copy_rows(&mut self) -> Result<u64, Report> {
         let mut is_last = false;
         loop {
             let (snapshot, settings) = backup::snapshot(&self.pool.store).await?;
@@ -85,11 +94,11 @@ impl Run<'_> {
             let databases = Vec::from_iter(snapshot.views.into_iter().map(|view| pass.database(view)));
             try_join_all(databases).await?;
             let state = pass.state.into_inner();
-            if !state.has_skipped && !state.has_stopped {
+            if state.is_complete() {
                 let chunks = &mut self.catalogue.get_mut().chunks;
                 chunks.retain(|id, chunk| state.compared.contains(id) && chunk.rows > 0);
                 chunks.values_mut().for_each(|chunk| chunk.is_fresh = false);
-                return Ok(());
+                return Ok(state.damaged_conversations);
             }
             is_last = !state.has_stopped || passes >= PASSES_MAX;
         }
@@ -130,15 +139,51 @@ impl Pass<'_> {
         }
         let streams = Vec::from_iter(
             views
-                .into_iter()
+                .iter_mut()
                 .enumerate()
                 .map(|(index, view)| self.stream(&source, index, view)),
         );
-        try_join_all(streams).await.map(drop)
+        try_join_all(streams).await?;
+        for fork in views.split_off(1) {
+            fork.close().await;
+        }
+        let view = views.remove(0);
+        self.check_conversations(&source, &view).await?;
+        view.close().await;
+        Ok(())
+    }
+
+    /// Counts the conversations that disagree with their messages, as long as this pass may be the last.
+    #[crate::boxed]
+    async fn check_conversations(&self, source: &Source, view: &View) -> Result<(), Report> {
+        let mut next = Some(CheckPosition::default());
+        while let Some(position) = next.take() {
+            if !self.state.lock().await.is_complete() {
+                break;
+            }
+            let started = Instant::now();
+            let page = view.check_conversations(&position).await.map_err(failed)?;
+            let mut state = self.state.lock().await;
+            state.damaged_conversations += page.found.len() as u64;
+            state
+                .findings
+                .add_damaged(page.found.iter().map(ToString::to_string).collect());
+            drop(state);
+            self.pause(source, started.elapsed()).await;
+            next = page.next;
+        }
+        Ok(())
+    }
+
+    async fn pause(&self, source: &Source, worked: Duration) {
+        let pause = source.throttle.lock().await.pause(&source.database, worked).await;
+        if self.is_throttled() && !pause.is_zero() {
+            sleep(pause).await;
+        }
     }
 
     #[crate::boxed]
-    async fn stream(&self, source: &Source, index: usize, mut view: View) -> Result<(), Report> {
+    async fn stream(&self, source: &Source, index: usize, view: &mut View) -> Result<(), Report> {
         while !self.state.lock().await.has_stopped && !source.queue.lock().await.is_empty() {
             if index > 0 && self.is_throttled() && index >= source.throttle.lock().await.streams() {
                 view.keep_alive().await.map_err(failed)?;
@@ -148,12 +193,11 @@ impl Pass<'_> {
             let mut next = source.queue.lock().await.pop_front();
             while let Some(id) = next {
                 next = self
-                    .visit(source, &mut view, &id)
+                    .visit(source, view, &id)
                     .await?
                     .map(|position| (id.0, position));
             }
         }
-        view.close().await;
         Ok(())
     }
 
@@ -189,10 +233,7 @@ impl Pass<'_> {
         if has_changed && self.run.is_checkpoint_due() {
             self.run.checkpoint().await?;
         }
-        let pause = source.throttle.lock().await.pause(&source.database, worked).await;
-        if self.is_throttled() && !pause.is_zero() {
-            sleep(pause).await;
-        }
+        self.pause(source, worked).await;
         Ok(next)
     }
 

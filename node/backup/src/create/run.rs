@@ -194,10 +194,15 @@ impl<'a> Run<'a> {
     }
 
     #[crate::boxed]
-    pub(super) async fn publish(&self, totals: FileTotals) -> Result<Manifest, Report> {
+    pub(super) async fn publish(
+        &self,
+        totals: FileTotals,
+        damaged_conversations: u64,
+    ) -> Result<Manifest, Report> {
         let mut catalogue = self.catalogue.lock().await;
+        let damaged_rows: u64 = catalogue.chunks.values().map(|chunk| chunk.damaged_rows).sum();
         let loss = Loss {
-            damaged_rows: catalogue.chunks.values().map(|chunk| chunk.damaged_rows).sum(),
+            damaged_rows: damaged_rows + damaged_conversations,
             ..totals.findings.0
         };
         let attachments_missing = totals.deleted.len() as u64 + loss.lost_attachments;

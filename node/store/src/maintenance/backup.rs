@@ -1,9 +1,11 @@
 //! The databases' part of backup and restore: a consistent [`Snapshot`] of all of them, and a [`Restore`]
 //! into empty ones.
 //!
-//! Rows are copied byte for byte.
+//! Rows are copied byte for byte. A restore changes only the row of a conversation that is behind its
+//! entries.
 
 mod capacity;
+mod consistency;
 mod indexes;
 mod lease;
 mod load;
@@ -32,6 +34,7 @@ use crate::sql::store::{Database, Store};
 use crate::tables::attachment::{self, Attachment, AttachmentState, MessageState};
 
 pub use crate::sql::statement::Cell;
+pub use consistency::{CheckPosition, CheckedPage, Disagreement};
 pub use lease::{Lease, Restore};
 pub use load::Stream;
 pub use progress::Checked;

@@ -1,5 +1,6 @@
 //! Snapshots of several databases, and restores into other layouts and engines.
 
+mod consistency;
 mod indexes;
 mod tables;
 

@@ -5,7 +5,7 @@
 use crate::support::database::{Kind, Server};
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::{Pair, client};
-use crate::support::person::{DIRECT_HISTORY, texts};
+use crate::support::person::{DIRECT_HISTORY, ROOM_HISTORY, texts};
 use crate::support::rewind::await_repaired;
 use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, http, operator, replace_file, sqlite};
 use std::collections::BTreeMap;
@@ -176,6 +176,35 @@ async fn guide_resumes_delivery_after_a_missing_message() {
     assert_eq!(
         texts(alice.newest(DIRECT_HISTORY, &bob, 10).await),
         ["new", "kept"]
+    );
+}
+
+#[tim_macros::scenario]
+async fn backup_without_conversation_rows_lacks_data_and_its_restore_rebuilds_them() {
+    let mut source = TestCluster::start(1, &["d0"]).await;
+    let (_, bob) = source.friends("alice", "bob").await;
+    let mut alice = source.login(0, "alice").await;
+    alice.send_text(&bob, "direct").await;
+    let room = alice.new_room(2, &[]).await;
+    alice.send_text_in(&room, "before").await;
+    source.kill(0);
+    let file = source.directory.path().join("data/d0.db");
+    sqlite::query(&file, "DELETE FROM tim_conversation");
+    let place = source.directory.path().join("backup");
+    let lack = source.subcommand(&["backup", "--to"], &place).unwrap_err();
+    assert!(lack.contains("TIM-S165"), "{lack}");
+
+    let mut target = TestCluster::prepare(1, &["a", "b"]);
+    target.subcommand(&["restore", "--from"], &place).unwrap();
+    target.run_all().await;
+    await_repaired(&target, 0).await;
+    let mut alice = target.login(0, "alice").await;
+    alice.offline().await;
+    assert_eq!(texts(alice.newest(DIRECT_HISTORY, &bob, 10).await), ["direct"]);
+    alice.send_text_in(&room, "after").await;
+    assert_eq!(
+        texts(alice.newest(ROOM_HISTORY, &room, 10).await),
+        ["after", "before"]
     );
 }
 

@@ -11,6 +11,7 @@ use tim_core::rewind::Timeline;
 
 use super::Settings;
 use super::capacity::Capacity;
+use super::consistency::rebuild_heads;
 use super::indexes::defer_indexes;
 use super::lease::{Lease, Restore, hold_lease, release_lease};
 use super::progress::{Record, Subject, delete_restore_progress, save_restore_progress};
@@ -18,6 +19,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Fence};
+use crate::sql::keys::RowKey;
 use crate::sql::param::params;
 use crate::sql::rows::{Behind, Piece, SlotRange};
 use crate::sql::schema::Table;
@@ -49,6 +51,8 @@ pub(super) enum Change<'a> {
     /// Gives the empty tables the indexes of the backup's feature level.
     Migrate,
     DeferIndexes(&'static Table),
+    /// Makes the rows of these conversations end at their last entries.
+    RebuildHeads(&'a [(Slot, RowKey)]),
     Complete,
 }
 
@@ -153,13 +157,18 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Makes the verified databases usable.
+    /// Repairs the heads of damaged conversations, and makes the verified databases usable.
     ///
     /// # Errors
     /// A table was emptied or replaced after its verification, any error of a database, or the lease was
     /// lost.
     #[tim_macros::boxed]
     pub async fn commit(&self) -> Result<(), Report> {
+        for database in &self.restore.databases {
+            // The repair would refill a table that was emptied after its verification.
+            self.check_unchanged(database).await?;
+            self.repair_conversations(database).await?;
+        }
         for database in &self.restore.databases {
             self.check_unchanged(database).await?;
             self.change(database, Change::Complete).await.map_err(report)?;
@@ -194,6 +203,7 @@ impl Writer<'_> {
                     Change::Truncate(table) => truncate(transaction, table).await?,
                     Change::Migrate => online::migrate_empty(transaction, self.settings.level).await?,
                     Change::DeferIndexes(table) => defer_indexes(transaction, table).await?,
+                    Change::RebuildHeads(keys) => rebuild_heads(transaction, keys).await?,
                     Change::Complete => self.complete(transaction).await?,
                 }
                 Ok(())

@@ -5,6 +5,7 @@ use tim_core::placement;
 
 use super::DeletedId;
 use crate::operations::signed_content;
+use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{
     self, ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION,
     KEY_EPOCH, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
@@ -165,7 +166,7 @@ pub async fn finish_deletion(
 }
 
 async fn remove_conversation_in(
-    transaction: &Transaction,
+    transaction: &mut Transaction,
     conversation: &ConversationId,
 ) -> Result<Removal, StoreError> {
     let database = &transaction.database;
@@ -195,6 +196,14 @@ async fn remove_conversation_in(
         if state.replica.is_some() {
             replica::delete_events(transaction, slot, &key, last).await?;
         }
+        // Otherwise a backup between two steps would take the entries for lost.
+        let trimmed = entity::Trimmed {
+            slot: RowSlot(slot),
+            conversation: KeyedId(key),
+            up_to: last,
+            version: last,
+        };
+        transaction.upsert(vec![trimmed]).await?;
         return Ok(Removal::Some);
     }
     if is_signed && signed_event::delete(transaction, conversation).await? == Removal::Some {
