@@ -9,11 +9,13 @@ use crate::error::Error;
 use oauth2::url::{Url, form_urlencoded};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use tim_core::device::DeviceList;
-use tim_core::device::sign_on::{self, Login};
+use tim_core::device::sign_on::{self, Key, Login};
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::AccountPosition;
+use tokio::sync::OwnedSemaphorePermit;
 
 /// The lifetime of a logout token without `exp`, which the specification did not require at first.
 const LOGOUT_TOKEN_SECONDS: i64 = 600;
@@ -40,25 +42,30 @@ impl SignOn {
         observed(&self.runtime, "end", end(self, request, requester)).await
     }
 
-    /// Ends the sign-ons that the logout token in a form names.
+    /// Ends the sign-ons that the logout token in a form names. Once the token is verified, that continues
+    /// even if the future is dropped, because providers hang up early and do not retry.
     #[crate::boxed]
     pub async fn back_channel_logout(
-        &self,
+        self: &Arc<Self>,
         tenant: &str,
         provider: &str,
         form: &[u8],
     ) -> Result<(), Failure> {
+        const STEP: &str = "back_channel_logout";
         let provider = self.providers.named(tenant, provider)?;
         let token = form_urlencoded::parse(form)
             .into_owned()
             .find(|(name, _)| name == "logout_token");
         let (_, token) = token.unwrap_or_default();
-        observed(
-            &self.runtime,
-            "back_channel_logout",
-            end_named(self, provider, &token),
-        )
-        .await
+        let logout = match Logout::verify(provider, &token).await {
+            Ok(logout) => logout,
+            Err(failure) => return observed(&self.runtime, STEP, async { Err(failure) }).await,
+        };
+        let sign_on = Arc::clone(self);
+        let task =
+            tokio::spawn(async move { observed(&sign_on.runtime, STEP, end_named(&sign_on, &logout)).await });
+        let interrupted = |_| Failure::new(Kind::Unavailable, "the logout was interrupted; try again");
+        task.await.map_err(interrupted)?
     }
 }
 
@@ -126,74 +133,106 @@ fn logout_of(claims: &Claims, now: i64) -> Option<i64> {
     (is_logout && end > now - LEEWAY_SECONDS).then_some(issued_at)
 }
 
-#[crate::boxed]
-async fn end_named(sign_on: &SignOn, provider: &Provider, token: &str) -> Result<(), Failure> {
-    let claims = provider.verify(token).await?;
-    let subject = claim_text(&claims, "sub").map(|sub| provider.subject_key(&sub));
-    let session = claim_text(&claims, "sid").map(|sid| sign_on::key(&[&sid]));
-    let Some(issued_at) =
-        logout_of(&claims, clock::wall_ms() / 1_000).filter(|_| subject.or(session).is_some())
-    else {
-        let detail =
-            "logout_token: it has expired, has a nonce, or lacks iat, the logout event, or both sub and sid";
-        return Err(Failure::new(Kind::Invalid, detail));
-    };
-    // A replayed token spares the sign-ons that came after it.
-    let is_named = |login: &Login| {
-        let is_meant = match subject {
-            Some(subject) => {
-                login.subject == subject && session.zip(login.session).is_none_or(|(named, own)| named == own)
-            }
-            None => login.session == session,
+fn overloaded() -> Error {
+    Error::overloaded("too many sign-ons and logouts are in progress; try again later")
+}
+
+/// A verified logout token. It has a subject, a session or both.
+struct Logout {
+    provider: Key,
+    subject: Option<Key>,
+    session: Option<Key>,
+    issued_at: i64,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Logout {
+    #[crate::boxed]
+    async fn verify(provider: &Provider, token: &str) -> Result<Self, Failure> {
+        let claims = provider.verify(token).await?;
+        let subject = claim_text(&claims, "sub").map(|sub| provider.subject_key(&sub));
+        let session = claim_text(&claims, "sid").map(|sid| sign_on::key(&[&sid]));
+        let Some(issued_at) =
+            logout_of(&claims, clock::wall_ms() / 1_000).filter(|_| subject.or(session).is_some())
+        else {
+            let detail = "logout_token: it has expired, has a nonce, or lacks iat, the logout event, or both sub and sid";
+            return Err(Failure::new(Kind::Invalid, detail));
         };
-        login.provider == provider.key && is_meant && login.issued_at <= issued_at
+        let permit = Arc::clone(&provider.logouts).try_acquire_owned();
+        Ok(Self {
+            provider: provider.key,
+            subject,
+            session,
+            issued_at,
+            _permit: permit.map_err(|_| overloaded())?,
+        })
+    }
+
+    fn names(&self, login: &Login) -> bool {
+        let is_meant = match self.subject {
+            Some(subject) => {
+                let sessions = self.session.zip(login.session);
+                login.subject == subject && sessions.is_none_or(|(named, own)| named == own)
+            }
+            None => login.session == self.session,
+        };
+        // A replayed token spares the sign-ons that came after it.
+        login.provider == self.provider && is_meant && login.issued_at <= self.issued_at
+    }
+}
+
+#[crate::boxed]
+async fn end_named(sign_on: &SignOn, logout: &Logout) -> Result<(), Failure> {
+    let Some(provider) = sign_on.providers.by_key(&logout.provider) else {
+        // The provider has just been revoked, which ends all its sign-ons.
+        return Ok(());
     };
-    let named = match subject {
-        Some(subject) => {
-            sign_on
-                .runtime
-                .databases
-                .identity_accounts(&subject)
-                .await?
-                .accounts
-        }
-        None => Vec::from_iter(search(sign_on, provider, &is_named).await?),
+    let Some(subject) = logout.subject else {
+        return search_and_end(sign_on, provider, logout).await;
     };
-    let remove = |list: &mut DeviceList| list.end_sign_ons(is_named, clock::wall_ms());
-    for account in named {
-        _ = sign_on.replication.refresh(&account).await;
-        let has_ended = remove_signed_on(&sign_on.runtime, &account, &remove).await?;
-        sign_on.endings.revoke_address(&account).await;
-        if has_ended {
-            sign_on
-                .log_ended(provider, &account, "the provider has sent a back-channel logout")
-                .await;
-        }
+    let named = sign_on.runtime.databases.identity_accounts(&subject).await?;
+    for account in named.accounts {
+        end_in_account(sign_on, provider, logout, &account).await?;
     }
     Ok(())
 }
 
-/// Reads through the provider's accounts for one with a matching sign-on. An index of sessions would grow
-/// with each sign-on, although few providers omit `sub`.
+/// Reads through all of the provider's accounts, because several can have signed on in one session. An index
+/// of sessions would grow with each sign-on, although few providers omit `sub`.
 #[crate::boxed]
-async fn search(
-    sign_on: &SignOn,
-    provider: &Provider,
-    is_named: &(dyn Fn(&Login) -> bool + Send + Sync),
-) -> Result<Option<AccountId>, Error> {
-    let _permit = provider
-        .requests
-        .try_acquire()
-        .map_err(|_| Error::overloaded("too many sign-ons and logouts are in progress; try again later"))?;
+async fn search_and_end(sign_on: &SignOn, provider: &Provider, logout: &Logout) -> Result<(), Failure> {
+    let _permit = provider.requests.try_acquire().map_err(|_| overloaded())?;
     let tenant = provider.tenant();
     let mut position = AccountPosition::default();
     loop {
         let page = device_lists_of_people(&sign_on.runtime, tenant.as_ref(), &mut position).await?;
-        let found = page
-            .into_iter()
-            .find(|(_, list)| list.signed_on().any(|(_, login, _)| is_named(login)));
-        if found.is_some() || position == AccountPosition::default() {
-            return Ok(found.map(|(account, _)| account));
+        for (account, list) in page {
+            if list.signed_on().any(|(_, login, _)| logout.names(login)) {
+                end_in_account(sign_on, provider, logout, &account).await?;
+            }
+        }
+        if position == AccountPosition::default() {
+            return Ok(());
         }
     }
+}
+
+#[crate::boxed]
+async fn end_in_account(
+    sign_on: &SignOn,
+    provider: &Provider,
+    logout: &Logout,
+    account: &AccountId,
+) -> Result<(), Failure> {
+    let is_named = |login: &Login| logout.names(login);
+    let remove = |list: &mut DeviceList| list.end_sign_ons(is_named, clock::wall_ms());
+    _ = sign_on.replication.refresh(account).await;
+    let has_ended = remove_signed_on(&sign_on.runtime, account, &remove).await?;
+    sign_on.endings.revoke_address(account).await;
+    if has_ended {
+        sign_on
+            .log_ended(provider, account, "the provider has sent a back-channel logout")
+            .await;
+    }
+    Ok(())
 }

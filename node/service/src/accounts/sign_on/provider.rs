@@ -23,6 +23,8 @@ pub(super) const RESPONSE_BYTES_MAX: usize = 256 << 10;
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Concurrent checks per node, and as many requests of clients.
 const REQUESTS_MAX: usize = 64;
+/// Verified back-channel logouts in progress per node.
+const LOGOUTS_MAX: usize = 1_024;
 const DISCOVERY_TTL: Duration = Duration::from_secs(600);
 const DISCOVERY_BACKOFF: Duration = Duration::from_secs(2);
 
@@ -47,6 +49,7 @@ pub(super) struct Provider {
     /// Separate from `checks`, so that unauthenticated clients cannot delay those.
     pub(super) requests: Semaphore,
     pub(super) checks: Arc<Semaphore>,
+    pub(super) logouts: Arc<Semaphore>,
     pub(super) inquiries: Inquiries,
     /// When a request last got no response.
     pub(super) silent_at: Mutex<Option<Instant>>,
@@ -67,6 +70,7 @@ impl Provider {
             secret,
             outgoing: Outgoing::new(TIMEOUT),
             requests: Semaphore::new(REQUESTS_MAX),
+            logouts: Arc::new(Semaphore::new(LOGOUTS_MAX)),
             checks: Arc::new(Semaphore::new(REQUESTS_MAX)),
             inquiries: Inquiries::default(),
             silent_at: Mutex::default(),

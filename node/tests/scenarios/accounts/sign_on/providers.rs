@@ -2,6 +2,7 @@
 
 use super::{log_in, sign_on, start};
 use crate::support::provider::{Provider, back_channel, query, step, text, with_credential};
+use crate::support::sqlite::WriteLock;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::Command;
@@ -86,4 +87,37 @@ async fn without_auth_time_a_configured_prompt_makes_one_login_suffice() {
         sign_on(&it.cluster, &provider, "alice", json!({})).await["account"],
         account
     );
+}
+
+#[tim_macros::scenario]
+async fn logout_without_subject_ends_every_account_of_its_session_after_the_provider_hangs_up() {
+    let provider = Provider::start().await;
+    let it = start(1, &provider.entry("staff", "")).await;
+    let cluster = &it.cluster;
+    let port = cluster.port(0);
+    let alice = provider.authenticate("alice");
+    let mut bob = provider.authenticate("bob");
+    bob.sid.clone_from(&alice.sid);
+    let mut sessions = Vec::new();
+    for cookie in [&alice, &bob] {
+        let finished = provider.sign_on(port, json!({}), cookie, "laptop").await;
+        sessions.push(log_in(cluster, 0, &finished).await.unwrap());
+    }
+    provider.records().claims.insert("sub", Value::Null);
+    let token = provider.logout_token(&alice, Some(&alice.sid));
+    provider.records().claims.clear();
+
+    let mut locks = Vec::new();
+    for file in ["data/d0.db", "data/d1.db"] {
+        locks.push(WriteLock::take(&cluster.directory.path().join(file)).await);
+    }
+    let response = tokio::time::timeout(Duration::from_millis(500), back_channel(port, &token)).await;
+    assert!(response.is_err(), "the logout waits for the databases");
+    cluster.advance(Duration::from_millis(500)).await;
+    for lock in locks {
+        lock.release().await;
+    }
+    for mut session in sessions {
+        session.ack(Command::Logout).await;
+    }
 }
