@@ -78,6 +78,10 @@ struct About<'a> {
     federation: bool,
     /// Whether accounts that are not friends may message each other.
     non_friend_messages: bool,
+    /// Whether users may erase other people's messages.
+    erase_others_messages: bool,
+    /// Whether users may delete their own accounts.
+    self_deletion: bool,
     /// The live nodes.
     nodes: Vec<NamedNode>,
     /// The version of the page.
@@ -112,6 +116,8 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
         non_friend_messages: entry
             .and_then(|entry| entry.allow_non_friend_messages)
             .unwrap_or(config.accounts.strangers_may_write),
+        erase_others_messages: config.may_erase_others_messages(&tenant),
+        self_deletion: config.accounts.self_deletion,
         nodes: nodes.collect(),
         page: VERSION.as_str(),
         providers: sign_on::offers(&edge, &uri),

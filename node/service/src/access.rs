@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 mod direct;
+mod erasure;
 mod rooms;
 mod tenants;
 

@@ -215,6 +215,7 @@ mod privacy {
     mod libolm;
     pub(crate) mod mailboxes;
     mod markers;
+    mod others_messages;
     mod private_contacts;
     mod push;
     mod rewinds;

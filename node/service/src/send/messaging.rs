@@ -57,6 +57,9 @@ impl SendPath {
         operation: Operation,
         erases_own: bool,
     ) -> Result<bool, Error> {
+        if matches!(operation, Operation::Burn(_)) {
+            self.access.check_burn(from, to).await?;
+        }
         let burnt = match operation {
             Operation::Burn(mid) if !from.is_administered => Some(mid),
             _ => None,
@@ -123,14 +126,18 @@ impl SendPath {
         let client_id = body.client_id();
         let in_room = Operation::Room(operation);
         let key_epoch = body.key_epoch();
-        let mentioned = mentions_everyone(body.0.extend.as_ref()).then(|| room.clone());
+        let permitted = match operation {
+            RoomOperation::Revoke(mid) => self.access.check_room_revoke(from, &room, mid).await,
+            _ if mentions_everyone(body.0.extend.as_ref()) => {
+                self.check_mention_rule(&room, &from.account).await
+            }
+            _ => Ok(()),
+        };
         let (bytes, hash) = body.seal(from, None, in_room.target());
         let sealed = (bytes, written_hash.unwrap_or(hash));
         let draft = Draft::in_room(from, (room, from.account.clone()), operation, sealed);
         let draft = draft.with_client_id(client_id).with_key_epoch(key_epoch);
-        if let Some(room) = mentioned
-            && let Err(refusal) = self.check_mention_rule(&room, &from.account).await
-        {
+        if let Err(refusal) = permitted {
             // Refusing a retry would tell its sender that nothing was stored.
             let stored = self.runtime.databases.repeated_entry(&draft.submission).await?;
             stored.ok_or(refusal)?;

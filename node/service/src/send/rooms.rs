@@ -136,8 +136,11 @@ impl SendPath {
         operation: RoomOperation,
         mut text: String,
     ) -> Result<Draft, Error> {
-        use RoomOperation::{Ban, Block, Join, Kick, Pull, Refuse};
+        use RoomOperation::{Ban, Block, Cancel, Join, Kick, Pull, Refuse};
         self.accounts.refuse_room_changes(&from.account)?;
+        if operation == Cancel {
+            self.access.check_dissolution(from).await?;
+        }
         let target = target.unwrap_or_else(|| from.account.clone());
         if operation == Pull && self.accounts.is_address(&target) {
             // A room in the conversation list counts as an invitation, so only the founder may put it there.

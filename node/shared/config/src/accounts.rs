@@ -32,6 +32,9 @@ pub struct Accounts {
     pub strangers_may_write: bool,
     /// Allows users to delete their own accounts, after confirming their password.
     pub self_deletion: bool,
+    /// Allows users to erase other people's messages: to burn a received direct message, to revoke a member's
+    /// message as a room's leader, and to dissolve a room. Authors and administrators can always erase them.
+    pub erase_others_messages: bool,
     /// Lifetime of a device credential, with which a client stays logged in, in seconds. A lower value also
     /// applies to existing credentials, and 0 disables them. Bot credentials are not affected.
     pub device_credential_seconds: u64,
@@ -142,6 +145,7 @@ impl Default for Accounts {
             registration: Registration::default(),
             strangers_may_write: false,
             self_deletion: true,
+            erase_others_messages: true,
             device_credential_seconds: 90 * 86_400,
             find_by_name: true,
             database: UserDatabase::default(),

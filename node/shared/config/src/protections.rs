@@ -33,7 +33,7 @@ const fn protection(
 const EMPTY: &str = "\"\"";
 const UNDELIVERED: &str = "storage.retention.undelivered_seconds";
 
-static PROTECTIONS: [Protection; 17] = [
+static PROTECTIONS: [Protection; 18] = [
     protection(2, "tenants.enabled", "false", |config| config.tenants.enabled),
     protection(3, "tenants.listed_only", "false", |config| {
         config.tenants.listed_only
@@ -89,6 +89,9 @@ static PROTECTIONS: [Protection; 17] = [
     }),
     protection(18, "webhooks.waiting_max", "1000000", |config| {
         !(1..=Webhooks::default().waiting_max).contains(&config.webhooks.waiting_max)
+    }),
+    protection(19, "accounts.erase_others_messages", "true", |config| {
+        !config.accounts.erase_others_messages
     }),
 ];
 
@@ -184,8 +187,8 @@ mod tests {
 
     #[test]
     fn omitting_a_recorded_key_is_refused_and_writing_its_default_turns_it_off() {
-        let values =
-            "true true 'public' 'closed' 'database' 'u' 'i' 'name' 'org' true false false [14] 9 91 181 0";
+        let values = "true true 'public' 'closed' 'database' 'u' 'i' 'name' 'org' true false false [14] \
+            9 91 181 0 false";
         assert_eq!(values.split(' ').count(), PROTECTIONS.len());
         for ((Protection { key, off, .. }, on), number) in PROTECTIONS.iter().zip(values.split(' ')).zip(2..)
         {

@@ -1,7 +1,8 @@
 //! Isolation of login domains from each other, and the settings of single tenants.
 
 use crate::{
-    Accounts, Apns, Directory, Fcm, JsonWebTokens, LoadError, Push, Registration, SendHook, WebPush, Webhooks,
+    Accounts, Apns, Directory, Fcm, JsonWebTokens, LoadError, NodeConfig, Push, Registration, SendHook,
+    WebPush, Webhooks,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,10 +31,10 @@ pub struct Tenants {
     /// this.
     pub slowdown_percent_max: u32,
     /// Settings of single tenants. Each `[[tenants.list]]` has a `domain`, and optionally `registration`,
-    /// `webhook_queue`, `allow_non_friend_messages` and the tables `directory` (keys of `directory`), `jwt`
-    /// (keys of `accounts.jwt` except `domain_claim`), `webhooks` (keys of `webhooks` except
-    /// `login_states_url`), `send_hook` (keys of `send_hook`), `push` (`web`, `apns`, `fcm`, `ca_file`,
-    /// `requests_max`, `timeout_millis`) and `quotas` (`messages_per_second`, `sessions_max`,
+    /// `webhook_queue`, `allow_non_friend_messages`, `erase_others_messages` and the tables `directory` (keys
+    /// of `directory`), `jwt` (keys of `accounts.jwt` except `domain_claim`), `webhooks` (keys of `webhooks`
+    /// except `login_states_url`), `send_hook` (keys of `send_hook`), `push` (`web`, `apns`, `fcm`,
+    /// `ca_file`, `requests_max`, `timeout_millis`) and `quotas` (`messages_per_second`, `sessions_max`,
     /// `stored_bytes_per_account_max`, `attachment_bytes_per_account_max`).
     pub list: Vec<TenantSettings>,
 }
@@ -50,6 +51,8 @@ pub struct TenantSettings {
     pub registration: Option<Registration>,
     /// Replaces `accounts.allow_non_friend_messages`.
     pub allow_non_friend_messages: Option<bool>,
+    /// Replaces `accounts.erase_others_messages`.
+    pub erase_others_messages: Option<bool>,
     /// Number of the tenant's webhook queue in the databases. By default, it derives from the domain.
     pub webhook_queue: Option<u16>,
     /// Replaces `[accounts.jwt]`.
@@ -199,6 +202,16 @@ impl Tenants {
             }
         }
         Ok(())
+    }
+}
+
+impl NodeConfig {
+    /// Returns a tenant's own `erase_others_messages`, or else the cluster's.
+    #[must_use]
+    pub fn may_erase_others_messages(&self, domain: &str) -> bool {
+        let entry = self.tenants.find(domain);
+        let own = entry.and_then(|entry| entry.erase_others_messages);
+        own.unwrap_or(self.accounts.erase_others_messages)
     }
 }
 

@@ -173,6 +173,7 @@ async fn about_reports_registration_node_names_and_page_version() {
     let told = about(cluster.port(0)).await;
     assert_eq!(told["registration"], true);
     assert_eq!(told["nonFriendMessages"], false);
+    assert_eq!(told["selfDeletion"], true);
     assert!(told["page"].is_string(), "{told}");
     assert_eq!(about(cluster.port(1)).await["page"], told["page"]);
     cluster.register(0, "alice").await;
@@ -189,7 +190,8 @@ async fn about_reports_registration_node_names_and_page_version() {
 #[tim_macros::scenario]
 async fn about_reports_the_settings_of_the_named_tenant() {
     let config = "[tenants]\nenabled = true\n[[tenants.list]]\ndomain = \"shop\"\n\
-                  registration = \"invitation\"\nallow_non_friend_messages = true\n";
+                  registration = \"invitation\"\nallow_non_friend_messages = true\n\
+                  erase_others_messages = false\n";
     let cluster = TestCluster::start_with(1, &["d0"], config).await;
     for (path, is_shop) in [("/chat/about", false), ("/chat/about?tenant=shop", true)] {
         let (_, text) = http::get(cluster.port(0), path).await.unwrap();
@@ -197,6 +199,7 @@ async fn about_reports_the_settings_of_the_named_tenant() {
         assert_eq!(about["registration"], !is_shop, "{text}");
         assert_eq!(about["invitationCode"], is_shop, "{text}");
         assert_eq!(about["nonFriendMessages"], is_shop, "{text}");
+        assert_eq!(about["eraseOthersMessages"], !is_shop, "{text}");
     }
 }
 

@@ -46,6 +46,7 @@ pub(crate) enum Policy {
     /// Invitations need consent, and a send hook moderates texts.
     Strict,
     /// As [`Self::Strict`], and the limits on rooms, members, invitations and friend requests are very low.
+    /// Users cannot erase other people's messages.
     Tight,
 }
 

@@ -13,8 +13,8 @@ use crate::model::action::Request::{
 };
 use crate::model::action::Role::{Admin, Holder};
 use crate::model::action::RoomRequest::{
-    Accept, Add, Ban, Configure, CreateLink, Describe, Follow, Join, Leave, Mute, Remove, RevokeLinks,
-    SetManager,
+    Accept, Add, Ban, Configure, CreateLink, Describe, Dissolve, Follow, Join, Leave, Mute, Remove,
+    RevokeLinks, SetManager,
 };
 use crate::model::action::Setting::{Closed, HistoryHidden};
 use crate::model::action::Text::Short;
@@ -278,6 +278,24 @@ const TIGHT_HISTORIES: [&[Action]; 4] = [
     ],
 ];
 
+/// User 0 tries each way of erasing the messages of user 2, who can still revoke them.
+const OTHERS_MESSAGES: &[Action] = &[
+    As(0, Classic, AddFriend(2, Short)),
+    As(2, Classic, AddFriend(0, Short)),
+    As(0, Modern, In(0, Add(2, Short))),
+    As(2, Modern, Send(Direct(0, 2), None)),
+    As(2, Modern, Send(Direct(0, 2), Some(0))),
+    As(2, Modern, Send(Room(0), None)),
+    As(0, Classic, Burn(4)),
+    As(0, Modern, Burn(5)),
+    As(0, Classic, Revoke(6)),
+    As(0, Modern, In(0, Remove(2))),
+    As(0, Modern, In(0, Dissolve)),
+    As(2, Classic, Revoke(4)),
+    As(2, Modern, Revoke(6)),
+    Retry(13, Path::Frame(Modern)),
+];
+
 const START: [Action; 3] = [
     Api(Admin, AddMember(0, 1)),
     Api(Admin, AddMember(0, 2)),
@@ -312,6 +330,12 @@ async fn known_histories_hold_in_a_cluster() {
 async fn known_histories_hold_at_the_lowest_limits() {
     let runner = Runner::start(Mode::Cluster, Policy::Tight).await;
     check_histories(runner, &[], &TIGHT_HISTORIES).await;
+}
+
+#[tim_macros::scenario]
+async fn only_authors_erase_messages_where_the_configuration_says_so() {
+    let runner = Runner::start(Mode::Cluster, Policy::Tight).await;
+    check_histories(runner, &[], &[OTHERS_MESSAGES]).await;
 }
 
 #[tim_macros::scenario]

@@ -195,7 +195,8 @@ async fn configuration(policy: Policy, webhooks: u16, secret: &Path) -> String {
             format!("open_invitations_max = {PER_ACCOUNT_MAX}\n"),
             format!(
                 "[limits]\nroom_members_max = {MEMBERS_MAX}\nrooms_per_account_max = {PER_ACCOUNT_MAX}\n\
-                 rooms_from_non_friends_max = {PER_ACCOUNT_MAX}\nfriend_requests_max = {PER_ACCOUNT_MAX}\n"
+                 rooms_from_non_friends_max = {PER_ACCOUNT_MAX}\nfriend_requests_max = {PER_ACCOUNT_MAX}\n\
+                 [accounts]\nerase_others_messages = false\n"
             ),
         ),
         _ => Default::default(),

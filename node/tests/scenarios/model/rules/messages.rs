@@ -2,7 +2,7 @@
 
 use super::Denial::{self, Code, NoSuchMessage, Refused, Skipped};
 use super::{Ruling, only_if, require};
-use crate::model::action::{Chat, Device, Marker, Request, RoomNumber, User, has_file};
+use crate::model::action::{Chat, Device, Marker, Policy, Request, RoomNumber, User, has_file};
 use crate::model::state::{Message, Model, Stream};
 
 impl Model {
@@ -152,10 +152,20 @@ impl Model {
         Ok(())
     }
 
+    /// Whether users may burn, revoke as leaders and dissolve rooms.
+    pub(super) fn may_erase_others(&self) -> bool {
+        self.policy != Policy::Tight
+    }
+
     /// An author can always revoke its message.
     pub(super) fn may_erase(&self, user: User, request: Request, target: Marker) -> Ruling {
         let (chat, _) = self.place_of(user, target)?;
         only_if(!self.has_ended(chat))?;
+        let burns_received =
+            request == Request::Burn(target) && chat.peer_of(user).is_some_and(|peer| peer != user);
+        if burns_received && !self.may_erase_others() {
+            return Err(Code(4107));
+        }
         let may_burn = request == Request::Burn(target)
             && chat
                 .peer_of(user)
@@ -175,6 +185,7 @@ impl Model {
             _ if message.is_by(user) => Ok(()),
             (_, Chat::Room(room)) => {
                 let room = &self.rooms[room];
+                require(self.may_erase_others())?;
                 require(room.members.contains(&user) && room.rank(user) > room.rank(author))
             }
             (_, Chat::Direct(..)) => Err(Refused),

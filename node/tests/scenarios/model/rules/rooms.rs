@@ -131,6 +131,7 @@ impl Model {
             }
             RoomRequest::Dissolve => {
                 require(user == room.founder && room.members.len() == 1)?;
+                require(self.may_erase_others())?;
                 self.end_room(number);
             }
             _ => self.lead((user, number), request)?,
