@@ -39,6 +39,10 @@ pub(crate) struct InvalidatedAccounts {
 }
 
 impl InvalidatedAccounts {
+    pub(crate) fn is_empty(&self) -> bool {
+        !self.is_all && self.slots.is_empty()
+    }
+
     pub(crate) fn contains(&self, id: &[u8]) -> bool {
         self.is_all || self.slots.contains(&(placement::hash(id) >> BELOW_SLOT))
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod colleagues;
 pub mod feed;
+mod recipients;
 mod watches;
 
 use crate::access::AccessControl;
@@ -188,7 +189,7 @@ impl Presence {
             .await
     }
 
-    /// Sends one frame per recipient, except to those that have blocked `sender`. Skipping them is not an
+    /// Sends one frame per recipient that may receive the presence of `sender`. Skipping the others is not an
     /// error, because some clients exit when a presence fails.
     async fn fan_out(
         &self,
@@ -199,8 +200,8 @@ impl Presence {
         found.retain(|(_, sessions)| !sessions.is_empty());
         if let Some(sender) = sender {
             let online: Vec<AccountId> = found.iter().map(|(account, _)| account.clone()).collect();
-            let blockers = self.runtime.databases.blockers_of(sender, &online).await?;
-            found.retain(|(account, _)| !blockers.contains(account));
+            let permitted = self.permitted_recipients(sender, online).await?;
+            found.retain(|(account, _)| permitted.contains(account));
         }
         let mut presence = presence.clone();
         presence.to_list = None;

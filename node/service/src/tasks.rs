@@ -76,6 +76,9 @@ pub fn list() -> Vec<Task> {
         Task::driver("presence watches", "Sends sessions their colleagues' presence")
             .only_if(|service| service.runtime.config.has_directory_presence())
             .runs(|service| service.presence.colleagues.follow(&service.presence.feed)),
+        Task::periodic("unlisted people", "Hides newly unlisted people from watches")
+            .only_if(|service| service.runtime.config.has_directory_presence())
+            .runs(|service| service.presence.colleagues.follow_listings()),
         Task::driver("mailboxes", "Notifies the subscribers of mailboxes")
             .runs(|service| Arc::clone(&service.mailboxes).run()),
         Task::driver("bot webhooks", "Delivers events to bots")

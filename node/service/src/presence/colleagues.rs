@@ -1,25 +1,32 @@
 //! Sends sessions the presence of the colleagues that they watch. See `docs/design/presence.md`.
 
 use super::feed::{PresenceChange, PresenceFeed, Watcher};
-use super::watches::Watches;
+use super::watches::{Renewal, Watches};
 use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::error::Error;
+use crate::invalidations::AccountInvalidations;
 use crate::principal::Principal;
 use futures::future::try_join;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_core::border::account::profile::is_unlisted;
 use tim_core::conversation::{Relation, Side};
 use tim_core::id::{AccountId, SessionId};
+use tim_core::placement;
+use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::session::Relayed;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::ADDRESS_CREDENTIAL;
 use tim_wire::{Encoding, ErrorCode, Tid, TimPresence, WireStruct as _};
 
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the watched accounts that have changed are read again, and how many at a time.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+const RECHECK_BATCH: usize = 200;
 
 #[derive(Debug)]
 pub(crate) struct Colleagues {
@@ -64,10 +71,15 @@ impl Colleagues {
         let session = caller
             .session
             .ok_or_else(|| Error::Invalid("op: watchPresence needs a session".to_owned()))?;
+        let round = self.watches.lock().round();
         let visible = self.visible(&caller.account, named.clone()).await?;
-        self.watches
-            .lock()
-            .renew(session, &named, &visible, clock::wall_ms());
+        let renewal = Renewal {
+            viewer: &caller.account,
+            named: &named,
+            visible: &visible,
+            round,
+        };
+        self.watches.lock().renew(session, &renewal, clock::wall_ms());
         let found = self.runtime.look_up_all(visible).await.into_iter();
         let online = found
             .filter_map(|(account, sessions)| (!sessions.is_empty()).then_some(account))
@@ -95,7 +107,7 @@ impl Colleagues {
             let side = Side::of(viewer, &account.id);
             let both = [side, side.other()].map(|side| relations.get(side));
             let is_listed = !both.contains(&Relation::Blocked) && !is_unlisted(&account.profile);
-            (is_listed || both == [Relation::Added; 2]).then(|| account.id.clone())
+            (is_listed || relations.are_friends()).then(|| account.id.clone())
         });
         Ok(shown.collect())
     }
@@ -133,5 +145,57 @@ impl Colleagues {
                 }
             }
         }
+    }
+
+    /// Hides the accounts that become unlisted from the open watches, until the process ends. The journal
+    /// reports the change, whichever node or data centre has made it.
+    #[crate::boxed]
+    pub(crate) async fn follow_listings(&self) {
+        let invalidations = AccountInvalidations::listen(&self.runtime);
+        Periodic::new(&self.runtime.health, "unlisted people", RECHECK_INTERVAL)
+            .when(|| self.runtime.journal.is_active())
+            .run(|| self.recheck(&invalidations))
+            .await;
+    }
+
+    #[crate::boxed]
+    async fn recheck(&self, invalidations: &AccountInvalidations) -> Result<(), Report> {
+        let invalidated = invalidations.take(&self.runtime);
+        let mut due = self.watches.lock().begin_round(&invalidated);
+        // In slot order a batch rarely spans databases, so an outage of one does not hold up the others.
+        due.sort_by_cached_key(|account| placement::slot(account.as_bytes()));
+        let mut result = Ok(());
+        for batch in due.chunks(RECHECK_BATCH) {
+            if let Err(error) = self.hide_unlisted(batch).await {
+                self.watches.lock().recheck_later(batch);
+                result = Err(error);
+            }
+        }
+        result
+    }
+
+    async fn hide_unlisted(&self, accounts: &[AccountId]) -> Result<(), Report> {
+        let rows = self.runtime.databases.find_accounts(accounts).await?;
+        for account in rows.iter().filter_map(|row| row.account()) {
+            if is_unlisted(&account.profile) {
+                self.hide_from_non_friends(&account.id).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn hide_from_non_friends(&self, account: &AccountId) -> Result<(), Report> {
+        let followers = self.watches.lock().followers(account);
+        for batch in followers.chunks(RECHECK_BATCH) {
+            let (sessions, viewers): (Vec<SessionId>, Vec<AccountId>) = batch.iter().cloned().unzip();
+            let relations = self.runtime.databases.relations_with(account, &viewers).await?;
+            let mut watches = self.watches.lock();
+            for (session, relations) in sessions.into_iter().zip(relations) {
+                if !relations.are_friends() && watches.hide(session, account) {
+                    self.send(&[session], account, false);
+                }
+            }
+        }
+        Ok(())
     }
 }

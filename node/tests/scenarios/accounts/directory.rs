@@ -158,6 +158,9 @@ async fn colleagues_see_the_presence_of_those_they_watch_unless_it_is_hidden() {
         returned.push(enter(there, name, domain).await);
     }
     assert_eq!(next_state(&mut alice).await, (named[0].clone(), true));
+    // Alice's node learns of this without a renewal.
+    returned.last_mut().unwrap().set_unlisted(true).await;
+    assert_eq!(next_state(&mut alice).await, (named[0].clone(), false));
 }
 
 #[tim_macros::scenario]

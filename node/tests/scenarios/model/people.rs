@@ -1,18 +1,21 @@
 //! People of two tenants rename, unlist and block each other, and change their rooms. After each step, the
-//! searches of users and of an administrator return what the model does.
+//! searches of users and of an administrator return what the model does, and presence reaches only those whom
+//! the model names.
 
 use crate::model::seeds_or;
 use crate::support::TestCluster;
 use crate::support::administered::Administered;
 use crate::support::directory::{ENABLED, enter};
+use crate::support::messenger::request;
 use crate::support::person::Person;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use tim_wire::complete::op;
+use tim_wire::complete::{TimRequest, op};
 use tim_wire::structs::business;
+use tim_wire::{Command, TimPresence};
 
 const DOMAINS: [&str; 8] = ["shop", "shop", "shop", "shop", "shop", "shop", "bank", "bank"];
 /// Each name, with the queries that find it. The first two both have the term that `mulle` reads.
@@ -62,7 +65,7 @@ impl World {
     async fn start() -> Self {
         let it = Box::pin(Administered::with_lists(
             TestCluster::prepare(1, &["d0", "d1"]),
-            ENABLED,
+            &format!("{ENABLED}presence = true\n"),
         ))
         .await;
         let mut people = Vec::<Person>::new();
@@ -86,6 +89,9 @@ impl World {
             });
             people.push(person);
         }
+        for [one, other] in people.as_chunks_mut().0 {
+            one.befriend(other).await;
+        }
         let bot = json!({"type": "account", "account": {"name": "bot", "domain": "shop"}, "bot": true, "profile": {"nickname": "Zorro"}});
         it.import_all(&[bot]).await;
         people[0].await_directory().await;
@@ -94,6 +100,34 @@ impl World {
 
     fn is_active(&self, person: usize) -> bool {
         !self.model[person].is_banned && !self.model[person].is_deleted
+    }
+
+    fn has_block(&self, one: usize, other: usize) -> bool {
+        self.model[one].blocked.contains(&other) || self.model[other].blocked.contains(&one)
+    }
+
+    /// The people start as pairs of friends.
+    fn are_friends(&self, one: usize, other: usize) -> bool {
+        one / 2 == other / 2 && !self.has_block(one, other)
+    }
+
+    /// Whether a presence that a person sends reaches the viewer.
+    fn receives_presence(&self, viewer: usize, person: usize) -> bool {
+        let is_hidden = self.model[person].is_unlisted && !self.are_friends(viewer, person);
+        !is_hidden && !self.model[viewer].blocked.contains(&person)
+    }
+
+    /// Whether the viewer's watch shows that a person is online.
+    fn sees_online(&self, viewer: usize, person: usize) -> bool {
+        self.receives_presence(viewer, person) && !self.has_block(viewer, person)
+    }
+
+    /// Returns the other active people of a person's tenant.
+    fn colleagues(&self, person: usize) -> Vec<usize> {
+        let others = (0..DOMAINS.len()).filter(|other| *other != person && self.is_active(*other));
+        others
+            .filter(|other| DOMAINS[*other] == DOMAINS[person])
+            .collect()
     }
 
     async fn perform(&mut self, step: Step, (actor, other): (usize, usize), name: usize) {
@@ -162,9 +196,7 @@ impl World {
                 continue;
             }
             let hides_person = viewer.is_some_and(|viewer| {
-                let has_block =
-                    entry.blocked.contains(&viewer) || self.model[viewer].blocked.contains(&number);
-                viewer == number || entry.is_unlisted || entry.is_banned || has_block
+                viewer == number || entry.is_unlisted || entry.is_banned || self.has_block(viewer, number)
             });
             if finds(entry.name) && !hides_person {
                 people.insert(self.people[number].id.clone());
@@ -208,6 +240,82 @@ impl World {
     }
 }
 
+/// The checks of presence.
+impl World {
+    /// Returns whether the viewer's next presence of a person says that it is online.
+    async fn next_state(&mut self, viewer: usize, person: usize) -> bool {
+        loop {
+            let presence = self.people[viewer].presence().await;
+            if presence.from_tid.unwrap().node == self.people[person].id {
+                return presence.offline != Some(true);
+            }
+        }
+    }
+
+    /// Lets each colleague start a new watch of only this person. Returns those who see it online.
+    async fn check_watches(&mut self, person: usize, context: &str) -> Vec<usize> {
+        let mut viewers = self.colleagues(person);
+        for viewer in viewers.iter().copied() {
+            for accounts in [Vec::new(), vec![self.people[person].id.clone()]] {
+                let watch = TimRequest {
+                    accounts: Some(accounts),
+                    ..request(op::WATCH_PRESENCE)
+                };
+                self.people[viewer].call(watch).await;
+            }
+            let is_online = self.next_state(viewer, person).await;
+            let expected = self.sees_online(viewer, person);
+            assert_eq!(is_online, expected, "{context}: {viewer} watches {person}");
+        }
+        viewers.retain(|viewer| self.sees_online(*viewer, person));
+        viewers
+    }
+
+    /// Sends a presence to some people and to its sender. Returns the senders of the presence frames that
+    /// precede the sender's own copy.
+    async fn send_presence(&mut self, sender: usize, recipients: &[usize]) -> Vec<String> {
+        let all = recipients.iter().chain([&sender]);
+        let presence = TimPresence {
+            to_list: Some(all.map(|number| self.people[*number].id.clone()).collect()),
+            ..TimPresence::default()
+        };
+        let sender = &mut self.people[sender];
+        sender.send_struct(Command::Presence, &presence).await;
+        let mut earlier = Vec::new();
+        loop {
+            let from = sender.presence().await.from_tid.unwrap().node;
+            if from == sender.id {
+                return earlier;
+            }
+            earlier.push(from);
+        }
+    }
+
+    async fn check_sent_presence(&mut self, person: usize, context: &str) {
+        let viewers = self.colleagues(person);
+        self.send_presence(person, &viewers).await;
+        for viewer in viewers {
+            let senders = self.send_presence(viewer, &[]).await;
+            let has_arrived = senders.contains(&self.people[person].id);
+            let expected = self.receives_presence(viewer, person);
+            assert_eq!(
+                has_arrived, expected,
+                "{context}: presence of {person} to {viewer}"
+            );
+        }
+    }
+
+    /// A person who becomes unlisted goes offline in the watches that were open before.
+    async fn check_open_watches(&mut self, person: usize, viewers: &[usize], context: &str) {
+        for viewer in viewers.iter().copied() {
+            if !self.sees_online(viewer, person) {
+                let is_online = self.next_state(viewer, person).await;
+                assert!(!is_online, "{context}: {viewer} still sees {person}");
+            }
+        }
+    }
+}
+
 async fn check_seed(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut steps = [
@@ -232,10 +340,18 @@ async fn check_seed(seed: u64) {
                 break (one, other);
             }
         };
+        let context = format!("seed {seed}, before {step:?} of {actor} and {other}");
+        let watchers = world.check_watches(actor, &context).await;
         world
             .perform(step, (actor, other), random.random_range(0..NAMES.len()))
             .await;
         let context = format!("seed {seed}, after {step:?} of {actor} and {other}");
+        if matches!(step, Step::ToggleListing) {
+            world.check_open_watches(actor, &watchers, &context).await;
+        }
+        if world.is_active(actor) {
+            world.check_sent_presence(actor, &context).await;
+        }
         let text = QUERIES[random.random_range(0..QUERIES.len())];
         for (viewer, text) in [(actor, ""), (other, ""), (other, text)] {
             if world.is_active(viewer) {
@@ -248,7 +364,7 @@ async fn check_seed(seed: u64) {
 }
 
 #[tim_macros::scenario]
-async fn directory_searches_follow_the_model() {
+async fn directory_searches_and_presence_follow_the_model() {
     for seed in seeds_or(&[1]) {
         Box::pin(check_seed(seed)).await;
     }
