@@ -13,7 +13,7 @@ import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
 import { hasNotifications, startNotifications, stopNotifications, supportsNotifications } from "./push.js";
 import { displayAddress } from "@timcluster/client";
-import { providers } from "../shared/server.js";
+import { about, providers } from "../shared/server.js";
 import { playsSound, savedSignOn, savedWork, theme } from "../shared/storage.js";
 
 /** @import { AddressSession } from "./network.js" */
@@ -157,6 +157,7 @@ export function settingsView(chat, { name, logOut }, address, signal) {
   byId("hosting").hidden = !chat.isAddress;
   for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
   if (savedSignOn(name)) byId("change-password").hidden = true;
+  if (about.selfDeletion === false) byId("delete-account").hidden = true;
   byId("link-login").hidden = chat.isAddress || providers.length === 0;
   byId("link-login").addEventListener("click", () =>
     loaded(import("./link_forms.js")).then(({ offerLinks }) => offerLinks(byId("link-login"), name), report),

@@ -22,6 +22,7 @@ import { attempt } from "../shared/errors.js";
 import { report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
 import { deselect, invitation } from "../shared/navigation.js";
+import { mayEraseOthers } from "../shared/server.js";
 import { displayAddress } from "@timcluster/client";
 import { isPrivate } from "./summaries.js";
 
@@ -262,13 +263,11 @@ export class DetailsView {
     if (isAddress) actions.push(...continuationActions(this.#chat, room));
     const leave = { question: t`Leave this room?`, done: t`You have left the room.` };
     const dissolve = { question: t`Delete this room and its history?`, done: t`The room was deleted.` };
-    const remedy = encrypted
-      ? t`Remove all members first.`
-      : t`Make another member the owner first, or remove all members.`;
-    const explain = () => toast(t`You own this room. ${remedy}`);
+    const canHandOver = !encrypted && members.length > 1;
+    const explain = () => toast(t`You own this room. ${howOwnerLeaves(canHandOver)}`);
     if (founder !== me) actions.push(this.#action(t`Leave room`, () => client.leaveRoom(room), leave));
     else if (isAddress) return actions;
-    else if (members.length === 1)
+    else if (members.length === 1 && mayEraseOthers)
       actions.push(this.#action(t`Delete room`, () => client.dissolveRoom(room), dissolve));
     else actions.push({ label: t`Leave room…`, run: explain, danger: true });
     return actions;
@@ -405,4 +404,12 @@ function personRow(chat, account) {
     node: element("li", {}, avatar, element("span", { className: "titles" }, name, detail), mark, controls),
     update,
   };
+}
+
+/** @param {boolean} canHandOver */
+function howOwnerLeaves(canHandOver) {
+  if (!mayEraseOthers) {
+    return canHandOver ? t`Make another member the owner first.` : t`Only an administrator can delete it.`;
+  }
+  return canHandOver ? t`Make another member the owner first, or remove all members.` : t`Remove all members first.`;
 }

@@ -9,6 +9,7 @@ import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "..
 import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
+import { mayEraseOthers } from "../shared/server.js";
 import { EVERYONE } from "../text/mentions.js";
 import { openPerson, panels, report } from "../on_demand.js";
 import { textView } from "../text/text_view.js";
@@ -317,7 +318,7 @@ function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
   if (isOnServer && !isMine) {
     actions.push({ label: t`Report`, run: () => attempt(report(chat, conversation, item, isCurrent)), danger: true });
   }
-  if (isMine || (account !== undefined && isOnServer) || moderator) {
+  if (isMine || (mayEraseOthers && ((account !== undefined && isOnServer) || moderator))) {
     actions.push({ label: t`Delete`, run: erase, danger: true });
   }
   /** @param {string} emoji */

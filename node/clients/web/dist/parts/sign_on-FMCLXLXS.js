@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-UKRYRVMS.js";import"./chunk-S5WJP3WT.js";import"./chunk-RWICCICF.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
