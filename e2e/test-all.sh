@@ -237,7 +237,7 @@ released_node() {
 }
 
 upgrade_tier() {
-    released_node TIM_TEST_RELEASED_NODE last &&
+    released_node TIM_TEST_RELEASED_NODE last && released_node TIM_TEST_RELEASED_NODE_0_6 0.6.0 &&
         released_node TIM_TEST_RELEASED_NODE_0_5 0.5.0 && released_node TIM_TEST_RELEASED_NODE_0_4 0.4.0 &&
         released_node TIM_TEST_RELEASED_NODE_0_3 0.3.0 && released_node TIM_TEST_RELEASED_NODE_0_2 0.2.0 &&
         step "with the releases" nextest --profile upgrade

@@ -48,6 +48,12 @@ impl Release {
 
 const LAST_RELEASE: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE",
+    level: 6,
+    knows_schema: true,
+};
+
+const RELEASE_0_6: Release = Release {
+    variable: "TIM_TEST_RELEASED_NODE_0_6",
     level: 5,
     knows_schema: true,
 };
@@ -270,6 +276,12 @@ async fn level_stays(cluster: &TestCluster, traffic: &mut Traffic, nodes: &[usiz
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_the_release_under_load() {
     Box::pin(rolling_upgrade_under_load(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_from_0_6_under_load() {
+    Box::pin(rolling_upgrade_under_load(RELEASE_0_6)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

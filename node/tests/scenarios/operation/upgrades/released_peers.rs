@@ -1,18 +1,19 @@
 //! A release as a federated peer and as a second data centre, before and after its upgrade.
 
 use super::{
-    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, Release, replace, spawn,
-    until_level, until_logged, until_status,
+    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, Release,
+    replace, spawn, until_level, until_logged, until_status,
 };
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::federation::users::{
-    Master, Owner, User, befriend, ciphertext, eventually, in_chat, join,
+    Master, Owner, User, befriend, ciphertext, eventually, in_chat, join, join_with_standby,
 };
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::{request, with_peer};
 use crate::support::people::{OPEN, to_room};
 use crate::support::person::{Person, business_request, direct, nodes_query, room_change};
+use crate::support::provider::with_credential;
 use crate::support::raw::{Raw, auth, post};
 use crate::support::{TestCluster, http, loud_lines, replace_file};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use tim_core::feature::upgrade::SETTLE_MS;
 use tim_federation::{Ed25519Key, KeyFile};
 use tim_proto::federation::v1::HelloRequest;
 use tim_proto::federation::v1::records_client::RecordsClient;
-use tim_wire::complete::{TimRequest, event, hosting, op};
+use tim_wire::complete::{TimRequest, event, hosting, op, standby};
 use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
 use tim_wire::structs::{business, node_kind};
@@ -255,6 +256,12 @@ async fn full_released_cluster_federates_before_and_after_its_upgrade() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_6_cluster_federates_before_and_after_its_upgrade() {
+    Box::pin(federate_and_upgrade(RELEASE_0_6)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_0_5_cluster_federates_before_and_after_its_upgrade() {
     Box::pin(federate_and_upgrade(RELEASE_0_5)).await;
 }
@@ -280,8 +287,18 @@ async fn full_0_2_cluster_federates_before_and_after_its_upgrade() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_cluster_reaches_a_host_behind_a_relay() {
+    Box::pin(reach_through_relay(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_6_cluster_reaches_a_host_behind_a_relay() {
+    Box::pin(reach_through_relay(RELEASE_0_6)).await;
+}
+
+async fn reach_through_relay(release: Release) {
     let mut net = Federation::default();
-    for build in [Build::Current, Build::Released(LAST_RELEASE), Build::Current] {
+    for build in [Build::Current, Build::Released(release), Build::Current] {
         let site = net.adopt(cluster());
         net.configure(site, |settings| {
             settings.uses_proxy = false;
@@ -314,6 +331,60 @@ async fn full_released_cluster_reaches_a_host_behind_a_relay() {
     let file = carol.submit(&message).await.unwrap();
     bob.message_where(|message| message.mid == Some(file)).await;
     assert!(download(&net[BETA], &mut bob.client, &carol.id, file).await == content);
+}
+
+/// Logs in at a standby, as soon as that knows the device.
+async fn open_guest(cluster: &TestCluster, credential: &str) -> User {
+    let login = with_credential(credential, "phone");
+    eventually("the standby accepts the credential", async || {
+        cluster.try_login(0, &login).await.is_ok()
+    })
+    .await;
+    let (client, ack) = Raw::attempt(cluster.port(0), &login).await;
+    User {
+        id: ack.n.unwrap(),
+        invitation: String::new(),
+        client,
+        inbox: [].into(),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_released_partner_hosts_guests_before_and_after_its_upgrade() {
+    let mut net = mixed_network(LAST_RELEASE).await;
+    net.pair(ALPHA, BETA);
+    let mut users = Vec::new();
+    let mut credentials = Vec::new();
+    for (site, partner, name, master) in [(ALPHA, BETA, "alice", ALICE), (BETA, ALPHA, "carol", CAROL)] {
+        net.until_partner(site, partner, "active").await;
+        let (mut owner, mut user) = join_with_standby(&net, (site, partner), name, master).await;
+        owner.until_standby(standby::ACTIVE).await;
+        let response = user.client.call(request(op::STANDBY_CREDENTIAL)).await;
+        credentials.push(response.token.unwrap());
+        users.push(user);
+    }
+    let [mut alice, mut carol] = users.try_into().unwrap();
+    befriend(&mut alice, &mut carol).await;
+    exchange(&mut alice, &mut carol, None, "at home").await;
+    alice.client.close().await;
+    carol.client.close().await;
+
+    for stage in ["mixed", "upgraded"] {
+        if stage == "upgraded" {
+            replace(&mut net[BETA], 0, Build::Current).await;
+        }
+        let mut alice = open_guest(&net[BETA], &credentials[0]).await;
+        let mut carol = open_guest(&net[ALPHA], &credentials[1]).await;
+        for guest in [&mut alice, &mut carol] {
+            guest.inbox = guest.client.offline().await.into();
+        }
+        exchange(&mut alice, &mut carol, None, stage).await;
+        let history = alice.history(&carol.id).await;
+        assert!(history.contains(&"at home answer".to_owned()), "{history:?}");
+        alice.client.close().await;
+        carol.client.close().await;
+    }
 }
 
 async fn federate_and_upgrade(release: Release) {
@@ -492,6 +563,12 @@ async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_6_data_center_replicates_before_and_after_its_upgrade() {
+    Box::pin(replicate_and_upgrade(RELEASE_0_6)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_0_5_data_center_replicates_before_and_after_its_upgrade() {
     Box::pin(replicate_and_upgrade(RELEASE_0_5)).await;
 }
@@ -518,6 +595,12 @@ async fn full_0_2_data_center_replicates_and_keeps_the_level_down() {
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_registrar_decides_until_it_is_upgraded() {
     Box::pin(upgrade_the_registrar_last(LAST_RELEASE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_0_6_registrar_decides_until_it_is_upgraded() {
+    Box::pin(upgrade_the_registrar_last(RELEASE_0_6)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,7 @@
 //! The current build finishes a repair that a release has begun.
 
 use super::super::lost_accounts::{QUICK_DELETION, can_register, next_owner_starts_afresh, person_in_d1};
-use super::{Build, LAST_RELEASE, RELEASE_0_4, RELEASE_0_5, Release, start};
+use super::{Build, LAST_RELEASE, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, Release, start};
 use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
 use crate::support::{TestCluster, sqlite};
 use serde_json::Value;
@@ -11,6 +11,12 @@ use tim_core::feature::Feature;
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_in_the_middle_of_a_repair() {
     upgrade_during_repair(LAST_RELEASE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_from_0_6_in_the_middle_of_a_repair() {
+    upgrade_during_repair(RELEASE_0_6).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
