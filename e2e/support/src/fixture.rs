@@ -16,7 +16,8 @@ pub fn level(release: &Path) -> u8 {
         Some("6bf44c7f") => 2,
         Some("554e6cad" | "09be2b86") => 3,
         Some("64fb79d1") => 4,
-        _ => 5,
+        Some("8dea106e") => 5,
+        _ => 6,
     }
 }
 

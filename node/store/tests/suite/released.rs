@@ -6,6 +6,7 @@ mod level_4;
 mod messenger;
 mod replicated;
 mod replicated_level_3;
+mod staff;
 mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

@@ -4,8 +4,10 @@
 
 mod released_apps;
 mod released_company;
+mod released_partners;
 mod released_peers;
 mod released_repair;
+mod released_staff;
 mod released_tenants;
 mod running_move;
 mod staff;

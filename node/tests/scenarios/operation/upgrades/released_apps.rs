@@ -29,11 +29,20 @@ fn prepare(release: &Path) -> (TestCluster, Facts) {
 
 /// Returns a cluster with an archive's data, without starting it.
 pub(super) fn prepare_archive(release: &Path, archive: &str, databases: &[&str]) -> (TestCluster, Facts) {
+    prepare_cluster(release, (archive, "chat"), databases)
+}
+
+/// As [`prepare_archive`], for one of an archive's clusters.
+pub(super) fn prepare_cluster(
+    release: &Path,
+    (archive, source): (&str, &str),
+    databases: &[&str],
+) -> (TestCluster, Facts) {
     let cluster = TestCluster::prepare(1, databases).with_attachments("");
     let root = cluster.directory.path();
     let facts = fixture::extract(release, archive, root).unwrap();
     for name in ["data", "attachments", "keys/storage.key"] {
-        let stored = root.join(".tim/chat").join(name);
+        let stored = root.join(".tim").join(source).join(name);
         std::fs::rename(&stored, root.join(stored.file_name().unwrap())).unwrap();
     }
     // The harness has its own cluster ID and node volume.

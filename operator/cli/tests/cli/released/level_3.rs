@@ -105,8 +105,8 @@ fn authority(url: &str) -> String {
     url.split('/').nth(2).unwrap().to_owned()
 }
 
-/// Forwards the address that the private contacts have stored. Waits while another test has that port.
-fn forward(former_url: &str, url: &str) -> Proxy {
+/// Forwards the address that clients have stored. Waits while another test has that port.
+pub(super) fn forward(former_url: &str, url: &str) -> Proxy {
     let port = authority(url).rsplit_once(':').unwrap().1.parse().unwrap();
     let proxy = OnceCell::new();
     await_that(&format!("the port of {former_url} is free"), || {

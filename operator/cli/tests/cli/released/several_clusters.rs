@@ -1,7 +1,10 @@
 //! A released version's data centres and federated clusters resume on new ports, and deliver their backlog.
 
 use super::extracted::{Extracted, enter_room, history_at_exit, releases_with_messenger};
-use crate::common::{Running, ensure_node_program};
+use super::level_3::forward;
+use crate::common::{Running, await_that, ensure_node_program};
+use serde_json::Value;
+use tim_test_support::fixture;
 
 /// Sends a message, and waits until the reader shows it.
 fn deliver(writer: &mut Running, text: &str, reader: &Running) {
@@ -73,5 +76,37 @@ fn released_federated_clusters_resume_shipping() {
 
         let standby = fixture.start("chat --cluster gamma --as alice --network Bob");
         assert_eq!(history_at_exit(standby)[..3], expected[..3]);
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn released_device_fails_over_to_its_partner() {
+    ensure_node_program();
+    for release in fixture::releases_with("partners").unwrap() {
+        let fixture = Extracted::new(&release, "partners");
+        fixture.run("up chat.yaml --detach --timeout=10m");
+        await_that("the partnership has resumed", || {
+            let status = fixture.place.run(&["status", "alpha"]).stdout;
+            String::from_utf8_lossy(&status).contains(" active, addresses ")
+        });
+        // Bob's device cannot renew its login at the standby, so it uses the stored URL and credential.
+        fixture.run("down beta");
+        let status = fixture.place.run(&["status", "alpha", "-o", "json"]).stdout;
+        let status: Value = serde_json::from_slice(&status).unwrap();
+        let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
+        let _forwarder = forward(&fixture.facts["alpha_url"], url);
+        let mut bob = fixture.start("chat --cluster beta --as bob --network Alice");
+        await_that("Bob has failed over", || {
+            bob.errors().contains("using your standby")
+        });
+        bob.type_line("new at the standby");
+        bob.await_output(": new at the standby");
+        let expected = [
+            "Alice: hello from alpha",
+            "bob: hello from beta",
+            "bob: new at the standby",
+        ];
+        assert_eq!(history_at_exit(bob), expected);
     }
 }
